@@ -43,6 +43,13 @@ def assigned(node: ast.ClassDef) -> set[str]:
     return {n.attr for n in stored if ast.unparse(n.value) == "self"}
 
 
+def defaults(node: ast.ClassDef) -> set[str]:
+    """The attributes that have a value in the class itself."""
+    given = [part for part in node.body if isinstance(part, ast.Assign | ast.AnnAssign) and part.value]
+    names = [n for part in given for n in ast.walk(part) if isinstance(n, ast.Name)]
+    return {name.id for name in names if isinstance(name.ctx, ast.Store)}
+
+
 def test_every_attribute_has_a_type() -> None:
     types = declared()
     in_c = re.findall(r"^cdef class (\w+)", (TYPES / "_fast.pyx").read_text(), re.M)
@@ -52,6 +59,8 @@ def test_every_attribute_has_a_type() -> None:
             if isinstance(node, ast.ClassDef) and node.name in types and node.name not in in_c:
                 seen.add(node.name)
                 unknown = assigned(node) - types[node.name]
+                if "__dict__" in types[node.name]:  # it holds the rare exceptions to defaults of the class
+                    unknown -= defaults(node)
                 assert not unknown, f"compiled/*.pxd does not declare {unknown} of {node.name} in {module}"
     assert seen == types.keys()
 

@@ -279,7 +279,7 @@ def test_refusals_say_why_and_leave_nothing_behind() -> None:
             shop.order("x"),
             shop.cancel("x"),
         ):
-            with pytest.raises(NotFound, match="there is no"):
+            with pytest.raises(NotFound, match="no such"):
                 await wrong
         with pytest.raises(Refused, match="length >= 1"):
             await shop.fill("o4", "c", ())

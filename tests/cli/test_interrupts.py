@@ -181,7 +181,7 @@ def test_a_simulated_operation_that_takes_long_is_not_waited_for(
     monkeypatch.setattr(run, "STOPPING", 0.05)
     code, out, err = polyarch("run", "swarm", "files", "--size", 99, "--pieces", 4000, "--nodes", 50)
     assert (code, err) == (130, INTERRUPTED)
-    assert "the first operation was still under way." in " ".join(out.split())
+    assert "the first operation was still in progress." in " ".join(out.split())
 
 
 def test_a_search_that_is_interrupted_tells_the_best_so_far(

@@ -239,4 +239,4 @@ def test_where_answers_come_before_the_work_is_done_nobody_tries_to_saturate():
     assert flood.metrics["copies_per_delivery"] > 3 * tree.metrics["copies_per_delivery"]
     words = sentences(result)
     assert "handles" not in "".join(words)
-    assert "100 % of the deliveries" in words[0]
+    assert "100 % of the expected deliveries" in words[0]
