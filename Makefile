@@ -1,14 +1,14 @@
 # Sets up .venv from the locks with nothing but Python's own venv and pip, then runs one thing.
 #
-#   make install  install Polyarch into .venv, and nothing else
+#   make install  install Polyarch into .venv; the simulator's kernel is compiled if there is a C compiler
 #   make demo    compare the shop's architectures on this machine; answer and out/report/index.html
 #   make test    all tests
 #   make systems  other people's programs, run unmodified and broken; under 10 minutes
 #   make cluster-test  --on cluster and --workers ray, on two Ray nodes that it starts here; under 8 minutes
-#   make fast    compile the simulator's kernel; needs a C compiler and takes a minute (POLYARCH_KERNEL=python
-#                leaves it aside)
+#   make fast    compile the simulator's kernel in any case: without a C compiler it installs the ziglang wheel
+#                (POLYARCH_KERNEL=python leaves the compiled kernel aside)
 #   make wheel   a wheel with that kernel, in dist
-#   make test-fast  the tests of determinism and conformance on the compiled kernel
+#   make test-fast  the tests of determinism and conformance on each of the two kernels
 #   make seeds   10,000 random schedules of each protocol, none of which may fail; about half an hour
 #   make browser-test  tests of that page in Chromium, which must be installed; needs npm
 #   make pictures  take the pictures in docs/ again; needs what make browser-test needs
@@ -55,27 +55,33 @@ INSTALLED_PROGRAMS := $(PROGRAMS)/.installed
 INSTALLED_DOCS := $(VENV)/.installed-docs
 INSTALLED_BROWSER := $(VENV)/.installed-browser
 INSTALLED_FAST := $(VENV)/.installed-fast
+INSTALLED_ZIG := $(VENV)/.installed-zig
 INSTALLED_CLUSTER := $(VENV)/.installed-cluster
 
-.PHONY: install demo test fast test-fast systems cluster-test browser-test pictures seeds web programs docs answers lint bench lock clean
+BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
+ON_EACH_KERNEL := tests/conformance tests/runtimes/test_determinism.py
+
+.PHONY: install demo test fast wheel test-fast systems cluster-test browser-test pictures seeds web programs docs answers lint bench lock clean
 .DELETE_ON_ERROR:
 
-install: $(INSTALLED)
+install: $(INSTALLED_FAST)
+	@$(BUILD_KERNEL) --optional
 
 demo: $(INSTALLED)
 	$(BIN)/polyarch compare shop --on local --report out/report --json out/compare.json
 
-test: $(INSTALLED_DEV)
+test: install $(INSTALLED_DEV)
 	$(BIN)/python -m pytest -n 3 --dist loadfile  # for two cores: live tests mostly wait
 
-fast: $(INSTALLED_FAST)
-	$(BIN)/python compiled/build.py
+fast: $(INSTALLED_FAST) $(if $(shell command -v $(firstword $(CC))),,$(INSTALLED_ZIG))
+	@$(BUILD_KERNEL)
 
 wheel: fast
 	$(BIN)/python -m hatchling build -t wheel
 
 test-fast: fast $(INSTALLED_DEV)
-	POLYARCH_KERNEL=compiled $(BIN)/python -m pytest tests/conformance tests/runtimes/test_determinism.py
+	POLYARCH_KERNEL=compiled $(BIN)/python -m pytest $(ON_EACH_KERNEL)
+	POLYARCH_KERNEL=python $(BIN)/python -m pytest $(ON_EACH_KERNEL)
 
 browser-test: $(INSTALLED_BROWSER)
 	cd web && npm ci --ignore-scripts --no-audit --no-fund
@@ -114,7 +120,7 @@ lint: $(INSTALLED_DEV)
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
 
-bench: $(INSTALLED_BENCH)
+bench: install $(INSTALLED_BENCH)
 	mkdir -p out/benchmarks
 	$(BIN)/python benchmarks/simulator.py --json out/benchmarks/simulator.json
 	$(BIN)/python benchmarks/rpc.py --json out/benchmarks/rpc.json
@@ -138,29 +144,11 @@ $(INSTALLED): requirements.lock pyproject.toml | $(BIN)/python
 	$(PIP_INSTALL) --no-deps --no-build-isolation -e .
 	@touch $@
 
-$(INSTALLED_DEV): requirements-dev.lock $(INSTALLED)
-	$(PIP_LOCKED) -r requirements-dev.lock
+$(VENV)/.installed-%: requirements-%.lock $(INSTALLED)
+	$(PIP_LOCKED) -r $<
 	@touch $@
 
-$(INSTALLED_BENCH): requirements-bench.lock $(INSTALLED)
-	$(PIP_LOCKED) -r requirements-bench.lock
-	@touch $@
-
-$(INSTALLED_FAST): requirements-fast.lock $(INSTALLED)
-	$(PIP_LOCKED) -r requirements-fast.lock
-	@touch $@
-
-$(INSTALLED_DOCS): requirements-docs.lock $(INSTALLED_DEV)
-	$(PIP_LOCKED) -r requirements-docs.lock
-	@touch $@
-
-$(INSTALLED_BROWSER): requirements-browser.lock $(INSTALLED_DEV)
-	$(PIP_LOCKED) -r requirements-browser.lock
-	@touch $@
-
-$(INSTALLED_CLUSTER): requirements-cluster.lock $(INSTALLED_DEV)
-	$(PIP_LOCKED) -r requirements-cluster.lock
-	@touch $@
+$(INSTALLED_DOCS) $(INSTALLED_BROWSER) $(INSTALLED_CLUSTER): $(INSTALLED_DEV)
 
 $(INSTALLED_PROGRAMS): requirements-systems.lock | $(BIN)/python
 	@echo "Installing into $(PROGRAMS) (once; about 200 MB)"
@@ -185,6 +173,7 @@ lock:
 		--output-file requirements-docs.lock
 	$(COMPILE) --group bench --constraint requirements.lock --output-file requirements-bench.lock
 	$(COMPILE) --group fast --constraint requirements.lock --output-file requirements-fast.lock
+	$(COMPILE) --group zig --output-file requirements-zig.lock
 	$(COMPILE) --group cluster --constraint requirements.lock --constraint requirements-dev.lock \
 		--output-file requirements-cluster.lock
 	$(COMPILE) --group browser --constraint requirements.lock --constraint requirements-dev.lock \

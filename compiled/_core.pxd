@@ -1,5 +1,5 @@
 from cpython.object cimport PyObject
-from polyarch._fast cimport PyObject_Vectorcall, Py_TYPE, round, step
+from polyarch._fast cimport PyObject_Vectorcall, fits, round, step
 cimport cython
 
 cdef unsigned long long _MASK, _GAMMA
@@ -22,31 +22,32 @@ cpdef long long timeout_ns(seconds) except? -1
 
 cdef class Method:
     cdef public object check, check_result, doc, function, invoke, name, parameters
-    cdef public bint is_async, is_oneway, shared, result_shared, bulk, foreign
+    cdef public bint is_async, is_oneway, bulk, foreign
     cdef public dict siblings
     cdef public long long code, timeout_ns
-    cdef public tuple atoms
-    cdef public object atom
+    cdef public object shape, result_shape
 
 
 cdef inline object invoke(Method method, object node, tuple arguments):
-    """Check the arguments and call the method: in C if a look at their types is enough."""
-    cdef PyObject *given[8]
+    """Check the arguments and call the method: in C if they have its shape."""
+    cdef PyObject *given[16]
     cdef Py_ssize_t i, count = len(arguments)
-    if method.atoms is None or count != len(method.atoms) or count > 7:
+    if count > 15 or not fits(method.shape, arguments):
         return method.invoke(node, arguments)
     given[0] = <PyObject *>node
     for i in range(count):
         given[i + 1] = <PyObject *>arguments[i]
-        wanted = method.atoms[i]
-        if Py_TYPE(arguments[i]) != <void *>wanted:
-            return method.invoke(node, arguments)
     return PyObject_Vectorcall(method.function, given, count + 1, NULL)
+
+
+cdef inline object check(Method method, object arguments):
+    """The arguments, checked."""
+    return arguments if fits(method.shape, arguments) else method.check(arguments)
 
 
 cdef inline object check_result(Method method, object value):
     """The result, checked."""
-    return value if Py_TYPE(value) == <void *>method.atom else method.check_result(value)
+    return value if fits(method.result_shape, value) else method.check_result(value)
 
 
 cdef class Reference:
@@ -73,6 +74,7 @@ cdef class Task:
     cpdef _wait(self, waiting)
     cpdef finish(self, value)
     cpdef fail(self, error)
+    cpdef _tell(self)
 
 
 cdef class Timer:
@@ -87,5 +89,8 @@ cdef class Env:
     cdef public int number  # of simulated nodes; here it takes no more place than ``up`` alone
 
     cpdef call(self, Task task, Reference reference, Method method, tuple arguments)
+    cpdef answer(self, Task task, value)
+    cpdef answer_failure(self, Task task, error)
+    cpdef start_timer(self, double seconds, Timer timer)
     cpdef fire(self, Timer timer)
     cpdef run_callback(self, function, arguments)

@@ -29,6 +29,9 @@ cdef inline long long round(double value) except? -1:
     return llrint(value)
 
 
+cpdef bint fits(shape, value) except -1
+
+
 cpdef Py_ssize_t frame_size(
     int kind, to, sender, name, value, long long operation, long long depth
 ) except -1

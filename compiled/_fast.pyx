@@ -1,12 +1,13 @@
 """What the compiled kernel has in C where the Python kernel has Python, by the same names: the queue of
 events and the trace (``runtimes/sim/agenda.py``), calls (``core/messages.py``), sizes of frames
-(``runtimes/sim/sending.py``)."""
+(``runtimes/sim/sending.py``); and tests of types, which there are generated code (``core/shapes.py``)."""
 
 cimport cython
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from cpython.memoryview cimport PyMemoryView_FromMemory
 from cpython.buffer cimport PyBUF_READ
 from cpython.exc cimport PyErr_CheckSignals
+from cpython.object cimport PyObject_RichCompareBool
 from cpython.ref cimport Py_INCREF
 from zlib import crc32
 
@@ -126,6 +127,46 @@ cpdef Py_ssize_t frame_size(
         (7 if kind == 0 else 2) + of_value(to) + of_value(sender) + of_value(name) + of_value(value)
         + of_number(operation) + of_number(depth)
     )
+
+
+cdef enum:  # as in core/shapes.py
+    TUPLE, RECORD, UNION, EACH, BOUND, WORD
+
+
+cdef inline bint part_fits(shape, value) except -1:
+    """Most parts are plain types, and need no recursion."""
+    return Py_TYPE(value) == <void *>shape or (type(shape) is tuple and fits(shape, value))
+
+
+cpdef bint fits(shape, value) except -1:
+    """Whether a value has a shape.  Nothing fits None."""
+    if type(shape) is not tuple:
+        return Py_TYPE(value) == <void *>shape
+    cdef tuple whole = <tuple>shape, parts = whole[1]
+    cdef int kind = whole[0]
+    cdef Py_ssize_t i
+    if kind == TUPLE or kind == EACH:
+        if type(value) is not tuple or (kind == TUPLE and len(<tuple>value) != len(parts)):
+            return False
+        for i in range(len(<tuple>value)):
+            if not part_fits(parts[i if kind == TUPLE else 0], (<tuple>value)[i]):
+                return False
+        return True
+    if kind == RECORD:
+        if type(value) is not whole[3]:
+            return False
+        for i in range(len(parts)):
+            if not part_fits(parts[i], getattr(value, (<tuple>whole[2])[i])):
+                return False
+        return True
+    if kind == UNION:
+        for part in parts:
+            if part_fits(part, value):
+                return True
+        return False
+    if kind == BOUND:
+        return part_fits(parts[0], value) and PyObject_RichCompareBool(value, whole[3], whole[2])
+    return type(value) is str and value in whole[2]
 
 
 @cython.no_gc

@@ -1,6 +1,6 @@
 cimport cython
 from polyarch._core cimport (
-    Env, Method, Random, Reference, Suspension, Task, Timer, check_result, invoke, timeout_ns,
+    Env, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke, timeout_ns,
 )
 from polyarch._fast cimport Queue, Trace, frame_size, round, step
 
@@ -13,22 +13,29 @@ cdef class Agenda(Queue):
     cdef public object progress
     cdef Trace _trace
 
+    cpdef at(self, long long time, env, function)
+
+
+cdef class Until(Suspension):
+    cdef public long long time
+
 
 cdef class Host:
+    cdef public Host latest_target  # first what each message needs: it shares a cache line with the header
+    cdef public long long latest_arrival
     cdef public Agenda agenda
     cdef public str name, role
     cdef dict __dict__
     cdef public long long answer_ns, thread, turn, cost_ns, busy_ns
     cdef public list free
     cdef dict _arrivals
-    cdef public Host latest_target
-    cdef public long long latest_arrival
     cdef public object uplink, downlink
     cdef public bint alone, beside
     cdef public Host site
     cdef public double offset, drift
 
     cpdef long long occupy(self, long long duration, bint idle=*)
+    cdef long long reach(self, Host target) except -1
 
 
 cdef class Links(Agenda):
@@ -49,6 +56,7 @@ cdef class Links(Agenda):
     cpdef long long delay(self, Host source, Host target)
     cpdef tuple carry(self, Host source, Host target, long long size, long long operation, method, bint bulk)
     cpdef tuple travel(self, Host source, Host target, long long sent)
+    cpdef bint mutes(self, Host source, Host target)
     cdef tuple _disturbance(self, Host source, Host target)
 
 
@@ -66,6 +74,7 @@ cdef class SimEnv(Env):
     cdef public Nodes kernel
     cdef public dict methods
 
+    cdef _settle(self, Task task, bint ok, value)
     cpdef give(
         self, Task caller, long long token, long long deadline, long long depth, bint ok, value, Method method
     )
@@ -82,6 +91,8 @@ cdef class Nodes(Links):
     cpdef transfer(
         self, SimProcess source, SimProcess target, long long size, tuple arrival, tuple told, long long until
     )
+    cpdef expire(self, Task caller, long long token, long long deadline, Method method)
+    cpdef Method same_message(self, SimEnv env, Method method)
     cpdef guard(self, Task caller, long long token, long long deadline, Method method)
 
 

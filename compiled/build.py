@@ -6,7 +6,9 @@ they are, and lets Python import them in place of the files.
 
 from __future__ import annotations
 
+import argparse
 import ast
+import importlib.util
 import os
 import re
 import shlex
@@ -18,20 +20,27 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from polyarch.compiled import SOURCE, SUFFIX, UNITS, stamp
+from polyarch.compiled import SOURCE, SUFFIX, UNITS, is_current, stamp
 
 HERE = Path(__file__).parent
 
 LOCALS = {
     "Links.delay": "delay=int arrival=int last=int",
     "PlainEnv.call": "target=SimEnv deadline=int",
-    "PlainEnv.send": "target=SimEnv",
+    "PlainEnv.send": "target=SimEnv reference=Reference method=Method",
     "PlainEnv.give": "back=SimEnv",
     "LinkEnv.call": "target=SimEnv token=int deadline=int depth=int operation=int size=int time=int "
     "arrivals=tuple",
-    "LinkEnv.send": "target=SimEnv depth=int operation=int size=int time=int arrivals=tuple",
+    "LinkEnv.send": "target=SimEnv reference=Reference method=Method depth=int operation=int size=int "
+    "time=int arrivals=tuple",
     "LinkEnv.give": "back=SimEnv operation=int size=int time=int arrivals=tuple",
-    "on_timer": "event=tuple env=SimEnv",
+    "SimEnv.answer": "method=Method",
+    "SimEnv._settle": "bucket=dict",
+    "SimProcess.unsynced": "env=SimEnv",
+    "Kernel.boot": "process=SimProcess env=SimEnv",
+    "Until.suspend": "task=Task kernel=Nodes",
+    "on_deadline": "event=tuple caller=Task method=Method",
+    "on_timer": "event=tuple env=SimEnv timer=Timer",
     "on_wake": "event=tuple env=SimEnv task=Task",
     "on_function": "event=tuple env=SimEnv",
     "on_arrival": "event=tuple env=SimEnv",
@@ -115,9 +124,9 @@ class Typed(ast.NodeTransformer):
         return node
 
     def visit_Call(self, node: ast.Call) -> ast.AST:
-        """Simple arguments and results are checked in C."""
+        """Arguments and results are checked in C."""
         self.generic_visit(node)
-        checked = re.fullmatch(r"method\.(invoke|check_result)\((.*)\)", ast.unparse(node))
+        checked = re.fullmatch(r"method\.(invoke|check|check_result)\((.*)\)", ast.unparse(node))
         return expression(f"{checked[1]}(method, {checked[2]})") if checked else node
 
     def visit_Constant(self, node: ast.Constant) -> ast.AST:
@@ -155,22 +164,35 @@ def joined(unit: str) -> str:
     return "\n\n".join([first, *(ast.unparse(typed.visit(tree)) for tree in trees)])
 
 
-def missing(compiler: list[str]) -> str:
-    """What a compiled kernel needs and this machine lacks."""
-    if shutil.which(compiler[0]) is None:
-        return f"no C compiler ({compiler[0]}; CC= names another one)"
+def find_compiler() -> list[str]:
+    """The machine's C compiler, or else that of the ``ziglang`` wheel; empty if there is neither."""
+    own = shlex.split(os.environ.get("CC") or "cc")
+    if shutil.which(own[0]):
+        return own
+    if importlib.util.find_spec("ziglang"):
+        return [sys.executable, "-m", "ziglang", "cc", "-mcpu=baseline", "-w"]  # for wheels: any processor
+    return []
+
+
+def build() -> str:
+    """Compile the kernel; returns what prevented that, if anything did."""
     if not Path(sysconfig.get_path("include"), "Python.h").exists():
-        return "no headers of Python (python3-dev)"
+        return "Python's headers are missing (install python3-dev, then run make fast)"
+    if not (compiler := find_compiler()):
+        return "there is no C compiler (make fast installs one)"
+    print("Compiling the simulator's kernel (once; about a minute)", flush=True)
+    try:
+        compile_with(compiler)
+    except subprocess.CalledProcessError:
+        return "compiling failed"
     return ""
 
 
-def main() -> int:
-    compiler = shlex.split(os.environ.get("CC", "cc"))
-    if lack := missing(compiler):
-        print(f"polyarch: {lack}: the kernel stays in Python, which is slower and does the same")
-        return 1
+def compile_with(compiler: list[str]) -> None:
+    """Compile all units, and put them beside the source."""
     options = [f"-X{word}" for word in ("annotation_typing=False", "nonecheck=True", "infer_types=True")]
-    flags = ["-O2", "-fPIC", "-shared", "-DNDEBUG", f"-I{sysconfig.get_path('include')}"]
+    # Fused multiply-adds round differently from Python, which would change latencies and with them traces.
+    flags = ["-O2", "-ffp-contract=off", "-fPIC", "-shared", "-DNDEBUG", f"-I{sysconfig.get_path('include')}"]
     if sys.platform == "darwin":
         flags += ["-undefined", "dynamic_lookup"]
     made = stamp()
@@ -185,7 +207,6 @@ def main() -> int:
                 (package / f"{unit}.py").write_text(joined(unit))
 
         def compile_unit(unit: str) -> None:
-            print(f"Compiling {', '.join(UNITS[unit]) or unit}", flush=True)
             source = f"polyarch/{unit}.{'py' if UNITS[unit] else 'pyx'}"
             cython = [sys.executable, "-m", "cython", "-3", *options, source]
             subprocess.run(cython, cwd=folder, check=True)
@@ -198,7 +219,19 @@ def main() -> int:
             (SOURCE / f"{unit}{SUFFIX}").unlink(missing_ok=True)
             shutil.copy(package / f"{unit}{SUFFIX}", SOURCE)
     (SOURCE / f"_made_from{SUFFIX}.txt").write_text(made)
-    return 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--optional", action="store_true", help="succeed even if nothing can be compiled")
+    optional = parser.parse_args().optional
+    made = SOURCE / f"_made_from{SUFFIX}.txt"
+    if is_current() and all(file.stat().st_mtime <= made.stat().st_mtime for file in HERE.glob("*.p*")):
+        return 0
+    made.unlink(missing_ok=True)
+    if obstacle := build():
+        print(f"polyarch: {obstacle}; using the Python kernel, which gives the same results", file=sys.stderr)
+    return 1 if obstacle and not optional else 0
 
 
 if __name__ == "__main__":

@@ -12,14 +12,16 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, Literal
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from polyarch import compiled
-from polyarch.core import Random
+from polyarch.core import Random, Record
+from polyarch.core.shapes import expression, shape_of
 
 compiled_kernel = pytest.mark.skipif(not compiled.is_current(), reason="there is none: make fast")
 
@@ -165,6 +167,28 @@ def test_both_kernels_measure_the_same_frames(kind: int, value: Any, name: str, 
 
     frame = (kind, name, "client", "put", value, 0, depth)
     assert _fast.frame_size(*frame) == in_python("runtimes.sim.sending").frame_size(*frame)
+
+
+class Point(Record):
+    x: Annotated[int, msgspec.Meta(ge=1, lt=3)]
+    name: Literal["a", "b"] | None
+
+
+@compiled_kernel
+@pytest.mark.parametrize(
+    "kind", [int, None, str | bool, Point, tuple[int, str], tuple[Point, ...], tuple[tuple[int, ...], ...]]
+)
+def test_both_kernels_accept_the_same_values_without_converting_them(kind: Any) -> None:
+    from polyarch import _fast
+
+    atoms: list[Any] = [None, True, 0, 1, 3, 1.0, "a", "c", (), (1,), ("a",), [1]]
+    items = [*atoms, *itertools.starmap(Point, itertools.product(atoms, repeat=2))]
+    tried = [*items, *itertools.product(items, repeat=2)]
+    shape, scope = shape_of(kind), {}
+    fits = eval(f"lambda value: {expression(shape, 'value', scope)}", scope)
+    verdicts = [_fast.fits(shape, value) for value in tried]
+    assert verdicts == [fits(value) for value in tried]
+    assert set(verdicts) == {True, False}
 
 
 @pytest.mark.parametrize("wanted", ["python", "compiled"])

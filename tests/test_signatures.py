@@ -43,7 +43,7 @@ class Table(Node):
 )
 def test_what_is_out_of_bounds_is_refused(name: str, arguments: tuple[Any, ...], wrong: str):
     method = schema_of(Table).methods[name]
-    assert method.shared
+    assert (method.shape is None) == (name == "spell")  # only msgspec checks patterns
     if not wrong:
         assert method.check(arguments)[: len(arguments)] == arguments
         return

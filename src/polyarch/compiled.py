@@ -21,13 +21,14 @@ SUFFIX = EXTENSION_SUFFIXES[0]
 
 UNITS = {
     "_fast": (),
-    "_core": ("core.randomness", "core.messages", "core.tasks", "core.env"),
+    "_core": ("core.randomness", "core.messages", "core.tasks", "core.env", "core.journal"),
     "_sim": (
         "runtimes.sim.events",
         "runtimes.sim.agenda",
         "runtimes.sim.host",
         "runtimes.sim.links",
         "runtimes.sim.threads",
+        "runtimes.sim.disk",
         "runtimes.sim.nodes",
         "runtimes.sim.sending",
         "runtimes.sim.kernel",

@@ -4,7 +4,7 @@ yet."""
 from __future__ import annotations
 
 import abc
-from collections.abc import Awaitable, Callable, Generator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 import msgspec
@@ -107,8 +107,8 @@ class Journal(Disk):
 class _Nothing:
     """What is done already."""
 
-    def __await__(self) -> Generator[Any, Any, None]:
-        yield from ()
+    def __await__(self) -> Any:
+        return iter(())
 
 
 _NOTHING = _Nothing()

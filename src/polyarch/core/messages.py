@@ -6,7 +6,7 @@ Each method's signature yields, once per class and before the first message:
 * a *check* of arguments on arrival: exact types pass at the speed of ``type(x) is int``; other values are
   converted by msgspec or rejected as ``BadArguments`` with msgspec's explanation.  Bounds are part of the
   type (``Annotated[int, msgspec.Meta(ge=1)]``) and cost one comparison;
-* whether a simulation can *share* the arguments (all are immutable) or must copy them.
+* the *shape* (``shapes.py``) of arguments that a simulation can share, because all of them are immutable.
 
 Awaiting the result of an rpc's stub yields ``(reference, method, arguments)`` to the code that drives the
 coroutine: that tuple is the whole interface between an author's code and a runtime.
@@ -15,19 +15,19 @@ coroutine: that tuple is the whole interface between an author's code and a runt
 from __future__ import annotations
 
 import dataclasses
-import enum
 import inspect
 import sys
 import types
 import typing
 from collections.abc import Callable, Coroutine, Generator, Iterator
-from typing import Any, Concatenate, ParamSpec, TypeVar, Union, overload
+from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 from zlib import crc32
 
 import msgspec
 
 from polyarch.core.bulk import mentions_bulk
 from polyarch.core.errors import BadArguments, Broken
+from polyarch.core.shapes import TUPLE, Shape, expression, shape_of
 from polyarch.core.wire import UNSENDABLE
 
 P = ParamSpec("P")
@@ -35,7 +35,7 @@ R = TypeVar("R")
 S = TypeVar("S")
 
 FOREVER_NS = 1 << 62
-"""The default timeout of calls, in seconds."""
+"""The timeout, in nanoseconds, of a call that has none."""
 
 
 def timeout_ns(seconds: float | None) -> int:
@@ -115,8 +115,6 @@ class Method:
     """One message of a node class."""
 
     __slots__ = (
-        "atom",
-        "atoms",
         "bulk",
         "check",
         "check_result",
@@ -129,8 +127,8 @@ class Method:
         "is_oneway",
         "name",
         "parameters",
-        "result_shared",
-        "shared",
+        "result_shape",
+        "shape",
         "siblings",
         "timeout_ns",
     )
@@ -165,16 +163,13 @@ class Method:
             raise TypeError(f"{owner.__name__}.{name}: parameter {missing[0]!r} needs a type: the schema")
         types_ = [hints[p.name] for p in self.parameters]
         where = f"{owner.__name__}.{name}"
-        self.check, self.invoke = _argument_check(where, self.parameters, types_, function)
-        self.shared = all(map(_immutable, types_))
         result = hints.get("return", type(None))
-        self.check_result = _value_check(where, result)
-        self.result_shared = _immutable(result)
-        plain = [t if t in _ATOMS else None for t in (*types_, result)]
-        self.atoms = None if None in plain[:-1] else tuple(plain[:-1])
-        """The types of its arguments, if comparing types is enough to check them."""
-        self.atom = plain[-1]
-        """The same for its result."""
+        shapes = tuple(map(shape_of, types_))
+        self.shape = None if None in shapes else (TUPLE, shapes)
+        """Arguments that have this shape need no conversion; None: they are always copied."""
+        self.result_shape = shape_of(result)
+        self.check, self.invoke = _argument_check(where, self.parameters, types_, shapes, function)
+        self.check_result = _value_check(where, result, self.result_shape)
         self.bulk = any(map(mentions_bulk, (*types_, result)))
         """Whether it can carry bulk data, which counts for more bytes than its encoding has."""
         self.foreign = name in ("http", "dns", "frame")
@@ -238,85 +233,6 @@ def _hints(function: Callable[..., Any], owner: type) -> dict[str, Any]:
 
 # -- what a type allows -----------------------------------------------------------------------------
 
-_ATOMS = (int, float, str, bytes, bool, type(None))
-
-
-def _immutable(t: Any, within: tuple[type, ...] = ()) -> bool:
-    """Whether values of this type can be shared between nodes without a copy."""
-    if t in _ATOMS or t is None or t in within:
-        return True
-    origin = typing.get_origin(t)
-    if origin in (Union, types.UnionType):
-        return all(_immutable(a, within) for a in typing.get_args(t))
-    if origin is tuple:
-        return all(a is Ellipsis or _immutable(a, within) for a in typing.get_args(t))
-    if origin is typing.Literal:
-        return True
-    if origin is typing.Annotated:
-        return _immutable(typing.get_args(t)[0], within)
-    if isinstance(t, type):
-        if issubclass(t, enum.Enum):
-            return True
-        if issubclass(t, msgspec.Struct):
-            return t.__struct_config__.frozen and all(
-                _immutable(f.type, (*within, t)) for f in msgspec.structs.fields(t)
-            )
-    return False
-
-
-def _exact_test(t: Any, value: str, names: dict[str, Any], within: tuple[type, ...] = ()) -> str | None:
-    """A Python expression that is true only if ``value`` has exactly type ``t``; None if there is no cheap
-    one.  Nested values are tested too, so a value that passes needs no conversion."""
-    if t in (None, type(None)):
-        return f"{value} is None"
-
-    def name(thing: Any) -> str:
-        names[label := f"T{len(names)}"] = thing
-        return label
-
-    def all_of(*parts: str | None) -> str | None:
-        return None if None in parts else "(" + " and ".join(typing.cast("tuple[str, ...]", parts)) + ")"
-
-    origin, arguments = typing.get_origin(t), typing.get_args(t)
-    if origin is typing.Annotated:
-        bounds = _bounds_test(value, arguments[1:])
-        return None if bounds is None else all_of(_exact_test(arguments[0], value, names, within), *bounds)
-    if origin in (Union, types.UnionType):
-        tests = [_exact_test(a, value, names, within) for a in arguments]
-        return None if None in tests else "(" + " or ".join(typing.cast("list[str]", tests)) + ")"
-    if origin is typing.Literal and all(type(a) is str for a in arguments):
-        return f"(type({value}) is str and {value} in {name(frozenset(arguments))})"
-    if origin is tuple and arguments[1:] == (Ellipsis,):
-        inner = _exact_test(arguments[0], f"x{len(within)}", names, within)
-        each = f"all([{inner} for x{len(within)} in {value}])"
-        return inner and f"(type({value}) is tuple and (not {value} or {each}))"
-    if origin is tuple:
-        items = [_exact_test(a, f"{value}[{i}]", names, within) for i, a in enumerate(arguments)]
-        return all_of(f"type({value}) is tuple", f"len({value}) == {len(arguments)}", *items)
-    if not isinstance(t, type) or t in within:
-        return None
-    if t in _ATOMS or issubclass(t, enum.Enum):
-        return f"type({value}) is {name(t)}"
-    if issubclass(t, msgspec.Struct) and _immutable(t):
-        fields = msgspec.structs.fields(t)
-        parts = [_exact_test(f.type, f"{value}.{f.name}", names, (*within, t)) for f in fields]
-        return all_of(f"type({value}) is {name(t)}", *parts)
-    return None
-
-
-_SIGNS = {"gt": ">", "ge": ">=", "lt": "<", "le": "<="}
-_OTHER_CONDITIONS = ("multiple_of", "pattern", "min_length", "max_length", "tz")
-
-
-def _bounds_test(value: str, annotations: tuple[Any, ...]) -> list[str] | None:
-    """Expressions that are true only within the bounds of ``Annotated[int, Meta(ge=1)]``; None if there are
-    other conditions, which msgspec must check."""
-    metas = [meta for meta in annotations if isinstance(meta, msgspec.Meta)]
-    if any(getattr(meta, name) is not None for meta in metas for name in _OTHER_CONDITIONS):
-        return None
-    bounds = [(sign, getattr(meta, name)) for meta in metas for name, sign in _SIGNS.items()]
-    return [f"{value} {sign} {bound!r}" for sign, bound in bounds if bound is not None]
-
 
 def _converter(where: str, t: Any) -> Callable[[Any], Any]:
     """Full validation and copy: encode and decode, as if the value had crossed the network."""
@@ -333,7 +249,11 @@ def _converter(where: str, t: Any) -> Callable[[Any], Any]:
 
 
 def _argument_check(
-    where: str, parameters: list[inspect.Parameter], types_: list[Any], function: Callable[..., Any]
+    where: str,
+    parameters: list[inspect.Parameter],
+    types_: list[Any],
+    shapes: tuple[Shape | None, ...],
+    function: Callable[..., Any],
 ) -> tuple[Callable[[Any], tuple[Any, ...]], Callable[[Any, Any], Any]]:
     """Two functions: ``check(arguments) -> arguments``, typed, or ``BadArguments``; and
     ``invoke(node, arguments)``, which checks them and calls the method in one step."""
@@ -357,7 +277,7 @@ def _argument_check(
         return tuple(converted) + tuple(defaults[len(arguments) :])
 
     scope: dict[str, Any] = {}
-    tests = [_exact_test(t, f"a{i}", scope) if _immutable(t) else None for i, t in enumerate(types_)]
+    tests = [None if s is None else expression(s, f"a{i}", scope) for i, s in enumerate(shapes)]
     scope |= {"explain": explain, "function": function}
     if None in tests:  # mutable arguments are always copied
         exec("def invoke(node, arguments):\n    return function(node, *explain(arguments))\n", scope)
@@ -384,7 +304,7 @@ def _argument_check(
     return scope["check"], scope["invoke"]
 
 
-def _value_check(where: str, t: Any) -> Callable[[Any], Any]:
+def _value_check(where: str, t: Any, shape: Shape | None) -> Callable[[Any], Any]:
     """``check(result) -> result``: typed, or ``Broken``, because the handler has run but its result does not
     match its signature."""
     convert = _converter(f"{where} result", t)
@@ -395,10 +315,10 @@ def _value_check(where: str, t: Any) -> Callable[[Any], Any]:
         except UNSENDABLE as error:
             raise Broken(f"{where} answered {value!r:.100}: {error}") from None
 
-    scope: dict[str, Any] = {"explain": explain}
-    test = _exact_test(t, "value", scope) if _immutable(t) else None
-    if test is None:
+    if shape is None:
         return explain
+    scope: dict[str, Any] = {"explain": explain}
+    test = expression(shape, "value", scope)
     exec(f"def check(value):\n    return value if {test} else explain(value)\n", scope)
     return typing.cast("Callable[[Any], Any]", scope["check"])
 

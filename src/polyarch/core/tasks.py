@@ -12,7 +12,6 @@ resumes a task, which runs on that event's stack up to its next await.
 
 from __future__ import annotations
 
-import abc
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from typing import Any, Generic, TypeVar
@@ -22,14 +21,14 @@ from polyarch.core.errors import Broken, Failure, Timeout, in_words
 T = TypeVar("T")
 
 
-class Suspension(abc.ABC):
-    """Something a coroutine can wait for."""
+class Suspension:
+    """Something a coroutine can wait for.  (No abstract base class: ``isinstance`` is slow for those.)"""
 
     __slots__ = ()
 
-    @abc.abstractmethod
     def suspend(self, task: Task) -> None:
         """Arrange that ``task`` is resumed (or thrown into) later."""
+        raise NotImplementedError
 
     def __await__(self) -> Generator[Any, Any, Any]:
         return (yield self)

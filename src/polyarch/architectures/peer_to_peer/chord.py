@@ -34,10 +34,10 @@ from polyarch.blocks.overlays.overlay import (
     NotAMember,
     Peer,
     figures,
-    first_from,
+    identifiers,
     ring_of,
 )
-from polyarch.blocks.overlays.ring import between, identifier, within
+from polyarch.blocks.overlays.ring import between, identifier, successor_index, within
 from polyarch.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -364,21 +364,19 @@ class Chord(Joining):
 
     def converge(self) -> None:
         """Start in the state that stabilisation leads to: the definitions of table I, from the whole ring."""
-        ring, n, at = self.ring, len(self.ring), first_from(self.ring, self.me.id)
+        ring, ids = self.ring, identifiers(self.ring)
+        n, at = len(ring), successor_index(ids, self.me.id)
         self.me = me = ring[at]
         self.predecessor = ring[at - 1] if n > 1 else None
         behind = ring[at + 1 : at + 1 + self.length]
-        self.set_successors(behind + ring[: min(self.length, n) - len(behind)])
+        self.successors = (behind + ring[: self.length - len(behind)])[: max(1, n - 1)]
+        self.neighbours_changed()
         fingers: list[Peer] = []
-        steps = n  # around the ring to the last finger, as the next one is not behind it
         for i in range(self.bits):
             start = (me.id + (1 << self.bits >> i + 1)) & ((1 << self.bits) - 1)
             if within(start, me.id, self.successors[0].id):
                 break
-            part = (at, min(n, at + steps)) if start > me.id else (0, at + steps - n)
-            finger = first_from(ring, start, *part) % n
-            steps = (finger - at) % n
-            fingers.append(ring[finger])
+            fingers.append(ring[successor_index(ids, start)])
         self.fingers = tuple(fingers)
 
     def known(self) -> dict[Peer, None]:

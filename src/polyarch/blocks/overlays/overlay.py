@@ -4,6 +4,7 @@ another one if it does not answer, and the metrics by which overlays are compare
 from __future__ import annotations
 
 import abc
+from array import array
 from bisect import bisect_left
 from collections.abc import Sequence
 from operator import attrgetter
@@ -53,7 +54,23 @@ def ring_of(addresses: Sequence[str], bits: int) -> tuple[Peer, ...]:
 def first_from(ring: Sequence[Peer], id: int, low: int = 0, high: int | None = None) -> int:
     """The index of the first node of a ring (``ring_of``) whose identifier is at least ``id``; the ring's
     length if there is none.  ``low``, ``high``: the range to search."""
-    return bisect_left(ring, id, low, high, key=_id)
+    return bisect_left(identifiers(ring), id, low, high)
+
+
+_packed: tuple[Sequence[Peer], Sequence[int]] = ((), ())
+
+
+def identifiers(ring: Sequence[Peer]) -> Sequence[int]:
+    """The identifiers of a ring, side by side in memory: searching a million peers otherwise costs three
+    cache misses per step.  Those of the latest ring are kept, because all its peers ask for them."""
+    global _packed
+    known, ids = _packed
+    if known is not ring:
+        ids = list(map(_id, ring))
+        if max(ids, default=0) < 1 << 64:
+            ids = array("Q", ids)
+        _packed = ring, ids
+    return ids
 
 
 _id = attrgetter("id")

@@ -41,11 +41,11 @@ class Until(Suspension):
 
 def on_wake(event: tuple[Any, ...]) -> None:
     """A sleep ends."""
-    env = event[1]
+    env, task = event[1], event[2]
     if env.up:
         if env.process.answer_ns:
             env.process.occupy(env.process.answer_ns)
-        event[2].resume(None)
+        task.resume(None)
     else:
         env.kernel.held(env, event)
 

@@ -60,7 +60,10 @@ class SimProcess(Host):
     @property
     def unsynced(self) -> bool:
         """Whether a crash would lose written data."""
-        return any(env._disk is not None and env._disk.unsynced for env in self.envs)
+        for env in self.envs:  # noqa: SIM110 - `check` asks every 2 ms, and a generator doubles the cost
+            if env._disk is not None and env._disk.unsynced:
+                return True
+        return False
 
 
 class SimEnv(Env):

@@ -170,7 +170,9 @@ class LinkEnv(SimEnv):
         back = caller.env
         now = kernel.now
         arrivals: tuple[int, ...] = (now,)
-        arrive = on_answer_arrival if back.process.answer_ns else on_deep_answer
+        arrive = (
+            on_answer_arrival if back.process.answer_ns else on_deep_answer if kernel.detailed else on_answer
+        )
         if back.process.site is not self.process.site:
             if kernel.detailed:
                 operation = caller.operation
