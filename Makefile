@@ -108,7 +108,7 @@ programs:
 
 docs: $(INSTALLED_DOCS)
 	$(BIN)/python docs/pages.py out/site-source
-	$(BIN)/python -m sphinx -q -W --keep-going out/site-source out/site
+	POLYARCH_KERNEL=python $(BIN)/python -m sphinx -q -W --keep-going out/site-source out/site
 	$(BIN)/python -m pytest -n 2 -m docs tests/cli
 	@echo "out/site/index.html"
 

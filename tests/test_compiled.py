@@ -74,6 +74,9 @@ def test_a_kernel_made_from_other_files_is_not_used(tmp_path: Path) -> None:
         shutil.copy(compiled.SOURCE / file, tmp_path / file)
     assert not compiled.is_current(tmp_path)
     (tmp_path / f"_made_from{compiled.SUFFIX}.txt").write_text(compiled.stamp(tmp_path))
+    assert not compiled.is_current(tmp_path), "its libraries are missing"
+    for unit in compiled.UNITS:
+        (tmp_path / f"{unit}{compiled.SUFFIX}").touch()
     assert compiled.is_current(tmp_path)
     with (tmp_path / "core/tasks.py").open("a") as file:
         file.write("\n")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import importlib
 import inspect
+import types
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -204,8 +205,10 @@ def test_a_module_says_what_it_is_for_and_its_public_names_do_too(path: Path) ->
     parts = path.relative_to(SOURCE.parent).with_suffix("").parts
     name = ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
     if compiled.kernel() == "compiled" and name in compiled.Finder.unit_of:
-        pytest.skip("compiled modules have no docstrings")
-    module = importlib.import_module(name)
+        module = types.ModuleType(name)  # from its file: a compiled unit joins several modules
+        exec(path.read_text(), vars(module))
+    else:
+        module = importlib.import_module(name)
     assert module.__doc__, f"{path}: begin with a docstring"
     for name, thing in vars(module).items():
         own = getattr(thing, "__module__", "") == module.__name__ and "laws" not in parts[:2]

@@ -49,7 +49,8 @@ def stamp(source: Path = SOURCE) -> str:
 def is_current(source: Path = SOURCE) -> bool:
     """Whether there is a compiled kernel that was built from the current files for this Python."""
     made = source / f"_made_from{SUFFIX}.txt"
-    return made.exists() and made.read_text() == stamp(source)
+    files = [made, *(source / f"{unit}{SUFFIX}" for unit in UNITS)]  # an export leaves the libraries out
+    return all(file.exists() for file in files) and made.read_text() == stamp(source)
 
 
 class Finder:
