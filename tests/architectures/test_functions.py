@@ -59,7 +59,7 @@ def test_requests_that_come_at_once_get_processes_of_their_own_up_to_the_limit()
     for most, concurrency in ((3, 1), (2, 4), (20, 1)):
         cold, busy = simulated(experiment, most=most, concurrency=concurrency)
         assert len(busy) - 1 == min(9, most * concurrency)
-        assert cold == min(9, most * concurrency)
+        assert cold == 9, "requests that were queued behind others have waited for the start too"
 
 
 def test_more_requests_than_may_wait_are_refused() -> None:
@@ -139,6 +139,53 @@ def test_some_processes_always_run_if_that_is_wanted() -> None:
 
     assert simulated(experiment, least=2, keep=1.0) == 0
     assert simulated(experiment, least=0, keep=1.0) == 2
+
+
+def test_permanent_processes_survive_expiring_together_and_are_replaced() -> None:
+    async def experiment(x: Experimenter) -> None:
+        await settle(x.client.block(5.0))  # its process is killed
+        await x.sleep(5.0)
+        await gather(*(x.client.block(0.1) for _ in range(2)))
+        assert (await tally(x)).cold == 0
+        await gather(*(x.client.block(0.6) for _ in range(4)))
+        await gather(*(x.client.block(0.1) for _ in range(4)))
+        paid = (await tally(x)).paid
+        await x.sleep(5.0)
+        assert (await tally(x)).paid == paid, "none had to be started again"
+
+    simulated(experiment, least=2, keep=1.0, limit=1.0)
+
+
+def test_a_process_that_is_being_killed_gets_no_more_requests() -> None:
+    run = pa.run("functions", concurrency=8, limit=0.012, most=1, rate=200, duration=1)
+    assert all(verdict.holds for verdict in run.verdicts)
+
+
+def test_attempts_to_start_processes_do_not_multiply(monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts: list[float] = []
+    grow = Gateway.grow
+
+    async def counted(self: Gateway) -> None:
+        attempts.append(self.now)
+        await grow(self)
+
+    async def experiment(x: Experimenter) -> None:
+        await x.control.crash("function-1")
+        await x.control.crash("function-2")
+        await gather(*(x.client.block(0.5) for _ in range(3)))
+
+    monkeypatch.setattr(Gateway, "grow", counted)
+    simulated(experiment, most=3)
+    assert len(attempts) < 40
+
+
+def test_clients_cannot_reach_the_runtime_api() -> None:
+    theft = Request("GET", "/2018-06-01/runtime/invocation/next")
+
+    async def experiment(x: Experimenter) -> None:
+        assert (await x.at("gateway-0", Http).http(theft)).status == 403
+
+    simulated(experiment)
 
 
 @pytest.mark.parametrize("flow", ["client", "function", "chain"])

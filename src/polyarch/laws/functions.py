@@ -1,5 +1,4 @@
-"""Laws of functions: cold starts, processes at a time, and who pays for waiting; and of servers that are
-split."""
+"""Laws of functions: cold starts, processes at a time, and who pays for waiting."""
 
 from __future__ import annotations
 
@@ -21,6 +20,12 @@ async def pauses(x: Experimenter, iat: float, calls: int) -> dict[str, float]:
         await x.client.increment(1)
     told = await x.at("gateway-0", Gateway).tally()
     return {"cold starts": told.cold / calls, "idle minutes": (told.held - told.paid) / 60 / calls}
+
+
+def renewals(iat: float, tau: float) -> dict[str, Expected]:
+    """A call starts cold if the pause before it was longer than the keep-alive."""
+    cold = exp(-tau / iat)
+    return {"cold starts": within(cold, 0.01), "idle minutes": relative(iat * (1 - cold), 0.03)}
 
 
 async def at_once(x: Experimenter, rate: float, seconds: float, service: str, calls: int) -> dict[str, float]:
@@ -106,10 +111,7 @@ LAWS = (
     Law("FA-01", "functions",
         "Share of cold starts: exp(-tau / a), for a mean time a between calls and a keep-alive of tau",
         "renewal theory; keep-alive of 10 and 20 min: Shahrad et al., USENIX ATC 2020 (FA-03)", COMPUTED,
-        lambda iat, tau: {
-            "cold starts": within(exp(-tau / iat), 0.01),
-            "idle minutes": relative(iat * (1 - exp(-tau / iat)), 0.03),
-        },
+        renewals,
         simulated(lambda tau: Functions(keep=60 * tau), pauses),
         at=[{"iat": iat, "tau": tau, "calls": 10_000}
             for iat, tau in ((15.0, 10.0), (60.0, 10.0), (60.0, 20.0), (60.0, 60.0))],
@@ -120,6 +122,15 @@ LAWS = (
         },
         seeds=2,
         note="Poisson arrivals, short calls.  Idle: kept for nothing after a call"),
+    Law("FA-03", "functions",
+        "With the providers' keep-alive, most hourly calls start cold, and hardly any that come each minute",
+        "renewal theory, with inputs from Shahrad et al., USENIX ATC 2020", COMPUTED,
+        renewals,
+        simulated(lambda tau: Functions(keep=60 * tau), pauses),
+        at=[{"iat": iat, "tau": tau, "calls": 10_000} for iat in (60.0, 1.0) for tau in (10.0, 20.0)],
+        seeds=2,
+        note="FA-01 for a keep-alive of 10 min (AWS) and 20 min (Azure).  The paper's hybrid policy is not "
+        "measured"),
     Law("FA-04", "functions",
         "With a process for each request, as many are busy as in M/G/infinity: Poisson, whatever calls take",
         "standard (M/G/infinity is insensitive to the distribution of service times)", COMPUTED,

@@ -40,7 +40,7 @@ class Tally(Record):
 
     requests: int
     cold: int
-    """Requests that waited for a process to start, and were its first ones."""
+    """Requests that waited for a process to start."""
     refused: int
     seconds: float
     """Seconds since they were deployed."""

@@ -22,10 +22,10 @@ from polyarch.core import (
 )
 from polyarch.jobs.compute import Compute
 
+API = "/2018-06-01/runtime/"
+"""Prefix of the paths of AWS Lambda's Runtime API; all others are the function's."""
 RETRY = 0.1
 """Seconds between two attempts to start a process."""
-_STOPPED = -1
-"""Marks a stopped instance, in place of its ``turns``."""
 
 
 class Code(Http):
@@ -40,12 +40,15 @@ class Code(Http):
 class Instance:
     """A process that runs the code."""
 
-    __slots__ = ("address", "began", "since", "turns", "under_way")
+    __slots__ = ("address", "began", "ready", "since", "stopped", "turns", "under_way")
 
-    def __init__(self, address: str, began: float) -> None:
+    def __init__(self, address: str, began: float, ready: float) -> None:
         self.address = address
         self.began = began
         """When it was started."""
+        self.ready = ready
+        """When its start was complete: requests that arrived earlier have waited for it."""
+        self.stopped = False
         self.under_way = 0
         """Number of its current requests."""
         self.since = began
@@ -72,12 +75,14 @@ class Gateway(Http):
         self.began = self.now
         self.free: list[Instance] = []
         """Instances that can take a request, the most recently used last."""
-        self.waiting: deque[tuple[Future[tuple[Instance, bool]], Asker]] = deque()
+        self.waiting: deque[tuple[Future[Instance], Asker]] = deque()
         """Queued requests and their senders."""
         self.pace = Pace()
         """Estimated duration of a request in seconds."""
         self.instances: list[Instance] = []
         self.starting = 0
+        self.retrying = False
+        """Whether a start has failed, and the next attempt is scheduled."""
         self.requests = self.refused = self.under_way = 0
         self.paid = self.held = 0.0
         self.latencies: dict[bool, list[float]] = {True: [], False: []}
@@ -90,6 +95,8 @@ class Gateway(Http):
     # -- a request ------------------------------------------------------------------------------------------
 
     async def http(self, request: Request) -> Response:
+        if request.target.startswith(API):  # a client could take the requests of others, and answer them
+            return Response(403, b'{"error": "refused", "detail": "only handlers may use the Runtime API"}')
         for _ in range(self.steps):
             response = await self.call(request)
             if response.status >= 400:
@@ -101,7 +108,7 @@ class Gateway(Http):
         came = self.now
         self.requests += 1
         while True:
-            instance, cold = await self.obtain()
+            instance = await self.obtain()
             begun = self.now
             try:
                 response = await self.at(instance.address, Http, timeout=self.limit).http(request)
@@ -113,21 +120,21 @@ class Gateway(Http):
                     raise Timeout(f"the function took longer than {self.limit:g} s, and was killed") from None
                 raise
             else:
-                self.latencies[cold].append(self.now - came)
+                self.latencies[came < instance.ready].append(self.now - came)
                 self.pace.learn(self.now - begun)
                 self.release(instance)
                 return response
 
-    async def obtain(self) -> tuple[Instance, bool]:
-        """An instance with free capacity, and whether it was started for this request; ``Overloaded`` if the
-        queue is full, or if the answer would be too late when its turn comes."""
+    async def obtain(self) -> Instance:
+        """An instance with free capacity; ``Overloaded`` if the queue is full, or if the answer would be too
+        late when its turn comes."""
         sender = await asker()
         if self.free:
-            return self.give(self.free[-1]), False
+            return self.give(self.free[-1])
         if len(self.waiting) >= self.queue + (self.most - len(self.instances)) * self.concurrency:
             self.refused += 1
             raise Overloaded(f"{len(self.waiting)} requests are already waiting for a process")
-        turn: Future[tuple[Instance, bool]] = self.future()
+        turn: Future[Instance] = self.future()
         self.waiting.append((turn, sender))
         self.start_more()
         return await turn
@@ -145,14 +152,16 @@ class Gateway(Http):
     def release(self, instance: Instance) -> None:
         """A request of an instance has ended."""
         self.count(-1)
+        if instance.stopped:  # another of its requests failed while this answer was under way
+            return
         if instance.under_way == self.concurrency:
             self.free.append(instance)
         instance.under_way -= 1
         if not instance.under_way:
             self.pay(self.now - instance.since)
-        self.offer(instance, cold=False)
+        self.offer(instance)
 
-    def offer(self, instance: Instance, *, cold: bool) -> None:
+    def offer(self, instance: Instance) -> None:
         """Let an instance take queued requests, or become idle."""
         while self.waiting and instance.under_way < self.concurrency:
             turn, sender = self.waiting.popleft()
@@ -160,7 +169,7 @@ class Gateway(Http):
                 self.refused += 1
                 turn.fail(Overloaded("too little time is left for it"))
             else:
-                turn.set((self.give(instance), cold))
+                turn.set(self.give(instance))
         if not instance.under_way:
             instance.turns += 1
             self.after(self.keep, self.expire, instance, instance.turns)
@@ -168,10 +177,15 @@ class Gateway(Http):
     # -- processes ------------------------------------------------------------------------------------------
 
     def start_more(self) -> None:
-        """Start as many processes as the queued requests need."""
-        needed = -(-len(self.waiting) // self.concurrency) - self.starting
-        for _ in range(min(needed, self.most - len(self.instances) - self.starting)):
+        """Start as many processes as the queued requests need, and replace permanent ones."""
+        needed = max(-(-len(self.waiting) // self.concurrency), self.least - len(self.instances))
+        for _ in range(min(needed, self.most - len(self.instances)) - self.starting):
             self.spawn(self.grow())
+
+    def retry(self) -> None:
+        """Repeat the starts that have failed."""
+        self.retrying = False
+        self.start_more()
 
     async def grow(self) -> None:
         """Start a process."""
@@ -184,33 +198,35 @@ class Gateway(Http):
                 while self.waiting:
                     turn, _ = self.waiting.popleft()
                     turn.fail(Overloaded(f"no process can be started: {failure.detail}"))
-            self.after(RETRY, self.start_more)
+            if not self.retrying:  # with a timer for each failure, attempts would multiply
+                self.retrying = True
+                self.after(RETRY, self.retry)
             return
         finally:
             self.starting -= 1
         self.pay(self.now - began)
-        instance = Instance(address, began)
+        instance = Instance(address, began, self.now)
         self.instances.append(instance)
         self.free.append(instance)
-        self.offer(instance, cold=True)
+        self.offer(instance)
 
     async def expire(self, instance: Instance, turns: int) -> None:
         """Stop an instance that has been idle for long enough."""
-        idle = instance.turns == turns and not instance.under_way
-        if idle and len(self.instances) > self.least:
+        idle = instance.turns == turns and not instance.under_way and not instance.stopped
+        if idle and sum(not one.stopped for one in self.instances) > self.least:
             await self.stop(instance)
 
     async def lose(self, instance: Instance) -> None:
         """A request got no answer: stop its process, including its other requests."""
         self.count(-1)
         instance.under_way -= 1
-        if instance.turns != _STOPPED:  # otherwise another request has already failed in the same way
+        if not instance.stopped:  # otherwise another request has already failed in the same way
             self.pay(self.now - instance.since)
             await self.stop(instance)
 
     async def stop(self, instance: Instance) -> None:
         """Stop a process; others may be started in its place."""
-        instance.turns = _STOPPED
+        instance.stopped = True
         if instance in self.free:
             self.free.remove(instance)
         try:

@@ -21,12 +21,9 @@ from typing import Any
 
 import msgspec
 
-from polyarch.architectures.services.functions.gateway import Code
+from polyarch.architectures.services.functions.gateway import API, Code
 from polyarch.components.declared import LambdaHandler
 from polyarch.core import Future, Request, Response, rpc
-
-API = "/2018-06-01/runtime/"
-"""Prefix of the Runtime API's paths; all others are the function's."""
 
 
 class LambdaFunction(Code):
