@@ -64,6 +64,11 @@ def test_a_program_gets_no_more_memory_than_it_may_have() -> None:
     assert int.from_bytes(ran(body, memory=10 * 65536).output, "little") == 10
 
 
+def test_asking_for_a_missing_record_costs_as_much_as_any_call_of_the_host() -> None:
+    body = "(drop (call $record (i32.const 0) (i32.const 0) (i32.const 0)))"
+    assert ran(body).instructions == ran(body, records=(b"there",)).instructions
+
+
 def test_calls_without_end_are_stopped() -> None:
     text = '(module (memory (export "memory") 1) (func $f (export "main") (call $f) (call $f)))'
     assert run(assemble(text), "main").stopped

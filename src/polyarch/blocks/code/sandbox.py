@@ -40,7 +40,7 @@ _CALL = 50_000
 _BLOCK = 64
 """Memory is transferred in blocks of this many bytes; only changed blocks are sent."""
 _PAGE = 4096
-"""Zeros to compare with: most blocks have not changed."""
+"""Memory is first compared in pages of this many bytes, because most have not changed."""
 
 
 class Limits(Record):
@@ -74,7 +74,7 @@ class Ran(Record):
     stopped: str = ""
     """Why it was stopped or rejected; empty if it ended by itself or moves."""
     image: Image | None = None
-    """Whether it asks to continue elsewhere."""
+    """Its state, if it asks to continue elsewhere."""
 
     @property
     def seconds(self) -> float:
@@ -108,7 +108,7 @@ def _engine() -> Any:
     config.parallel_compilation = False  # threads would not survive a fork
     for feature in _LEFT_OUT:
         setattr(config, f"wasm_{feature}", False)
-    for kept in _program, _types:  # wasmtime's objects cannot be deleted while Python shuts down
+    for kept in _engine, _program, _types:  # wasmtime's objects cannot be deleted while Python shuts down
         atexit.register(kept.cache_clear)
     return wasmtime.Engine(config)
 
@@ -187,7 +187,10 @@ class _Host:
         return self.give(self.given, at, most)
 
     def record(self, number: int, at: int, most: int) -> int:
-        return self.give(self.records[number], at, most) if 0 <= number < len(self.records) else -1
+        if 0 <= number < len(self.records):
+            return self.give(self.records[number], at, most)
+        self.memory(0)  # the call is charged in any case
+        return -1
 
     def write(self, at: int, length: int) -> None:
         at, length = at & _UNSIGNED, length & _UNSIGNED
@@ -324,7 +327,7 @@ def _pointers(*addresses: int) -> bytes:
 
 def _changed(before: bytes, after: bytes) -> Image:
     """The blocks of a memory that have changed; adjacent ones are joined."""
-    blocks = list[tuple[int, bytes]]()
+    blocks = list[tuple[int, bytearray]]()
     empty = bytes(_BLOCK)
     pages = (at for at in range(0, len(after), _PAGE) if after[at : at + _PAGE] != before[at : at + _PAGE])
     for at in (at for page in pages for at in range(page, page + _PAGE, _BLOCK)):
@@ -332,10 +335,10 @@ def _changed(before: bytes, after: bytes) -> Image:
         if block == (before[at : at + _BLOCK] or empty):
             continue
         if blocks and blocks[-1][0] + len(blocks[-1][1]) == at:
-            blocks[-1] = (blocks[-1][0], blocks[-1][1] + block)
+            blocks[-1][1].extend(block)
         else:
-            blocks.append((at, block))
-    return Image(len(after), tuple(blocks))
+            blocks.append((at, bytearray(block)))
+    return Image(len(after), tuple((at, bytes(data)) for at, data in blocks))
 
 
 class Sandbox:
