@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+import polyarch as pa
 from polyarch.architectures.shared_work.map_reduce import MapReduce
 from polyarch.architectures.shared_work.volunteers import Volunteers
 from polyarch.core import Architecture
@@ -54,6 +55,24 @@ def test_one_liar_changes_nothing_if_two_have_to_agree_but_two_do_and_spot_check
     assert counted(Volunteers(nodes=6, liars=1, quorum=1))[0] != truth
     assert counted(Volunteers(nodes=6, liars=5, quorum=2))[0] != truth
     assert counted(Volunteers(nodes=6, liars=5, quorum=1, checks=1.0))[0] == truth
+
+
+def test_a_result_from_before_a_restart_is_not_taken_for_that_of_a_new_piece() -> None:
+    async def experiment(x: Experimenter) -> Any:
+        x.spawn(x.client.count(1, 1, 500, 1.0))
+        await x.sleep(0.8)
+        await x.control.crash("project-0")
+        await x.control.restart("project-0")
+        return await x.client.count(3, 1, 500, 1.0)
+
+    made = Volunteers(nodes=2, spread="deterministic")
+    assert SimSession(made, seed=2).perform(experiment) == right(3, 1, 500)
+
+
+@pytest.mark.parametrize("name", ["volunteers", "map_reduce"])
+def test_more_slow_workers_than_workers_are_refused(name: str) -> None:
+    with pytest.raises(ValueError, match="more than the 3"):
+        pa.run(name, nodes=3, slow=4)
 
 
 @pytest.mark.local

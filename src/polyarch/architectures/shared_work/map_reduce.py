@@ -91,10 +91,13 @@ class Master(Words):
     backup: float
 
     async def start(self) -> None:
-        units: Units[Map | Reduce, Outcome] = Units(deadline=self.deadline, backup=self.backup or inf)
+        incarnation = await self.incarnation()
+        units: Units[Map | Reduce, Outcome] = Units(
+            deadline=self.deadline, backup=self.backup or inf, incarnation=incarnation
+        )
         self.desk = Desk(self, units)
         self.code = assemble(COUNT_WORDS)
-        self.jobs = await self.incarnation() << 20
+        self.jobs = incarnation << 32
 
     async def count(
         self, text: int, pieces: int = 10, length: int = 2000, work: float = 0.0
@@ -219,6 +222,9 @@ class MapReduce(Architecture):
     slow: int = parameter(0, "number of slow workers", least=0)
     slowness: float = parameter(10.0, "factor by which slow workers take longer", least=1)
     spread: Distribution = parameter("exponential", "distribution of the duration of pieces")
+
+    def unsupported(self, job: type) -> str | None:
+        return f"--slow {self.slow} is more than the {self.nodes} workers" if self.slow > self.nodes else None
 
     def build(self, system: System) -> None:
         master = Master(reducers=self.reducers, deadline=self.deadline, backup=self.backup)

@@ -52,11 +52,17 @@ class Units(Generic[T, R]):
     """Assigns units to workers, and decides which results are accepted."""
 
     def __init__(
-        self, *, quorum: int = 1, copies: int = 1, deadline: float = inf, backup: float = inf
+        self,
+        *,
+        quorum: int = 1,
+        copies: int = 1,
+        deadline: float = inf,
+        backup: float = inf,
+        incarnation: int = 0,
     ) -> None:
         """``quorum``: the number of results that must match; ``copies``: workers that get a unit at once, if
         more; ``deadline``: seconds; ``backup``: the multiple of the mean duration after which another worker
-        gets the unit too."""
+        gets the unit too; ``incarnation``: of the node, because results may arrive after its restart."""
         self.quorum = quorum
         self.copies = max(copies, quorum)
         self.deadline = deadline
@@ -68,12 +74,14 @@ class Units(Generic[T, R]):
         self.banned: set[str] = set()
         self.means: dict[type, float] = {}
         """Mean seconds per unit, by kind of task."""
-        self.added = self.given = self.accepted = 0
+        self.last = incarnation << 32
+        """The number of the last unit."""
+        self.given = self.accepted = 0
 
     def add(self, task: T, accept: Callable[[R], None]) -> None:
         """Add a task."""
-        self.added += 1
-        unit = self.open[self.added] = Unit(self.added, task, accept)
+        self.last += 1
+        unit = self.open[self.last] = Unit(self.last, task, accept)
         self._queue(unit, self.copies)
 
     def take(self, worker: str, now: float) -> Unit[T, R] | None:

@@ -83,7 +83,11 @@ class Project(Words, Web):
 
     async def start(self) -> None:
         units: Units[tuple[bytes, float], bytes] = Units(
-            quorum=self.quorum, copies=self.copies, deadline=self.deadline, backup=self.backup or float("inf")
+            quorum=self.quorum,
+            copies=self.copies,
+            deadline=self.deadline,
+            backup=self.backup or float("inf"),
+            incarnation=await self.incarnation(),
         )
         self.desk = Desk(self, units)
         self.sandbox = Sandbox(self, LIMITS)
@@ -203,6 +207,8 @@ class Volunteers(Architecture):
     def unsupported(self, job: type) -> str | None:
         if max(self.quorum, self.copies) > self.nodes:
             return f"{self.nodes} volunteers cannot give {max(self.quorum, self.copies)} results"
+        if self.liars + self.slow > self.nodes:
+            return f"--liars {self.liars} and --slow {self.slow} are more than the {self.nodes} volunteers"
         return None
 
     def build(self, system: System) -> None:
