@@ -8,7 +8,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.architectures.shared_work.ring_reduce import RingMachine
-from polyarch.blocks.shared_work.vectors import Numbers, joined, written
+from polyarch.blocks.shared_work.vectors import Adder, Numbers, joined, written
 from polyarch.core import Bulk, Refused
 from polyarch.jobs.reduce import Progression
 
@@ -55,11 +55,25 @@ def test_a_machine_that_adds_nothing_is_found(monkeypatch: pytest.MonkeyPatch) -
 @BOTH
 def test_lost_messages_are_sent_again_and_a_dead_machine_ends_a_sum(name: str) -> None:
     lossy = pa.run(name, "reduce", nodes=4, size=0.01, duration=6, faults=["loss:5%@0-5"])
-    assert (lossy.operations.failed, lossy.exit_code) == (0, 0)
+    assert (lossy.operations.lost, lossy.exit_code) == (0, 0)
     role = "worker" if name == "server_reduce" else "machine"
     crash = pa.run(name, "reduce", nodes=4, size=0.01, duration=4, faults=[f"crash:{role}-1@1-2"])
     assert crash.operations.lost > 0
     assert crash.exit_code == 0
+
+
+@BOTH
+def test_vectors_are_not_kept_after_their_sum(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    kept: list[int] = []
+    box = Adder.box
+
+    def counted(self: Adder, *key: Any) -> Any:
+        kept.append(len(self.boxes))
+        return box(self, *key)
+
+    monkeypatch.setattr(Adder, "box", counted)
+    pa.run(name, "reduce", nodes=3, duration=1)
+    assert max(kept) <= 3
 
 
 @pytest.mark.local

@@ -38,7 +38,8 @@ class Server(Adder):
         boxes[place].set(numbers)
         if all(box.done for box in boxes):
             total = functools.reduce(operator.add, [await box for box in boxes])
-            for worker in self.machines:
+            for i, worker in enumerate(self.machines):
+                self.boxes.pop((part, i), None)
                 self.push(worker, part, 0, total)
 
 

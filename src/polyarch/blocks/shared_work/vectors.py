@@ -13,7 +13,7 @@ from array import array
 from itertools import pairwise
 from typing import Any
 
-from polyarch.core import Bulk, Failure, Future, Node, Record, Refused, first, gather, rpc
+from polyarch.core import Bulk, Failure, Future, Node, Record, Refused, Task, Timeout, first, gather, rpc
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.reduce import WIDTH, Progression, Sum, Summing, Sums, vector_of
 
@@ -21,6 +21,8 @@ LINK: dict[str, Any] = {"up": 125e6, "down": 125e6}
 """Bandwidth of each machine's link in bytes per second: 1 Gbit/s."""
 SLICE = 1_000_000
 """Maximum length of a slice."""
+KEPT = 100
+"""Number of sums whose outcome a machine remembers."""
 SLOWEST = 1e6
 """Minimum bandwidth in bytes per second: a slower transfer is considered lost and is repeated."""
 
@@ -86,6 +88,11 @@ class Slice(Record, array_like=True, frozen=True):
     """Length of the whole vectors."""
 
 
+def step_timeout(machines: int, length: int) -> float:
+    """Seconds that a machine waits for the numbers of another one before it gives up the sum."""
+    return 4.0 + 8 * machines * length * WIDTH / SLOWEST
+
+
 class Adder(Node):
     """A machine that receives numbers from others, and sends them some."""
 
@@ -96,16 +103,17 @@ class Adder(Node):
         self.boxes: dict[tuple[Slice, int], Future[Numbers]] = {}
         """Received or expected numbers, by slice and step of the algorithm."""
 
-    def patience(self, part: Slice) -> float:
-        """Seconds after which a sum is given up."""
-        return 4.0 + 8 * len(self.machines) * part.length * WIDTH / SLOWEST
-
     def box(self, part: Slice, place: int) -> Future[Numbers]:
-        """The future for numbers that will arrive; deleted when it is no longer needed."""
+        """The future for numbers that will arrive; deleted when they are used, or the sum is given up."""
         if (part, place) not in self.boxes:
             self.boxes[part, place] = self.future()
-            self.after(self.patience(part), self.boxes.pop, (part, place), None)
+            self.after(step_timeout(len(self.machines), part.length), self.give_up, part, place)
         return self.boxes[part, place]
+
+    def give_up(self, part: Slice, place: int) -> None:
+        """Stop waiting for numbers, or drop those that were not used."""
+        if box := self.boxes.pop((part, place), None):
+            box.fail(Refused(f"{self.address} did not receive the numbers of another machine in time"))
 
     @rpc
     async def take(self, part: Slice, place: int, numbers: Numbers) -> None:
@@ -115,7 +123,7 @@ class Adder(Node):
 
     def push(self, target: str, part: Slice, place: int, numbers: Numbers) -> None:
         """Send numbers to another machine, and retry until it has them."""
-        patience = self.patience(part)
+        patience = step_timeout(len(self.machines), part.length)
         there, until = self.at(target, Adder, timeout=patience / 4), self.now + patience
         pauses = backoff(0.1, patience / 4)
         self.spawn(retry(self, lambda: there.take(part, place, numbers), Failure, until=until, pauses=pauses))
@@ -124,7 +132,10 @@ class Adder(Node):
 class Machine(Adder):
     """A machine that has a vector."""
 
-    timeout = None
+    async def start(self) -> None:
+        await super().start()
+        self.sums: dict[tuple[int, int], Task] = {}
+        """The latest sums, by number and length."""
 
     async def sum_up(self, part: Slice, own: Numbers) -> Numbers:
         """The sum of a slice over all vectors; ``own`` is this machine's part."""
@@ -132,11 +143,22 @@ class Machine(Adder):
 
     async def arrival(self, part: Slice, place: int) -> Numbers:
         """Wait for numbers from another machine."""
-        return await self.box(part, place).within(self.patience(part))
+        numbers = await self.box(part, place)
+        self.boxes.pop((part, place), None)
+        return numbers
 
     @rpc
     async def contribute(self, number: int, length: int) -> Sum:
-        """Take part in a sum, and return when this machine has the result."""
+        """Take part in a sum, and return when this machine has the result.  The call may be repeated."""
+        if (number, length) not in self.sums:
+            if len(self.sums) == KEPT:
+                del self.sums[next(iter(self.sums))]
+            self.sums[number, length] = self.spawn(self.take_part(number, length))
+        result: Sum = await self.sums[number, length]
+        return result
+
+    async def take_part(self, number: int, length: int) -> Sum:
+        """Sum all slices, and verify the bytes of the result."""
         began, mine = self.now, vector_of(self.machines.index(self.address), number)
         data = self.bulk("", length * WIDTH, lambda: written(mine, length))
         slices = Numbers(mine, data).cut(-(-length // SLICE))
@@ -161,8 +183,15 @@ class SummingClient(Summing):
             await self.busy
         self.busy = done = self.future()
         try:
-            asked = [self.at(machine, Machine).contribute(number, length) for machine in self.machines]
+            asked = [self.ask(machine, number, length) for machine in self.machines]
             return Sums(number, tuple(await first(len(asked), *asked)))
         finally:
             self.busy = None
             done.set(None)
+
+    async def ask(self, machine: str, number: int, length: int) -> Sum:
+        """A machine's result.  The request is repeated, because a lost answer would block all later sums."""
+        n = len(self.machines)
+        step = step_timeout(n, length)
+        there, until = self.at(machine, Machine, timeout=step / 4), self.now + 2 * n * step
+        return await retry(self, lambda: there.contribute(number, length), Timeout, until=until)
