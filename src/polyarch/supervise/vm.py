@@ -23,7 +23,8 @@ MODULES = (
     "net_failover", "virtio_net", "virtio_blk",
 )  # fmt: skip
 """Kernel modules in the order in which they are loaded; built-in ones have no file."""
-_KERNEL_OPTIONS = "console=ttyS0 quiet panic=-1 mitigations=off nokaslr no_timer_check"
+_KERNEL_OPTIONS = "console=ttyS0 loglevel=0 panic=-1 mitigations=off nokaslr no_timer_check"
+"""The kernel prints nothing: its panic after the program's end would hide the program's last words."""
 _MEGABYTES = 384
 _DISK = 64 << 20
 _INIT = """#!{python} -IS
@@ -49,7 +50,8 @@ def machine(
         subprocess.run(["/sbin/mkfs.ext4", "-q", "-F", disk], check=True, capture_output=True)
     # Sockets need this module for connecting.
     asked = f"import encodings.idna\n{load}\nfrom polyarch.supervise import guest\nguest.tell_files()"
-    told = subprocess.run([sys.executable, "-P", "-c", asked], capture_output=True, text=True)
+    plain = {**os.environ, "POLYARCH_KERNEL": "python"}  # the guest has no compiled kernel
+    told = subprocess.run([sys.executable, "-P", "-c", asked], capture_output=True, text=True, env=plain)
     if told.returncode:
         raise NotIsolated(f"{name} cannot be put into a machine: {told.stderr.strip()[-300:]}")
     python = os.path.realpath(sys.executable)
