@@ -58,6 +58,19 @@ def test_what_another_computer_had_when_it_died_is_done_after_all(initiative: st
     ]
 
 
+def test_an_idle_computer_sends_one_query_per_pause_however_often_it_was_idle_before() -> None:
+    async def experiment(x: Experimenter) -> int:
+        for value in range(10):
+            await x.client.increment(value)
+        computer = x.at("computer-0", Computer)
+        before = (await computer.stats()).questions
+        await x.sleep(1.05)
+        return (await computer.stats()).questions - before
+
+    made = WorkMigration(nodes=2, initiative="receiver", pause=0.1)
+    assert SimSession(made, seed=1).perform(experiment) == 10
+
+
 @pytest.mark.local
 def test_live_a_computer_with_nothing_to_do_gets_work() -> None:
     with open_session("local", WorkMigration(nodes=2, initiative="receiver")) as session:

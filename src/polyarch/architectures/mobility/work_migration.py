@@ -31,6 +31,7 @@ from polyarch.core import (
     Future,
     Record,
     System,
+    Timer,
     Verdict,
     answers,
     oneway,
@@ -85,8 +86,9 @@ class Computer(Compute):
         self.busy = False
         self.worker = self.thread()
         self.asked = self.given = self.questions = 0
+        self.next_query: Timer | None = None
         if self.others and self.initiative == "receiver" and self.pause:
-            self.after(self.pause * self.random.random(), self.seek)
+            self.next_query = self.after(self.pause * self.random.random(), self.seek)
 
     # -- its users ------------------------------------------------------------------------------------------
 
@@ -176,12 +178,14 @@ class Computer(Compute):
 
     def seek(self) -> None:
         """Receiver-initiated: when idle, ask another computer for work; after a pause, the next one."""
+        if self.next_query is not None:  # it may remain from the previous idle period
+            self.next_query.cancel()
         if self.length:
             return
         self.questions += 1
         self.at(self.random.choice(self.others), Computer).idle(self.address)
         if self.pause:
-            self.after(self.pause, self.seek)
+            self.next_query = self.after(self.pause, self.seek)
 
     @oneway
     async def idle(self, who: str) -> None:
