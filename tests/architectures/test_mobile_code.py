@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+import polyarch as pa
 from polyarch.architectures.mobility.mobile_code import Halted, MobileCode, Question, Site
 from polyarch.architectures.mobility.mobile_code.hostile import HOSTILE
 from polyarch.blocks.code.sandbox import assemble
@@ -93,3 +94,8 @@ def test_hostile_programs_are_stopped_and_the_site_goes_on() -> None:
     told, answer = SimSession(MobileCode(sites=1), seed=1).perform(experiment)
     assert [type(failure) for failure in told] == [Halted] * len(HOSTILE)
     assert answer == right(1)[0]
+
+
+def test_strong_mobility_without_an_agent_is_refused_and_not_ignored() -> None:
+    with pytest.raises(ValueError, match="needs paradigm mobile-agent"):
+        pa.run("mobile_code", mobility="strong")

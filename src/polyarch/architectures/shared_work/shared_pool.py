@@ -45,6 +45,9 @@ class Needs(Record, array_like=True):
     processors: int = 0
     memory: int = 0
 
+    def __str__(self) -> str:
+        return f"{self.processors} processor{'' if self.processors == 1 else 's'} and {self.memory} GB"
+
     def plus(self, other: Needs, sign: int = 1) -> Needs:
         """The sum or the difference."""
         return Needs(self.processors + sign * other.processors, self.memory + sign * other.memory)
@@ -77,7 +80,7 @@ class Machine(Node):
         """Run a task; ``Overloaded`` if there is no room for it."""
         used = self.used.plus(needs(task))
         if not used.within(self.room):
-            raise Overloaded(f"{self.address} has {self.used} of {self.room} in use")
+            raise Overloaded(f"{self.address} is full: {self.used} are in use")
         self.used = used
         self.most = Needs(max(used.processors, self.most.processors), max(used.memory, self.most.memory))
         threads = [self.thread() for _ in range(task.processors)]

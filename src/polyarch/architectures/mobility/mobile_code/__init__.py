@@ -213,8 +213,7 @@ class Home(Surveys, Web):
         self.sandbox = Sandbox(self, self.limits)
         self.away: dict[int, Future[Agent]] = {}
         """Agents that are travelling, by number."""
-        strong = self.paradigm == "mobile-agent" and self.mobility == "strong"
-        self.survey = padded(assemble(PROGRAMS["strong" if strong else "weak"]), self.code)
+        self.survey = padded(assemble(PROGRAMS[self.mobility]), self.code)
         self.headers = bytes(self.request)
 
     async def sites(self) -> tuple[str, ...]:
@@ -365,6 +364,11 @@ class MobileCode(Architecture):
     answer: int = parameter(200, "size of a program's answer for one site", least=12, most=1000, unit="bytes")
     instructions: int = parameter(100, "limit for a program at each site", least=1, unit="millions")
     hostile: float = parameter(0.0, "hostile programs that arrive per second", least=0, most=1000)
+
+    def unsupported(self, job: type) -> str | None:
+        if self.mobility == "strong" and self.paradigm != "mobile-agent":
+            return "only agents move while they run: --mobility strong needs --paradigm mobile-agent"
+        return None
 
     def build(self, system: System) -> None:
         limits = Limits(self.instructions * 10**6)
