@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import time
 from collections.abc import Callable, Coroutine
@@ -175,6 +176,8 @@ class LocalEnv(Env):
                 )
             return
         waiting._asyncio_future_blocking = False
+        if isinstance(waiting, asyncio.Task):
+            self.process.hold(waiting)
         waiting.add_done_callback(lambda _: self.process.event(task.resume))
 
     # -- messages ---------------------------------------------------------------------------------------

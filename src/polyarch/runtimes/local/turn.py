@@ -124,7 +124,10 @@ class Turns:
 
     def keep(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Run a coroutine as a task of the loop, and keep a reference to it."""
-        task = self.loop.create_task(coroutine)
+        self.hold(self.loop.create_task(coroutine))
+
+    def hold(self, task: asyncio.Task[Any]) -> None:
+        """Keep a task until it is done or the process stops: the loop refers to it only weakly."""
         self._kept.add(task)
         task.add_done_callback(self._kept.discard)
 
