@@ -14,7 +14,7 @@ import functools
 import operator
 
 from polyarch.blocks.shared_work.vectors import LINK, Adder, Machine, Numbers, Slice, SummingClient
-from polyarch.core import Architecture, System, parameter, rpc
+from polyarch.core import Architecture, System, gather, parameter, rpc
 from polyarch.jobs.reduce import Reduce
 
 
@@ -31,16 +31,17 @@ class Server(Adder):
 
     @rpc
     async def take(self, part: Slice, place: int, numbers: Numbers) -> None:
-        """Receive a worker's numbers.  When all have arrived, each worker gets the sum."""
-        boxes = [self.box(part, i) for i in range(len(self.machines))]
-        if boxes[place].done:
-            return  # a duplicate
-        boxes[place].set(numbers)
-        if all(box.done for box in boxes):
-            total = functools.reduce(operator.add, [await box for box in boxes])
-            for i, worker in enumerate(self.machines):
-                self.boxes.pop((part, i), None)
-                self.push(worker, part, 0, total)
+        """Receive a worker's numbers."""
+        await super().take(part, place, numbers)
+        if place == 0:
+            self.spawn(self.add_up(part))
+
+    async def add_up(self, part: Slice) -> None:
+        """When the numbers of all workers have arrived, each worker gets the sum."""
+        vectors = await gather(*(self.arrival(part, place) for place in range(len(self.machines))))
+        total = functools.reduce(operator.add, vectors)
+        for worker in self.machines:
+            self.push(worker, part, 0, total)
 
 
 class ServerReduce(Architecture):

@@ -121,6 +121,12 @@ class Adder(Node):
         started."""
         self.box(part, place).set(numbers)
 
+    async def arrival(self, part: Slice, place: int) -> Numbers:
+        """Wait for numbers from another machine."""
+        numbers = await self.box(part, place)
+        self.boxes.pop((part, place), None)
+        return numbers
+
     def push(self, target: str, part: Slice, place: int, numbers: Numbers) -> None:
         """Send numbers to another machine, and retry until it has them."""
         patience = step_timeout(len(self.machines), part.length)
@@ -140,12 +146,6 @@ class Machine(Adder):
     async def sum_up(self, part: Slice, own: Numbers) -> Numbers:
         """The sum of a slice over all vectors; ``own`` is this machine's part."""
         raise NotImplementedError
-
-    async def arrival(self, part: Slice, place: int) -> Numbers:
-        """Wait for numbers from another machine."""
-        numbers = await self.box(part, place)
-        self.boxes.pop((part, place), None)
-        return numbers
 
     @rpc
     async def contribute(self, number: int, length: int) -> Sum:
