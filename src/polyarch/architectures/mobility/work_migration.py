@@ -15,8 +15,8 @@ meanwhile, the request is executed at home.
 Which side should start, at which load?  If queries cost nothing, the sender: a request that finds a shorter
 queue never waits in the longer one, at any load (laws MG-01, MG-02).  But with a higher load, more senders
 send queries, and fewer computers are idle.  Ten computers with requests of 10 ms (`sim`): at loads of 0.3,
-0.6 and 0.9 senders sent 0.44, 0.61 and 0.83 queries for each request, and receivers 3.2, 1.6 and 0.69.  At a
-load of 0.9, a tenth of the requests took longer than 52 ms if senders started, 59 if receivers did, and 140
+0.6 and 0.9 senders sent 0.44, 0.61 and 0.83 queries for each request, and receivers 2.2, 1.2 and 0.62.  At a
+load of 0.9, a tenth of the requests took longer than 52 ms if senders started, 68 if receivers did, and 140
 if no work moved.
 """
 

@@ -14,9 +14,9 @@ it gets no more work.  A browser can be a volunteer too: ``polyarch run voluntee
 
 What are the potential issues? Every vote repeats the work, and volunteers that return the same wrong result
 still win some votes (law VC-01).  Of 20 volunteers 4 were dishonest (`sim`, texts of ten pieces): with a
-quorum of 1, 2 and 3, 87, 63 and 43 % of the counts were wrong, for 1.2, 2.5 and 3.8 times the work.  Spot
-checks cost less, but need time: with a twentieth and a fifth of the results checked, they caught 1 and 4 of
-the dishonest volunteers within 15 s.  And without backup tasks the slowest volunteer determines the total
+quorum of 1, 2 and 3, 89, 60 and 36 % of the counts were wrong, for 1.0, 2.4 and 3.7 times the work.  Spot
+checks cost less, but need time: with a twentieth and a fifth of the results checked, 23 and 4 % of the
+counts were wrong with a quorum of 1.  And without backup tasks the slowest volunteer determines the total
 duration (law VC-02).
 """
 
