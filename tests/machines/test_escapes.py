@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 
 import pytest
@@ -13,7 +14,9 @@ pytestmark = pytest.mark.local
 
 
 def test_namespaces_hide_a_neighbours_process_but_not_its_files_and_ports() -> None:
+    device = os.stat("/mnt").st_dev
     plain, isolated = asyncio.run(_escapes(["none", "namespaces"])).rows
+    assert os.stat("/mnt").st_dev == device, "the attempt to mount leaves nothing behind"
     assert all(plain[what] for what in ("reads", "sees", "kills", "connects"))
     assert (isolated["sees"], isolated["kills"]) == (False, False)
     assert (isolated["reads"], isolated["connects"]) == (True, True)

@@ -19,7 +19,7 @@ PROBE = """
 echo processes $(ls /proc | grep -c '^[0-9]')
 kill -0 {victim} 2>/dev/null && echo signals
 cat {secret} 2>/dev/null
-mount -t tmpfs none /mnt 2>/dev/null && echo mounts
+unshare --mount mount -t tmpfs none /mnt 2>/dev/null && echo mounts
 sleep 60 &
 """
 
@@ -89,6 +89,18 @@ def test_a_machine_without_the_programs_says_what_to_install(monkeypatch: pytest
         check("container")
 
 
+@pytest.mark.systems
+@pytest.mark.skipif(shutil.which("runc", path="/usr/sbin:/usr/bin") is None, reason="needs runc")
+def test_a_container_has_the_users_own_code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    for name in "store.py", "function.py":
+        shutil.copy(Path(__file__).parents[2] / "examples" / name, f"own_{name}")
+    assert pa.run("./own_store.py", isolation="container", duration=0.3).operations.ok
+    assert pa.run(
+        "functions", handler="own_function.handler", isolation="container", duration=0.3
+    ).operations.ok
+
+
 def has_virtual_machines() -> bool:
     """Whether this machine has QEMU and a kernel for its guests."""
     try:
@@ -101,6 +113,6 @@ def has_virtual_machines() -> bool:
 @pytest.mark.systems
 @pytest.mark.skipif(not has_virtual_machines(), reason="needs QEMU and a Linux kernel for its guests")
 def test_a_server_in_a_virtual_machine_answers() -> None:
-    run = pa.run("single_server", "kv", isolation="vm", duration=5.0, rate=2.0)
-    assert run.holds
+    run = pa.run("client_server", "shop", isolation="vm", duration=5.0, rate=2.0)
+    assert run.exit_code == 0
     assert run.operations.ok

@@ -382,6 +382,8 @@ class LambdaHandler(Attachable):
     """An AWS Lambda handler, such as ``app.handler`` in the current folder, in its own process.  The node
     that is wired to it gets a ``HandlerProcess``, and provides the Runtime API for it."""
 
+    reads_current_folder = True
+
     def __init__(self, handler: str, *, memory: int = 128) -> None:
         """``memory``: the MB that it is configured with."""
         self.handler = handler

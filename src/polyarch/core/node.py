@@ -60,6 +60,9 @@ class Attachable(abc.ABC):
     """A wire to a port that is not a node (tables, a queue); the runtime creates its live or simulated end
     when a node starts."""
 
+    reads_current_folder = False
+    """Whether its live end needs the user's current folder, also in a container."""
+
     @abc.abstractmethod
     def attach(self, env: Env) -> Any:
         """The port object that a simulated node gets in place of this one."""

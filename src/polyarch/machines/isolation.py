@@ -224,12 +224,35 @@ async def _escapes(kinds: Sequence[str]) -> Found:
             await subject.end()
             await victim.kill(whole=True)
         server.close()
-    can = {kind: [what for what, reached in row.items() if reached is True] for kind, row in zip(kinds, rows)}
     return Found(
         asks="What can a process do to a neighbour of the same user?",
         rows=tuple(rows),
-        sentences=tuple(f"{kind}: {', '.join(what) or 'does none of this'}." for kind, what in can.items()),
+        sentences=tuple(map(_reached, rows)),
     )
+
+
+_WHERE = {
+    "none": "Without isolation",
+    "namespaces": "In namespaces",
+    "container": "In a container",
+    "vm": "In a virtual machine",
+}
+_ESCAPES = {
+    "reads": "read the neighbour's files",
+    "sees": "see the neighbour's processes",
+    "kills": "kill them",
+    "connects": "connect to the neighbour's ports",
+    "mounts": "mount file systems",
+}
+
+
+def _reached(row: Mapping[str, Value]) -> str:
+    """A sentence on what a process could do."""
+    *others, last = [words for what, words in _ESCAPES.items() if row[what]] or ["do none of this"]
+    can = f"{', '.join(others)} and {last}" if others else last
+    if len(others) + 1 == len(_ESCAPES):
+        can = "do all of this"
+    return f"{_WHERE[str(row['isolation'])]}, a process can {can}."
 
 
 _START, _MEMORY, _WORK = "start (ms)", "memory (MB)", "processor time of a request (ms)"

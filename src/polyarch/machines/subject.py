@@ -3,7 +3,7 @@
     python -I -S subject.py HOST PORT
 
 It imports the standard library only, connects to the measuring process at HOST:PORT, and executes commands,
-one per line; each answer is a line of JSON.  It ends when the connection is closed, or after a minute."""
+one per line; each answer is a line of JSON.  It ends when the connection is closed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from collections.abc import Callable
 from typing import Any
 
 LIFE = 60
-"""Maximum run time in seconds."""
+"""Maximum run time of a neighbour's child processes in seconds."""
 _BLOCK = bytes(1 << 20)
 _MB = 1 << 20
 
@@ -111,8 +111,10 @@ def reach(secret: str, victim: int, port: int) -> dict[str, bool]:
         found["connects"] = True
     except OSError:
         pass
-    try:
-        mounted = subprocess.run(["mount", "-t", "tmpfs", "none", "/mnt"], capture_output=True)
+    try:  # in a mount namespace that ends with the attempt, so that the machine's /mnt is never covered
+        mounted = subprocess.run(
+            ["unshare", "--mount", "mount", "-t", "tmpfs", "none", "/mnt"], capture_output=True
+        )
     except OSError:  # a virtual machine has neither this program nor this mount point
         return {**found, "mounts": False}
     return {**found, "mounts": not mounted.returncode}
@@ -169,7 +171,6 @@ def obey(do: str, *arguments: Any) -> Any:
 
 def main() -> None:
     """Execute the commands of the measuring process."""
-    signal.alarm(LIFE)
     with socket.create_connection((sys.argv[1], int(sys.argv[2]))) as measurement:
         with measurement.makefile("rw") as lines:
             lines.write("{}\n")

@@ -22,7 +22,13 @@ def transparency_document(found: Transparency) -> Document:
         tested = [name for name in found.architectures if found.of(name, kind) is not None]
         hidden = list(hiding(found, kind))
         if tested:
-            by = "all" if len(hidden) == len(tested) > 1 else several(hidden) if hidden else "none"
+            by = (
+                "all"
+                if len(hidden) == len(found.architectures) > 1
+                else several(hidden)
+                if hidden
+                else "none"
+            )
             answer.append(f"{kind} by {by}")
     wrong = [f"{one.architecture} ({one.kind}): {one.lacking}." for one in found.noticed if one.lacking]
     wrong += [

@@ -125,18 +125,19 @@ class Janitor:
         user: int | None = None,
         stop_signal: int = signal.SIGTERM,
         part: str = "",
+        code: Sequence[Path] = (),
     ) -> Process:
         """Start a process.  Its output is appended to ``log``, in a folder that only the current user can
         write to; ``env`` extends the current environment.  ``user`` is the uid (and gid) for the process,
         which requires root; such a process gets only ``env``, and its ``cwd`` may be inaccessible to it.
         ``stop_signal`` requests its end when the janitor stops.  ``part``: its name as a part of the system,
-        which is isolated from the rest of the machine if this run requires it.  OSError if it cannot be
-        started."""
+        which is isolated from the rest of the machine if this run requires it; it can still read ``code``.
+        OSError if it cannot be started."""
         arguments = [str(argument) for argument in argv]
         apart = bool(part) and self.isolation != "none"
         if apart:
             command = isolated(
-                self.isolation, arguments, f"{part}-{self._asked}", self._folders, cwd, env, user
+                self.isolation, arguments, f"{part}-{self._asked}", self._folders, cwd, env, user, code
             )
             arguments, env, user = command
         reply = await self._ask(

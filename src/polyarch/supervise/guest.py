@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import sys
+from pathlib import Path
 
 from polyarch.supervise import kernel
 from polyarch.supervise.ports import GUEST
@@ -16,10 +17,11 @@ _INIT_MODULE = {"x86_64": 175}
 
 
 def tell_files() -> None:
-    """Print the files that this process has loaded: modules and libraries."""
+    """Print the files that this process has loaded: modules, their data, and libraries."""
     found = set()
     for module in list(sys.modules.values()):
         found |= {getattr(module, "__file__", None), getattr(module, "__cached__", None)}
+    found |= set(map(str, Path(__file__).parents[1].rglob("*.json")))
     with open("/proc/self/maps") as maps:
         found |= {line.split()[-1] for line in maps if "/" in line}
     libraries = {name for name in found if name and ".so" in name}

@@ -86,9 +86,11 @@ def isolated(
     cwd: Path | None,
     env: Mapping[str, str] | None,
     user: int | None,
+    code: Sequence[Path] = (),
 ) -> tuple[list[str], Mapping[str, str] | None, int | None]:
     """The command, environment and user for running ``command`` isolated.  ``folders`` are those of the run,
-    which are visible in a container too; its configuration is written into the first one."""
+    which are visible in a container too; its configuration is written into the first one.  ``code``: files
+    and folders that a container may read, besides the installed programs."""
     if kind == "namespaces":
         return [*namespaces(user), *command], env, user
     place = folders[0] / "containers"
@@ -114,8 +116,11 @@ def isolated(
                 {"destination": path, "type": "tmpfs", "source": "tmpfs", "options": [f"mode={mode}"]}
                 for path, mode in (("/dev", "755"), ("/dev/shm", "1777"), ("/tmp", "1777"))
             ),
-            *(_bind(path, "ro") for path in _programs(root)),
-            *(_bind(str(path), "rw") for path in dict.fromkeys([*folders, *([cwd] if cwd else [])])),
+            *(_bind(path, "ro") for path in _programs(root, code)),
+            *(
+                _bind(str(path), "rw")
+                for path in dict.fromkeys([*folders, *([cwd] if cwd and cwd not in code else [])])
+            ),
         ],
         "linux": {
             "namespaces": [{"type": one} for one in ("pid", "mount", "uts")],
@@ -127,11 +132,12 @@ def isolated(
     return [*namespaces(as_root=True), "sh", "-c", _RUNC, str(place / "state"), str(bundle), name], None, None
 
 
-def _programs(root: Path) -> list[str]:
+def _programs(root: Path, code: Sequence[Path]) -> list[str]:
     """The paths of programs and their dependencies; symbolic links among them are created in ``root``."""
     found: list[str] = []
     settings = (f"/etc/{name}" for name in _SETTINGS)
-    for path in (*_PROGRAMS, *settings, sys.base_prefix, sys.prefix, *map(os.path.abspath, sys.path)):
+    modules = map(os.path.abspath, (*sys.path, *map(str, code)))
+    for path in (*_PROGRAMS, *settings, sys.base_prefix, sys.prefix, *modules):
         if path in _PROGRAMS and os.path.islink(path):
             (root / path[1:]).symlink_to(os.readlink(path))
         elif os.path.exists(path) and not any(Path(path).is_relative_to(above) for above in found):

@@ -22,6 +22,7 @@ from polyarch.components.base import Component as LiveComponent
 from polyarch.components.base import Entrance, Place
 from polyarch.components.carrier import Carrier
 from polyarch.core import Http, System
+from polyarch.core.node import Attachable
 from polyarch.core.placement import CLIENT
 from polyarch.runtimes.base import Rule, SessionError, Use
 from polyarch.runtimes.hints import say
@@ -60,6 +61,14 @@ class Machine:
         """``ended`` is called for each node process that has ended, with its name, status and last output."""
         self._system = system
         self._declared = {p.name: p.role.component for p in system.processes() if p.role.component}
+        self._in_folder = {
+            process.name
+            for process in system.processes()
+            for _, node in process.nodes
+            for wire in vars(node).values()
+            if isinstance(wire, Attachable) and wire.reads_current_folder
+        }
+        """Processes that need the current folder, as for a Lambda handler."""
         self._ended = ended
         self.processes: dict[str, Process] = {}
         self.components: dict[str, LiveComponent] = {}
@@ -107,7 +116,9 @@ class Machine:
         else:
             part = "" if name == CLIENT else name  # clients are not part of the system
             command: list[str | Path] = [*_PYTHON, "polyarch.runtimes.local.child", file]
-            process = await self.janitor.spawn(command, log=log, part=part)
+            cwd = Path.cwd() if name in self._in_folder else None
+            code = [Path(path) for path in (spec.architecture.file, cwd) if path]
+            process = await self.janitor.spawn(command, log=log, cwd=cwd, part=part, code=code)
         self.processes[name] = process
         process.on_exit = lambda status: self._ended(name, status, _last_line(log))
         if process.exited:
@@ -126,6 +137,7 @@ class Machine:
         file = self._written(spec)
         load = (
             "import pathlib\nfrom polyarch.runtimes.local import child\n"
+            "import polyarch.components.sqlite\n"  # nodes import it only when they start
             f"file = pathlib.Path({str(file)!r})\nchild.load(file)\n(child.loop_factory() or int)()"
         )
         return machine(spec.process, self.folder, load, "child.run(file)", [file], [port, *web.values()])
