@@ -15,8 +15,8 @@ meanwhile, the request is executed at home.
 Which side should start, at which load?  If queries cost nothing, the sender: a request that finds a shorter
 queue never waits in the longer one, at any load (laws MG-01, MG-02).  But with a higher load, more senders
 send queries, and fewer computers are idle.  Ten computers with requests of 10 ms (`sim`): at loads of 0.3,
-0.6 and 0.9 senders sent 0.44, 0.61 and 0.83 queries for each request, and receivers 3.2, 1.6 and 0.69.  At a
-load of 0.9, a tenth of the requests took longer than 52 ms if senders started, 59 if receivers did, and 140
+0.6 and 0.9 senders sent 0.44, 0.61 and 0.83 queries for each request, and receivers 2.2, 1.2 and 0.62.  At a
+load of 0.9, a tenth of the requests took longer than 52 ms if senders started, 68 if receivers did, and 140
 if no work moved.
 """
 
@@ -31,6 +31,7 @@ from polyarch.core import (
     Future,
     Record,
     System,
+    Timer,
     Verdict,
     answers,
     oneway,
@@ -85,8 +86,9 @@ class Computer(Compute):
         self.busy = False
         self.worker = self.thread()
         self.asked = self.given = self.questions = 0
+        self.next_query: Timer | None = None
         if self.others and self.initiative == "receiver" and self.pause:
-            self.after(self.pause * self.random.random(), self.seek)
+            self.next_query = self.after(self.pause * self.random.random(), self.seek)
 
     # -- its users ------------------------------------------------------------------------------------------
 
@@ -176,12 +178,14 @@ class Computer(Compute):
 
     def seek(self) -> None:
         """Receiver-initiated: when idle, ask another computer for work; after a pause, the next one."""
+        if self.next_query is not None:  # it may remain from the previous idle period
+            self.next_query.cancel()
         if self.length:
             return
         self.questions += 1
         self.at(self.random.choice(self.others), Computer).idle(self.address)
         if self.pause:
-            self.after(self.pause, self.seek)
+            self.next_query = self.after(self.pause, self.seek)
 
     @oneway
     async def idle(self, who: str) -> None:

@@ -14,9 +14,9 @@ it gets no more work.  A browser can be a volunteer too: ``polyarch run voluntee
 
 What are the potential issues? Every vote repeats the work, and volunteers that return the same wrong result
 still win some votes (law VC-01).  Of 20 volunteers 4 were dishonest (`sim`, texts of ten pieces): with a
-quorum of 1, 2 and 3, 87, 63 and 43 % of the counts were wrong, for 1.2, 2.5 and 3.8 times the work.  Spot
-checks cost less, but need time: with a twentieth and a fifth of the results checked, they caught 1 and 4 of
-the dishonest volunteers within 15 s.  And without backup tasks the slowest volunteer determines the total
+quorum of 1, 2 and 3, 89, 60 and 36 % of the counts were wrong, for 1.0, 2.4 and 3.7 times the work.  Spot
+checks cost less, but need time: with a twentieth and a fifth of the results checked, 23 and 4 % of the
+counts were wrong with a quorum of 1.  And without backup tasks the slowest volunteer determines the total
 duration (law VC-02).
 """
 
@@ -83,7 +83,11 @@ class Project(Words, Web):
 
     async def start(self) -> None:
         units: Units[tuple[bytes, float], bytes] = Units(
-            quorum=self.quorum, copies=self.copies, deadline=self.deadline, backup=self.backup or float("inf")
+            quorum=self.quorum,
+            copies=self.copies,
+            deadline=self.deadline,
+            backup=self.backup or float("inf"),
+            incarnation=await self.incarnation(),
         )
         self.desk = Desk(self, units)
         self.sandbox = Sandbox(self, LIMITS)
@@ -203,6 +207,8 @@ class Volunteers(Architecture):
     def unsupported(self, job: type) -> str | None:
         if max(self.quorum, self.copies) > self.nodes:
             return f"{self.nodes} volunteers cannot give {max(self.quorum, self.copies)} results"
+        if self.liars + self.slow > self.nodes:
+            return f"--liars {self.liars} and --slow {self.slow} are more than the {self.nodes} volunteers"
         return None
 
     def build(self, system: System) -> None:
