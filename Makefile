@@ -100,10 +100,11 @@ SURVEY := src/polyarch/architectures/mobility/mobile_code/survey
 programs:
 	wasm-opt $(SURVEY).wat -O2 --asyncify --pass-arg=asyncify-imports@host.move -S -o $(SURVEY).moving.wat
 
+TESTS_OF_DOCS := tests/docs tests/api/test_readme.py $(addprefix tests/cli/test_,readme_commands.py course.py claims.py)
 docs: $(INSTALLED_DOCS)
 	$(BIN)/python docs/pages.py out/site-source
 	$(BIN)/python -m sphinx -q -W --keep-going out/site-source out/site
-	$(BIN)/python -m pytest -n 2 -m docs tests/cli
+	$(BIN)/python -m pytest -n 2 -m "" $(TESTS_OF_DOCS)
 	@echo "out/site/index.html"
 
 answers: $(INSTALLED)

@@ -1,6 +1,7 @@
 """Measures the answers in docs/answers, which the site shows: ``make answers``, ``docs/answers.py NAME …``.
 
-Without names it measures those that are missing, so it can be interrupted and continued.
+Without names it measures those that are missing, so it can be interrupted and continued.  Comparisons are
+stored with those of ``polyarch claims``, so rewording an answer needs no new measurement.
 """
 
 from __future__ import annotations
@@ -12,8 +13,8 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
-from polyarch import api
 from polyarch.cli.answer import Seen, answered
+from polyarch.cli.claims import compared
 from polyarch.experiment import catalogue
 from polyarch.experiment.answers import answers_of
 from polyarch.report.document import Cell, Grid
@@ -33,7 +34,7 @@ def main() -> None:
 def answer(name: str) -> Iterator[str]:
     """The answer to the question of an architecture, in Markdown."""
     kind = catalogue.architecture(name)
-    seen = [answered(one, api.compare(one.job, one.who, seed=0, **one.keywords)) for one in answers_of(kind)]
+    seen = [answered(one, compared(one, seed=0)) for one in answers_of(kind)]
     if len(seen) > 1:
         yield f"**{' '.join(one.sentences[0] for one in seen[:2])}**\n"
     for one in seen:

@@ -92,7 +92,7 @@ def architecture(kind: type[Architecture]) -> Iterator[str]:
     answer = DOCS / "answers" / f"{name}.md"
     yield f"# {name}\n\n{_markdown(about['description'])}\n"
     yield f"![How {name} is wired]({name}.svg)\n\n## {question_of(kind)}\n"
-    yield answer.read_text() if answer.exists() else f"Not measured yet: `polyarch answer {name}` does it.\n"
+    yield answer.read_text()  # if it is missing: make answers
     yield "## Run it\n"
     yield "\n".join(f"    polyarch run {name} {job}" for job in about["jobs"]) + "\n"
     if about["parameters"]:
@@ -129,13 +129,17 @@ def _course(folder: Path) -> None:
     for number, lesson in lessons().items():
         _polyarch("lesson", str(number), "--browser", folder=folder / "extra" / "recordings")
         page = folder / "course" / lesson.file.name
-        recorded = sorted((folder / "extra" / "recordings").glob(f"lesson-{number}[.b-z]*"))
+        recorded = sorted((folder / "extra" / "recordings").glob(f"lesson-{number}-run-*"))
         runs = zip(recorded, re.findall(r"\$ (polyarch .*)", lesson.parts["Run"]), strict=True)
         shown = "\n".join(
             f'- <a href="../recordings/{file.name}">What happened, message by message</a>: `{command}`'
             for file, command in runs
         )
-        page.write_text(page.read_text().replace("\n## Exercise", f"\n{shown}\n\n## Exercise"))
+        text = page.read_text().replace("\n## Exercise", f"\n{shown}\n\n## Exercise")
+        run = lesson.parts["Run"]
+        folded = f"<details><summary>Make your prediction, then open this</summary>\n\n{run}\n\n</details>"
+        page.write_text(text.replace(run, folded))
+        (folder / "extra" / "recordings" / f"lesson-{number}.html").unlink()
     with (folder / "course" / "README.md").open("a") as file:
         file.write("\n```{toctree}\n:hidden:\n\n" + "\n".join(names) + "\n```\n")
 

@@ -6,14 +6,17 @@ import re
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 import polyarch as pa
 
 ROOT = Path(__file__).parent.parent.parent
 README = ROOT / "README.md"
 
 
-def test_the_example_is_true() -> None:
-    (example,) = re.findall(r"```python\n(import polyarch.*?)```", README.read_text(), re.DOTALL)
+@pytest.mark.parametrize("page", [README, pytest.param(ROOT / "docs/api.md", marks=pytest.mark.docs)])
+def test_the_example_is_true(page: Path) -> None:
+    (example,) = re.findall(r"```python\n(import polyarch.*?)```", page.read_text(), re.DOTALL)
     names: dict[str, Any] = {}
     exec(example, names)
     assert names["r"].exit_code == 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.questions import ComparisonRequest, contestants, vary
 from polyarch.experiment.request import BadUse, Conditions, job
 from polyarch.report import claims
-from polyarch.report.claims import CLAIMS, Claim
+from polyarch.report.claims import CLAIMS, Claim, OnMachine
 from polyarch.report.rulings import grows, stays
 
 SHOWN = Shown(
@@ -27,7 +28,7 @@ def few(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     mine = {
         1: Claim("rings", "More peers know more.", "nobody", SHOWN, grows("links")),
         2: Claim("rings", "More peers know as much.", "nobody", SHOWN, stays("links")),
-        3: Claim("rings", "Peers are happy.", "nobody", gap="no figure for that"),
+        3: Claim("rings", "Peers are happy.", "nobody", OnMachine("isolation", {"kinds": "joy"}), print),
     }
     for number in list(CLAIMS):
         monkeypatch.delitem(claims.CLAIMS, number)  # type: ignore[arg-type]
@@ -47,7 +48,7 @@ def test_each_claim_is_tested_once_and_has_a_page(polyarch, monkeypatch, tmp_pat
     code, out, _ = polyarch("claims", "--page", page)
     assert "Of 3 claims, 1 holds, 1 does not hold and 1 was not tested." in " ".join(out.split())
     text = page.read_text()
-    for words in ("**1. More peers know more.** (nobody)", "*holds*", one["command"], "no figure for that"):
+    for words in ("**1. More peers know more.** (nobody)", "*holds*", one["command"], "not 'joy'"):
         assert words in text
 
 
@@ -56,6 +57,7 @@ def test_the_page_of_the_documentation_has_every_claim() -> None:
     text = page.read_text()
     missing = [number for number, claim in CLAIMS.items() if f"**{number}. {claim.says}**" not in text]
     assert not missing, "make it again: polyarch claims --page docs/claims.md"
+    assert not re.findall(r"\*not (?:tested|decided)\*", text)
 
 
 @pytest.mark.usefixtures("few")
@@ -68,14 +70,21 @@ def test_a_claim_whose_program_is_not_installed_is_not_tested(polyarch, monkeypa
     assert (code, "Not tested.  Node is not on the path." in out) == (0, True)
 
 
+@pytest.mark.usefixtures("few")
+def test_a_claim_names_its_subject_and_its_command_has_the_seed(polyarch) -> None:
+    out = polyarch("claims", 1, "--seed", 7)[1]
+    assert out.startswith("1. Rings. More peers")
+    assert out.rstrip().endswith("--seed 7")
+
+
 def test_an_unknown_claim_is_refused(polyarch) -> None:
     assert f"there is no claim 999; there are 1 to {len(CLAIMS)}" in polyarch.complaint("claims", "999")
 
 
-@pytest.mark.parametrize("number", [number for number, claim in CLAIMS.items() if claim.shown])
+@pytest.mark.parametrize("number", [at for at, claim in CLAIMS.items() if isinstance(claim.shown, Shown)])
 def test_what_tests_a_claim_can_be_asked_for(number: int) -> None:
     shown = CLAIMS[number].shown
-    assert shown is not None
+    assert isinstance(shown, Shown)
     wanted, given = job(shown.job), shown.keywords
     load = {key: given.pop(key) for key in Conditions.__dataclass_fields__ if key in given}
     varied, saturate, rounds = given.pop("vary"), given.pop("saturate"), given.pop("rounds", 3)

@@ -125,7 +125,7 @@ def test_a_summary_is_finished_when_a_measurement_backs_each_claim(polyarch: Any
 
 def test_no_file_is_overwritten_by_an_exercise(polyarch: Any, tmp_path: Path) -> None:
     (tmp_path / "ring.py").write_text("mine")
-    assert "ring.py is there already" in polyarch.complaint("new", "exercise", "ring")
+    assert "ring.py already exists" in polyarch.complaint("new", "exercise", "ring")
     assert (tmp_path / "ring.py").read_text() == "mine"
     assert "did you mean 'ring'?" in polyarch.complaint("new", "exercise", "rign")
 
@@ -153,6 +153,20 @@ def test_a_prediction_is_compared_with_what_is_measured(
     code, out, _ = polyarch("lesson", 5)
     assert code == 0
     assert answer in out
+
+
+def test_a_lesson_in_a_browser_hides_its_run_until_the_prediction(polyarch: Any, tmp_path: Path) -> None:
+    assert polyarch("lesson", 1, "--browser")[:2] == (0, "lesson-1.html\n")
+    asked, hidden = (tmp_path / "lesson-1.html").read_text().split("<section hidden>")
+    assert ("Your prediction" in asked, "Measured" in asked, "Measured: " in hidden) == (True, False, True)
+    assert (tmp_path / re.findall('<iframe src="(.*?)"', hidden)[0]).exists()
+
+
+def test_a_mistake_is_reported_with_its_line_in_the_exercise(polyarch: Any, tmp_path: Path) -> None:
+    polyarch("new", "exercise", 3)
+    file = tmp_path / "ring.py"
+    file.write_text(file.read_text().replace("raise NotImplementedError", "await pa.gather([])"))
+    assert "(ring.py:" in polyarch("run", file, "--duration", 0.1)[1]
 
 
 def test_a_lesson_has_no_links_to_files_in_a_terminal() -> None:

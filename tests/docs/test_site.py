@@ -11,6 +11,7 @@ from markdown_it import MarkdownIt
 
 from polyarch.cli.answer import question_of
 from polyarch.experiment import catalogue
+from polyarch.experiment.answers import answers_of
 
 ROOT = Path(__file__).parent.parent.parent
 PAGES = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "src/polyarch/course").glob("*.md")]
@@ -39,3 +40,15 @@ def test_an_architecture_has_a_page_with_its_question_and_how_to_run_it() -> Non
     page = "\n".join(pages.architecture(kind))
     for part in f"## {question_of(kind)}", "polyarch run flooding lookup", "`--ttl`", "`UN-01`":
         assert part in page
+
+
+@pytest.mark.docs
+def test_the_stored_answers_are_to_the_current_questions() -> None:
+    stale = {
+        name
+        for name, kind in catalogue.architectures().items()
+        for shown in answers_of(kind)
+        for line in (f"### {shown.asks}", shown.command)
+        if line not in (ROOT / "docs" / "answers" / f"{name}.md").read_text().splitlines()
+    }
+    assert not stale, f"measure them again: python docs/answers.py {' '.join(sorted(stale))}"

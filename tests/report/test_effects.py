@@ -135,7 +135,7 @@ def test_for_and_against_have_a_line_for_each_figure_and_for_what_survives_what(
     pros, cons = balance(shops(FRONT, PAYMENTS, STOCK, SERVER))
     assert pros == [
         "everything works without any one stock",
-        "browse works without payments",
+        "browse requests work without payments",
         "3 times the saturation throughput (3,000 instead of 1,000/s)",
     ]
     assert cons == [

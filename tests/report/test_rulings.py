@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from polyarch.report.claims import CLAIMS
+from polyarch.machines.topic import Found
 from polyarch.report.rulings import (
+    Case,
     Rule,
     at_least,
     at_most,
+    containers_against_machines,
     evidence,
     grows,
     in_step,
@@ -58,8 +60,7 @@ def test_of_parts_that_are_killed_those_are_named_whose_loss_is_borne() -> None:
     assert ruled(survives(), found) == ("holds when", "stock fails")
     assert ruled(survives(partly=True), found) == ("holds when", "any part but front fails")
     assert ruled(stops_without(), found) == ("holds when", "front fails")
-    assert ruled(stops_without(1), found) == ("holds", "")
-    assert "Browse works without payments." in evidence(found, ())
+    assert "Browse requests work without payments." in evidence(found, ())
     slow = make_card("services", "stock", recovery_s=1.5)
     assert ruled(recovers(1), shops(slow)) == ("does not hold", "")
     assert ruled(recovers(2), shops(slow)) == ("holds", "")
@@ -73,7 +74,17 @@ def test_a_comparison_has_its_figures_beside_each_other() -> None:
     assert evidence(found, ("processes",)) == ("Processes: 4 with services and 1 with server.",)
 
 
-def test_each_claim_can_be_tested_or_says_why_it_cannot() -> None:
-    for claim in CLAIMS.values():
-        assert claim.source
-        assert (claim.shown is None) == (claim.rule is None) == bool(claim.gap)
+@pytest.mark.parametrize(
+    ("truths", "ruling"),
+    [((True, None, True), ("holds when", "run with 1 or 3 nodes")), ((False, None), ("not decided", ""))],
+)
+def test_an_undecided_case_counts_for_neither_side(truths, ruling) -> None:
+    cases = [Case(str(at), true) for at, true in enumerate(truths, 1)]
+    assert ruled(lambda _: cases, swept("nodes=1,2,3", chord=[1, 1, 1])) == ruling
+
+
+@pytest.mark.parametrize(("escapes", "when"), [(True, ""), (False, "judged by start-up time or density")])
+def test_virtual_machines_isolate_best_only_if_less_gets_out_of_them(escapes: bool, when: str) -> None:
+    costs = Found(asks="", rows=tuple({"start (ms)": n, "memory (MB)": n} for n in (1, 9)), sentences=("",))
+    reach = Found(asks="", rows=({"reads": escapes}, {"reads": False}), sentences=())
+    assert containers_against_machines([costs, reach])[0].when == when

@@ -87,11 +87,11 @@ def answer_(
         with output.progress(quiet=quiet) as tell:
             result = api.compare(shown.job, shown.who, seed=seed, progress=tell, **shown.keywords)
         codes.append(result.exit_code)
-        seen.append(answered(shown, result))
+        seen.append(answered(shown, result, seed))
         if not quiet:
             _print(seen[-1], out)
     sentences = tuple(one.sentences[0] for one in seen[:2])
-    if not quiet and len(seen) > 1:
+    if not quiet:
         out.print(f"[bold]In short[/]  {escape(' '.join(sentences))}")
     if json:
         save(Answer(architecture=kind.name, question=question, sentences=sentences, seen=tuple(seen)), json)
@@ -109,9 +109,10 @@ def question_of(kind: type[Architecture]) -> str:
     )
 
 
-def answered(shown: Shown, result: Sweep | Comparison) -> Seen:
+def answered(shown: Shown, result: Sweep | Comparison, seed: int = 0) -> Seen:
     """The answer that a comparison gives."""
-    about: dict[str, Any] = {"asks": shown.asks, "command": shown.command, "figures": shown.figures}
+    command = shown.command + f" --seed {seed}" * bool(seed)
+    about: dict[str, Any] = {"asks": shown.asks, "command": command, "figures": shown.figures}
     if isinstance(result, Comparison):
         found = balance(result)
         for_, against = tuple(found.pros), tuple(found.cons)

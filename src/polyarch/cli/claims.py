@@ -16,6 +16,7 @@ from rich.markup import escape
 
 from polyarch import api
 from polyarch.cli import options, output
+from polyarch.cli.topics import topics
 from polyarch.core.records import Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.answers.shown import Shown
@@ -26,7 +27,7 @@ from polyarch.experiment.request import BadUse, check_file
 from polyarch.experiment.result import save, write_text
 from polyarch.experiment.sweep import Sweep
 from polyarch.laws.measured import cache_folder, keep, sources_behind
-from polyarch.report.claims import CLAIMS, Claim
+from polyarch.report.claims import CLAIMS, Claim, OnMachine
 from polyarch.report.figures import counted, several
 from polyarch.report.rulings import evidence, ruled
 from polyarch.report.sweep import complete
@@ -46,6 +47,8 @@ class ClaimRecord(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The cases in which it holds; for an untested claim, the reason."""
     figures: tuple[str, ...] = ()
     """The figures behind it, in sentences."""
+    timings: tuple[str, ...] = ()
+    """Figures that depend on this machine and its load; the page leaves them out."""
     command: str = ""
     """The command that repeats the measurement."""
 
@@ -110,40 +113,35 @@ def judged(number: int, claim: Claim, seed: int = 0, *, again: bool = False) -> 
         "claim": claim.says,
         "source": claim.source,
     }
-    if claim.shown is None or claim.rule is None:
-        return ClaimRecord(**about, result="not tested", when=claim.gap)
+    shown, timings = claim.shown, ()
     try:
-        result = _compared(claim.shown, seed, again=again)
-    except (BadUse, SessionError) as error:  # a program that it needs is not installed
+        if isinstance(shown, OnMachine):  # not stored: it depends on what is installed
+            topic = topics()[shown.topic](**shown.given)
+            ruling, said, timings = claim.rule(tuple(topic.measure(lambda *_: None)))
+        else:
+            result = compared(shown, seed, again=again)
+            ruling, said = ruled(claim.rule, result, shown.case), evidence(result, shown.figures, shown.case)
+    except (BadUse, SessionError, ValueError) as error:  # a program that it needs is not installed
         return ClaimRecord(**about, result="not tested", when=str(error))
-    ruling = ruled(claim.rule, result, claim.shown.case)
-    said = evidence(result, claim.shown.figures, claim.shown.case)
-    return ClaimRecord(
-        **about, result=ruling.result, when=ruling.when, figures=said, command=claim.shown.command
-    )
+    command = shown.command + (f" --seed {seed}" if seed and isinstance(shown, Shown) else "")
+    return ClaimRecord(**about, **ruling._asdict(), figures=said, timings=timings, command=command)
 
 
 # -- stored measurements ---------------------------------------------------------------------
 
 
-def _compared(shown: Shown, seed: int, *, again: bool) -> Sweep | Comparison:
+def compared(shown: Shown, seed: int, *, again: bool = False) -> Sweep | Comparison:
     """The result of a comparison; from the cache if the code behind it has not changed."""
     job = catalogue.job(shown.job)
     kinds = [contestant.kind for contestant in contestants(job, shown.who)]
     code = sources_behind((job.__module__, compare.__module__, *(kind.__module__ for kind in kinds)))
-    file = (
-        cache_folder("claims") / f"{sha256(f'{code} {shown.command} {seed}'.encode()).hexdigest()[:32]}.json"
-    )
-    with contextlib.suppress(
-        OSError, msgspec.DecodeError
-    ):  # repeat the measurement if the file cannot be read
-        if not again:
-            known = file.read_bytes()
+    key = sha256(f"{code} {shown.command} {seed}".encode()).hexdigest()[:32]
+    file = cache_folder("claims") / f"{key}.json"
+    if not again:
+        with contextlib.suppress(OSError, msgspec.DecodeError):  # measure again if it cannot be read
             if not shown.vary:
-                return msgspec.json.decode(known, type=Comparison)
-            return complete(
-                msgspec.json.decode(known, type=Sweep)
-            )  # recompute its figures with the current code
+                return msgspec.json.decode(file.read_bytes(), type=Comparison)
+            return complete(msgspec.json.decode(file.read_bytes(), type=Sweep))  # figures by today's code
     result: Sweep | Comparison = api.compare(shown.job, shown.who, seed=seed, **shown.keywords)
     keep(file, result)
     return result
@@ -161,8 +159,9 @@ def _result(claim: ClaimRecord) -> str:
 def _print(claim: ClaimRecord, out: Console) -> None:
     """Print a claim, its result, the figures behind it, and the command that repeats them."""
     tone = _TONES.get(claim.result, "yellow")
-    because = " ".join(claim.figures) or f"{claim.when[0].upper()}{claim.when[1:]}."
-    out.print(f"[bold]{claim.number}. {escape(claim.claim)}[/]  [dim]{escape(claim.source)}[/]")
+    because = " ".join((*claim.figures, *claim.timings)) or f"{claim.when[0].upper()}{claim.when[1:]}."
+    about = f"{claim.about[0].upper()}{claim.about[1:]}"
+    out.print(f"[bold]{claim.number}. {about}. {escape(claim.claim)}[/]  [dim]{escape(claim.source)}[/]")
     out.print(f"[{tone}]{escape(_result(claim).capitalize())}.[/]  {escape(because)}")
     out.print(f"  {escape(claim.command)}\n" if claim.command else "", soft_wrap=True)
 
@@ -198,8 +197,8 @@ def _page(record: ClaimsRecord, command: str) -> str:
         "most of them run on the simulator.",
     ]  # fmt: skip
     lines += ["", _in_short(record.claims)]
-    about = ""
-    for claim in record.claims:
+    about, order = "", [claim.about for claim in record.claims]
+    for claim in sorted(record.claims, key=lambda claim: order.index(claim.about)):
         if claim.about != about:
             about = claim.about
             lines += ["", f"## {about[0].upper()}{about[1:]}"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import html
 import io
 import re
 import shlex
@@ -11,9 +12,11 @@ import sys
 from collections.abc import Mapping, Sequence
 from importlib.resources import files
 from pathlib import Path
+from string import Template
 from typing import Annotated, Literal, NamedTuple, TextIO
 
 from cyclopts import Parameter as Option
+from markdown_it import MarkdownIt
 from rich.markdown import Markdown
 from rich.markup import escape
 
@@ -48,6 +51,11 @@ class Lesson(NamedTuple):
         return str(found)
 
     @property
+    def programs(self) -> list[Path]:
+        """The programs that the prediction is about."""
+        return [COURSE / name for name in re.findall(r"\]\((\w+\.py)\)", self.parts["Prediction"])]
+
+    @property
     def judges(self) -> list[str]:
         """The commands that succeed if the exercise is solved: ``check messages.py``."""
         named = rf"^    polyarch ((?:check|run) {self.exercise}\.\w+.*)$"
@@ -77,7 +85,7 @@ def lesson_(
     /,
     *,
     browser: Annotated[
-        bool, Option(help="Also record the run, and show it in a browser, message by message.", negative=())
+        bool, Option(help="Take it in a browser, which shows the run message by message.", negative=())
     ] = False,
 ) -> int:
     """Take a lesson of the course: a question, your prediction, a run, and an exercise.
@@ -88,18 +96,21 @@ def lesson_(
     if number is None:
         for at, lesson in known.items():
             out.print(f"[bold cyan]{at:>2}[/]  [bold]{escape(lesson.title)}[/]")
-            out.print(_shown(lesson.question), width=min(out.width, 100), style="dim")
-        out.print("\npolyarch lesson 1 begins the first one.")
+            out.print(_shown(lesson.question), "", width=min(out.width, 100), style="dim")
+        out.print("polyarch lesson 1 begins the first one.")
         return 0
     if number not in known:
         raise BadUse(f"there is no lesson {number}; there are 1 to {len(known)}")
     lesson = known[number]
+    if browser:
+        show_page(_write_page(number, lesson))
+        return 0
     out.print(f"[bold cyan]Lesson {number}[/]  [bold]{escape(lesson.title)}[/]\n")
     out.print(_shown(lesson.question), "", _shown(lesson.parts["Prediction"]), "")
-    for program in re.findall(r"\]\((\w+\.py)\)", lesson.parts["Prediction"]):
-        out.print(f"{program} is {COURSE / program}\n", style="dim", soft_wrap=True)
+    for program in lesson.programs:
+        out.print(f"To read it: {program}\n", style="dim", soft_wrap=True)
     predicted = _asked()
-    shown, explained = _told(lesson.parts["Run"], f"lesson-{number}" if browser else "")
+    shown, explained = _told(lesson.parts["Run"])
     found = re.search(lesson.measured, " ".join(shown.split()))
     if found is not None:
         out.print(f"\n[bold]{_compared(predicted, found[1])}[/]")
@@ -109,23 +120,59 @@ def lesson_(
     return 0
 
 
-def _told(text: str, pages: str = "") -> tuple[str, str]:
-    """Print a part of a lesson, and run its commands; returns their output, and the text after them.
-    ``pages``: name prefix of the pages to write about the runs."""
+def _told(text: str) -> tuple[str, str]:
+    """Print a part of a lesson, and run its commands; returns their output, and the text after them."""
     out, shown = output.console(), ""
     before, *rest = _RUN.split(re.sub(r"<!--.*-->\n*", "", text) + "\n")
     for at, (command, after) in enumerate(zip(rest[::2], rest[1::2], strict=True)):
         if before.strip():
             out.print(*[""] * (at > 0), _shown(before), sep="\n")
         out.print(f"\n[bold]$ polyarch {escape(command)}[/]", soft_wrap=True)
-        shown += _ran(command, Path(f"{pages}{'abc'[at] if at else ''}.html") if pages else None)
+        shown += _ran(command, _Copied(sys.stdout))
         before = after
     return shown, before
 
 
+def _write_page(number: int, lesson: Lesson) -> Path:
+    """Run a lesson's commands, and write a page that shows the results after a prediction."""
+    render, printed = MarkdownIt().render, list[str]()
+
+    def part(name: str) -> str:
+        before, *rest = _RUN.split(_unlinked(lesson.parts[name]) + "\n")
+        made = f"<h2>{name}</h2>{render(before)}"
+        for command, after in zip(rest[::2], rest[1::2], strict=True):
+            run = Path(f"lesson-{number}-run-{len(printed) + 1}.html") if name == "Run" else None
+            printed.append(_ran(command, io.StringIO(), run))
+            made += f"<pre>$ polyarch {html.escape(command)}\n{html.escape(printed[-1])}</pre>"
+            if run:
+                made += f'<iframe src="{run}" title="The run, message by message" loading="lazy"></iframe>'
+            made += render(after)
+        return made
+
+    question = render(lesson.question) + part("Prediction")
+    for program in lesson.programs:
+        code = html.escape(program.read_text(encoding="utf-8"))
+        question += f"<details><summary>{program.name}</summary><pre>{code}</pre></details>"
+    rest = part("Run") + part("Picture") + part("Exercise")
+    found = re.search(lesson.measured, " ".join("".join(printed).split()))
+    text = Template((COURSE / "lesson.html").read_text(encoding="utf-8")).substitute(
+        title=html.escape(f"Lesson {number}: {lesson.title}"),
+        question=question,
+        measured=_compared("", found[1]) if found else "",
+        rest=rest,
+    )
+    page = Path(f"lesson-{number}.html")
+    page.write_text(text, encoding="utf-8")
+    return page
+
+
+def _unlinked(text: str) -> str:
+    """A text without its links to files, which work only on the site."""
+    return re.sub(r"\[([^]]+)\]\((?!http)[^)]+\)", r"\1", text)
+
+
 def _shown(text: str) -> Markdown:
-    """A text without its links to files, which lead nowhere in a terminal."""
-    return Markdown(re.sub(r"\[([^]]+)\]\((?!http)[^)]+\)", r"\1", text))
+    return Markdown(_unlinked(text))
 
 
 def _asked() -> str:
@@ -158,16 +205,14 @@ def _figure(text: str) -> float:
     return float(text.replace(",", "" if re.fullmatch(_THOUSANDS, text) else "."))
 
 
-def _ran(command: str, page: Path | None) -> str:
-    """Run a command and return its output.  ``page``: where to write the page of the run."""
+def _ran(command: str, text: io.StringIO, page: Path | None = None) -> str:
+    """Run a command that prints to ``text``; return its output.  ``page``: where to write its recording."""
     record = [] if page is None else ["--record", str(page.with_suffix(".json"))]
-    text = _Copied(sys.stdout)
     with contextlib.redirect_stdout(text):
         performed([*shlex.split(command), *record])
     if page is not None:
         write_recording(load_recording(page.with_suffix(".json")), page)
         page.with_suffix(".json").unlink()
-        show_page(page)
     return re.sub(r"\x1b\[[\d;]*m", "", text.getvalue())
 
 
@@ -191,7 +236,9 @@ class _Copied(io.StringIO):
 
 def new_(
     what: Annotated[Literal["exercise"], Option(help="exercise")],
-    name: Annotated[str | None, Option(help="Its name.  [default: list them]", show_default=False)] = None,
+    name: Annotated[
+        str | None, Option(help="Its name or number.  [default: list them]", show_default=False)
+    ] = None,
     /,
 ) -> int:
     """Write the file of an exercise, in which only the interesting part is missing.
@@ -203,6 +250,7 @@ def new_(
     if name is None:
         print("\n".join(known))
         return 0
+    name = {str(number): one.exercise for number, one in lessons().items()}.get(name, name)
     if name not in known:
         meant = catalogue.near(name, known)
         hint = f"did you mean {meant!r}?" if meant else f"there are: {', '.join(known)}"
@@ -213,9 +261,9 @@ def new_(
         with target.open("x", encoding="utf-8") as file:
             file.write(unsolved(text) if target.suffix == ".py" else text)
     except FileExistsError:
-        raise BadUse(f"{target} is there already, and is left as it is") from None
+        raise BadUse(f"{target} already exists, and was not changed") from None
     number, lesson = next((at, one) for at, one in lessons().items() if one.exercise == name)
-    print(f"{target} is yours: write what is missing, as lesson {number} says, then run")
+    print(f"Wrote {target}. Fill in what is missing (see lesson {number}), then run")
     print("\n".join(f"    polyarch {judge}" for judge in lesson.judges))
     return 0
 

@@ -44,5 +44,5 @@ def _place(function: Callable[..., Any]) -> str:
 
 def _exercise(function: Callable[..., Any]) -> str:
     """The exercise's text, if the docstring has one: ``Exercise: keep the text.``"""
-    words = " ".join((function.__doc__ or "").split())
+    words = " ".join((function.__doc__ or "").replace("``", "").split())
     return f". {words.rstrip('.')}" if words.startswith("Exercise: ") else ""

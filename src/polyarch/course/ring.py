@@ -78,8 +78,9 @@ class Count(pa.Job):
             yield (pa.Operation("count"),)
 
     def check(self, history, audit):
-        wrong = sum(done.outcome == "ok" and done.value != MEMBERS for done in history)
-        return [pa.Verdict("every member is counted once", not wrong, f"{wrong} answers are wrong")]
+        wrong = [done.value for done in history if done.outcome == "ok" and done.value != MEMBERS]
+        evidence = f"counted {wrong[0]} instead of {MEMBERS}" if wrong else "no wrong answer"
+        return [pa.Verdict("every member is counted once", not wrong, evidence)]
 
 
 class Members(pa.Architecture):

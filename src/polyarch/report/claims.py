@@ -1,31 +1,47 @@
 """Common statements about distributed systems, each with a comparison that could refute it.
 
-``polyarch claims`` measures them on ``sim``.  This module does not state whether a claim is true: its rule
-(``rulings.py``) decides that from the figures.
+``polyarch claims`` measures nearly all on ``sim``.  This module does not state whether a claim is true:
+its rule (``rulings.py``) decides that from the figures.
 """
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from polyarch.experiment.answers.shown import Shown, beside
 from polyarch.report.rulings import (
-    Rule,
     at_least,
     at_most,
+    containers_against_machines,
     exceeds,
     grows,
     in_step,
     less,
     more,
+    never,
     recovers,
     slower,
     stays,
     stops_without,
     survives,
 )
+
+
+@dataclass(frozen=True)
+class OnMachine:
+    """A topic of ``machines/`` with its options, for what a simulation cannot show."""
+
+    topic: str
+    given: Mapping[str, str]
+
+    @property
+    def command(self) -> str:
+        """The command that measures it."""
+        options = "".join(f" --{name} {value}" for name, value in self.given.items())
+        return f"polyarch answer {self.topic}{options}"
 
 
 @dataclass(frozen=True)
@@ -37,12 +53,10 @@ class Claim:
     says: str
     source: str
     """Its source."""
-    shown: Shown | None = None
-    """The comparison that could refute it."""
-    rule: Rule | None = None
-    """The rule that decides whether it is true."""
-    gap: str = ""
-    """Why it cannot be tested."""
+    shown: Shown | OnMachine
+    """The measurement that could refute it."""
+    rule: Callable[[Any], Any]
+    """Decides from that measurement whether it is true (``rulings.py``)."""
 
 
 _BOOK = "van Steen and Tanenbaum, Distributed Systems, 4th ed., 2023, chapter"
@@ -59,9 +73,17 @@ def _sweep(job: str, who: str, vary: str, *figures: str, case: str = "", **given
     return Shown("", job, who, vary, figures, {k.replace("_", "-"): v for k, v in given.items()}, case)
 
 
-def _mapped(how: str) -> Shown:
+def _mapped(how: str, figure: str = "saturation throughput", **given: str) -> Shown:
     who = f"service_mapping:mapping={how},service_mapping:mapping=one:servers=1"
-    return _sweep("kv", who, "reads=0,0.5,0.99", "saturation throughput", case="a share of {} of reads")
+    return _sweep("kv", who, "reads=0,0.5,0.99", figure, case=_READS, **given)
+
+
+def _scaled(setting: str, part: str) -> Shown:
+    """Three processes of a part against one, when that part is the bottleneck and when it is not."""
+    return _sweep(
+        "shop", f"{setting}=3,{setting}=1", "service-cost=0.0002,0.01", "saturation throughput",
+        case=f"{{}} s of work per message in {part}", handler_cost="2ms", rate="20", products="200",
+    )  # fmt: skip
 
 
 def _by(shown: Shown, *figures: str) -> Shown:
@@ -78,7 +100,7 @@ _RING = _sweep("lookup", "chord", "nodes=16,64,256", "hops", "links", "imbalance
 _FILE = _sweep(
     "files", "swarm,client_server", "nodes=4,16,32", "last_client_s", "origin_share", size="8", pieces="32"
 )
-_RAFT = beside("kv", "raft", "single_server")
+_RAFT = _by(beside("kv", "raft", "single_server"), "recovery")
 _CRASH = {"fault": "crash:server-0@0.5-1", "duration": "6"}
 _CUT = {
     "fault": "partition:server-0,server-1|server-2,server-3,server-4@0.5-2.5",
@@ -103,8 +125,8 @@ _CLAIMS = (
         _services("processes"), more("processes"),
     ),
     Claim(
-        "client-server", "The server is a single point of failure.", f"{_BOOK} 2", _services(),
-        stops_without(1),
+        "client-server", "The server is a single point of failure.", f"{_BOOK} 2",
+        beside("shop", "client_server", "client_server"), stops_without(),
     ),
     Claim(
         "client-server", "More clients make a server slower.", f"{_BOOK} 1",
@@ -120,7 +142,7 @@ _CLAIMS = (
     ),
     # -- peer to peer
     Claim(
-        "peer to peer", "There is no central part: no single one is missed by all.", f"{_BOOK} 2",
+        "peer to peer", "There is no central part: it works without any one peer.", f"{_BOOK} 2",
         Shown("", "lookup", "chord,central_index", given={"nodes": "16"}), survives(),
     ),
     Claim(
@@ -153,10 +175,10 @@ _CLAIMS = (
         at_most("lost_files", 0),
     ),
     Claim(
-        "peer to peer", "A file that is handed on in pieces reaches all sooner.", _COHEN,
+        "peer to peer", "A file that peers share in pieces reaches all of them sooner.", _COHEN,
         _by(_FILE, "last_client_s"), less("last_client_s"),
     ),
-    Claim("peer to peer", "And it relieves its source.", _COHEN, _by(_FILE, "origin_share"),
+    Claim("peer to peer", "Sharing pieces relieves the source.", _COHEN, _by(_FILE, "origin_share"),
           less("origin_share")),
     Claim(
         "peer to peer", "Peers that give nothing get less.", _COHEN,
@@ -167,8 +189,7 @@ _CLAIMS = (
     # -- tiers
     Claim(
         "tiers", "A layer scales on its own: more logic servers handle more.", f"{_BOOK} 2",
-        _sweep("shop", "replicated", "servers=1,3", "saturation throughput", handler_cost="200us"),
-        grows("saturation throughput"),
+        _scaled("replicated:servers", "a logic server"), more("saturation throughput"),
     ),
     Claim(
         "tiers", "A layer can be replaced without touching the others: one database server by a distributed "
@@ -188,7 +209,7 @@ _CLAIMS = (
         "services", "They are loosely coupled: a new version of one breaks no other.", _SOA,
         _sweep("services", "service_oriented", "understands=1,2,both", "failed", upgrade="1",
                weather="python",
-               duration="6", case="a caller that understands version {}"),
+               duration="6", case="--understands {}"),
         at_most("failed", 0),
     ),
     Claim(
@@ -198,7 +219,11 @@ _CLAIMS = (
         at_most("failed", 0),
     ),
     Claim(
-        "services", "They are reused.", _SOA, gap="that is a property of organisations, not of a run",
+        "services", "They are reused: a new operation, the report, runs on the services of the old ones.",
+        _SOA,
+        _sweep("services", "service_oriented", "reports=0,0.8", "uses_per_service", "messages per operation",
+               "failed", case="reports at a weight of {}", weather="python", duration="6"),
+        grows("uses_per_service"),
     ),
     Claim(
         "services", "They can be built with different technologies.", _SOA,
@@ -217,16 +242,16 @@ _CLAIMS = (
     Claim("microservices", "They handle less load.", _NEWMAN, _services("saturation throughput"),
           less("saturation throughput")),
     Claim(
-        "microservices", "Each can be scaled alone.", _NEWMAN,
-        gap="the architecture microservices has one process of each service",
+        "microservices", "Each can be scaled alone: with more processes of one, the shop handles more.",
+        _NEWMAN, _scaled("microservices:instances", "products"), more("saturation throughput"),
     ),
     Claim(
         "microservices", "One of them can be replaced under load, and nothing is lost.", _NEWMAN,
         _sweep("shop", "microservices",
                "fault=" + ",".join(f"crash:{one}@0.2-0.4" for one in ("users", "products", "orders",
                                                                       "payments")),
-               "failed", "unknown", "latency p99", case="{} that are replaced", duration="3"),
-        at_most("failed", 0),
+               "failed", "unknown", "latency p99", case="a restart of {}", rate="300", duration="3"),
+        never("failed", "unknown"),
     ),
     Claim(
         "microservices", "Consistency is hard: without a distributed transaction, totals are wrong.", _NEWMAN,
@@ -259,9 +284,10 @@ _CLAIMS = (
     ),
     Claim(
         "distribution", "It looks like a single system: no read is stale.", f"{_BOOK} 1",
-        _sweep("kv", "quorum:n=3:w=1", "r=1,2,3", "stale_reads", "latency p50",
-               case="reads from {} of 3 copies",
-               keys="5", rate="300", duration="6", latency="exp:5ms"),
+        _sweep("kv", "quorum:n=5:w=1", "r=1,2,5", "stale_reads", "latency p50",
+               case="reads from {} of 5 copies",
+               keys="2", rate="300", duration="6", latency="exp:5ms",
+               fault="delay:50ms:server-0,server-1|server-2,server-3,server-4@0-2"),
         at_most("stale_reads", 0),
     ),
     Claim(
@@ -273,12 +299,15 @@ _CLAIMS = (
         "distribution", "There is no global clock: a store that trusts clocks loses writes.", f"{_BOOK} 5",
         _sweep("kv", "quorum:versions=last-writer-wins,quorum:versions=vectors",
                "fault=skew:server-0:0.01@0-9,skew:server-0:1@0-9", "lost_keys", "stale_reads",
-               case="a clock that is off by {}", keys="5", duration="9"),
+               case="a clock that is off by {} s", keys="5", duration="9"),
         more("lost_keys"),
     ),
     Claim(
-        "distribution", "Parts fail independently of each other.", f"{_BOOK} 8",
-        gap="each fault strikes what it names; what fails together in a data centre is not modelled",
+        "distribution", "Parts fail independently: when one of four servers dies, the others refuse nothing.",
+        f"{_BOOK} 8",
+        _sweep("compute", "application_switch", "rate=100,250,350", "failed", "latency p50", work="0.01",
+               work_law="deterministic", blocks="0", queue="20", fault="crash:server-0@0-4", duration="12"),
+        at_most("failed", 0),
     ),
     Claim(
         "distribution", "Queues decouple: while consumers are down, no event is lost.", f"{_BOOK} 4",
@@ -288,7 +317,7 @@ _CLAIMS = (
     ),
     # -- servers
     Claim(
-        "servers", "A single-threaded server does no more, however many ask.", f"{_BOOK} 3",
+        "servers", "A single-threaded server handles no more requests with more clients.", f"{_BOOK} 3",
         _sweep("compute", "single_threaded", "clients=8,64", "throughput of the clients", duration="6"),
         stays("throughput of the clients"),
     ),
@@ -300,9 +329,9 @@ _CLAIMS = (
     ),
     Claim(
         "servers", "A finite-state machine answers others while one request waits.", f"{_BOOK} 3",
-        _sweep("compute", "event_loop,single_threaded", "blocking=0.002,0.01,0.05", "latency p50",
-               case="waits of {} s", duration="6"),
-        less("latency p50"),
+        _sweep("compute", "event_loop,single_threaded", "blocking=0.002,0.01,0.05", "latency p90",
+               case="waits of {} s", blocks="0.05", rate="200", duration="30"),
+        less("latency p90"),
     ),
     Claim(
         "servers", "Stateful servers answer faster than those that ask a store.", f"{_BOOK} 3",
@@ -348,7 +377,8 @@ _CLAIMS = (
     # -- functions and mobile code
     Claim(
         "functions", "Virtual machines isolate best, containers start faster and more of them fit.",
-        f"{_BOOK} 3", gap="only on a machine, not in a simulation: polyarch answer isolation",
+        f"{_BOOK} 3", OnMachine("isolation", {"kinds": "container,vm", "servers": "2", "requests": "5"}),
+        containers_against_machines,
     ),
     Claim(
         "functions", "Only use is paid for: that is less than a server costs.", _CLOUD,
@@ -372,7 +402,7 @@ _CLAIMS = (
         "mobile code", "Code from elsewhere can be run safely.", _MOBILE,
         _sweep("survey", "mobile_code", "hostile=1,10", "failed", "intruders_done", "latency p90",
                case="{} hostile programs a second", duration="6"),
-        at_most("failed", 0),
+        never("failed", "intruders_done"),
     ),
     # -- CAP
     Claim(
@@ -382,10 +412,42 @@ _CLAIMS = (
         at_most("side_1_answered put", 0.05),
     ),
     Claim(
-        "CAP", "One that answers on both sides loses consistency.", _CAP,
+        "CAP", "A store that answers on both sides loses consistency.", _CAP,
         _sweep("kv", "quorum:sloppy=true", "reads=0.1,0.5", "keys_written_on_both_sides",
                "agreed_again_after_s", case=_READS, keys="20", **_CUT),
         at_least("keys_written_on_both_sides", 1),
+    ),
+    # -- further claims go here, so that numbers do not change
+    Claim(
+        "distribution", "Security has a price: encrypted messages are larger.", f"{_BOOK} 9",
+        _sweep("lookup", "encrypted_chord,chord", "nodes=8,16", "bytes per operation", formation="converged"),
+        more("bytes per operation"),
+    ),
+    Claim(
+        "servers", "Threads block: requests wait longer for a pool of eight than for an event loop.",
+        f"{_BOOK} 3",
+        _sweep("compute", "thread_pool,event_loop", "blocking=0.01,0.5", "latency p50", case="waits of {} s",
+               rate="300", duration="12"),
+        more("latency p50"),
+    ),
+    Claim(
+        "servers", "Stateful servers must keep track of their clients.", f"{_BOOK} 3",
+        _sweep("session", "stateful_servers,signed_cookies", "users=20,80", "sessions_held", duration="6"),
+        more("sessions_held"),
+    ),
+    Claim(
+        "mapping", "With partitions, fewer operations fail while one server is down.", f"{_BOOK} 2",
+        _mapped("partition", "failed", **_CRASH), less("failed"),
+    ),
+    Claim(
+        "mapping", "With caches, fewer operations fail while the server is down.", f"{_BOOK} 7",
+        _mapped("cache", "failed", keys="10", rate="300", **_CRASH), less("failed"),
+    ),
+    Claim(
+        "functions", "There are no servers to maintain: processes that crash are replaced unnoticed.", _CLOUD,
+        _sweep("compute", "functions", "rate=10,100", "failed", "unknown", "cold_share",
+               fault="crash:function-0@1-2", duration="9"),
+        never("failed", "unknown"),
     ),
 )  # fmt: skip
 

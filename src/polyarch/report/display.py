@@ -90,7 +90,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     speed = f" ({record.seeds_per_s:g} per second on {cores})" if record.seeds_per_s else ""
     tried = (
         f"{counted(record.seeds_tried, 'schedule')} of {record.duration_s:g} s with "
-        f"{counted(record.clients, 'client')} and {record.operations:,} operations{speed}"
+        f"{counted(record.clients, 'client')} and {counted(record.operations, 'operation')}{speed}"
     )
     found = record.violation
     if found is not None:
@@ -120,7 +120,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield f"[bold green]No violation[/] in {tried}."
         most = percent(share, 1) if share >= 0.001 else f"{100 * share:.1g} %"
         yield f"With 95 % confidence, less than {most} of such schedules break a promise."
-    if record.seeds_per_s:
+    if record.seeds_per_s and not failing:
         hours = 1e6 / record.seeds_per_s / 3600
         spent = f"{number(hours)} h on these cores, which is {number(hours * record.cores)} core-hours"
         yield f"A million such schedules would take {spent}."

@@ -25,7 +25,7 @@ _PLAIN = {
     "warm_p99_ms": "p99 latency without one",
     "gb_seconds": "paid GB-seconds",
     "gb_seconds_of_a_server": "GB-seconds of a server",
-    "break_even_rate": "rate from which on a server is cheaper",
+    "break_even_rate": "rate above which a server is cheaper",
     "waiting_paid_share": "share paid for waiting",
     "failed": "failed operations",
     "unknown": "operations of unknown outcome",
@@ -54,6 +54,9 @@ _PLAIN = {
     "sum_s": "time of a sum",
     "wait_s": "time that tasks wait",
     "selfish_wait_s": "time that tasks of the selfish user wait",
+    "agreed_again_after_s": "time until the copies agree again",
+    "sessions_held": "sessions that a server holds",
+    "double_spent": "share of attacks that succeed",
     "wrongly_dead": "living members declared dead",
     "wrong": "share of wrong answers",
     "wasted": "tasks assigned per necessary task",
@@ -90,7 +93,9 @@ def _unit(figure: Figure) -> str:
 
 def _many(name: str) -> bool:
     """Whether the noun is a plural: ``hops``, ``messages per operation``, but not ``success``."""
-    head = re.split(r" (?:per|of|that|without|reordered|declared|given|caught) ", plain(name))[0]
+    head = re.split(r" (?:per|of|that|until|written|without|reordered|declared|given|caught) ", plain(name))[
+        0
+    ]
     return head.endswith("s") and not head.endswith("ss")
 
 
@@ -357,7 +362,7 @@ def failures(comparison: Comparison) -> Balance:
     pros = [f"everything works without {several(whole, 'or')}"] if whole else []
     for roles, those in groupby(sorted(partly, key=partly.__getitem__), partly.__getitem__):
         alike = list(those)
-        pros.append(f"{several(alike)} work{'s' * (len(alike) == 1)} without {several(roles, 'or')}")
+        pros.append(f"{several(alike)} requests work without {several(roles, 'or')}")
     own, cons = vital.pop(run.architecture), []
     for name, roles in vital.items():
         if own and roles:

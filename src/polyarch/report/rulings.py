@@ -1,20 +1,21 @@
 """Rules that decide from a comparison's figures whether a claim holds.
 
 A rule examines each *case*: each value of the varied parameter, or each killed part.  If a claim is true in
-all cases, it holds; if in some, it holds under these conditions; if in none, it does not hold.  Undecided
-cases are ignored.
+all cases, it holds; if in some, it holds under these conditions; if in none, it does not hold.  A case that
+the rounds cannot decide counts neither as true nor as false.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from polyarch.experiment.record import Comparison, Spread
 from polyarch.experiment.sweep import Sweep
+from polyarch.machines.topic import Found
 from polyarch.report.effects import case_of, distinct, effects, failures, plain, weighed, written
-from polyarch.report.figures import several
+from polyarch.report.figures import number, several
 
 _CLEAR = 1.1
 """Figures that differ by less than this factor count as equal."""
@@ -50,17 +51,15 @@ def ruled(rule: Rule, found: Sweep | Comparison, words: str = "") -> Ruling:
         ordered = all(case.name[:1].isdigit() for case in cases)
     decided = [case for case in cases if case.true is not None]
     true = [case for case in decided if case.true]
-    if not decided:
-        return Ruling("not decided")
-    if len(true) == len(decided):
-        return Ruling("holds")
     if not true:
-        return Ruling("does not hold")
+        return Ruling("does not hold" if cases and decided == cases else "not decided")
+    if true == cases:
+        return Ruling("holds")
     if isinstance(found, Comparison) and len(true) > len(decided) / 2:
         others = several((case.name for case in decided if not case.true), "or")
         return Ruling("holds when", f"any part but {others} fails")
     ranges = []
-    for holds, row in groupby(decided, lambda case: case.true):
+    for holds, row in groupby(cases, lambda case: case.true):
         names = [case.name for case in row]
         if holds:
             joined = ordered and len(names) > 1
@@ -175,6 +174,19 @@ def at_most(figure: str, limit: float) -> Rule:
     ]
 
 
+def never(*figures: str) -> Rule:
+    """All these figures of the first architecture are zero in every round."""
+
+    def rule(found: Sweep | Comparison) -> list[Case]:
+        return [
+            Case(cases[0].name, False if False in truths else None if None in truths else True)
+            for cases in zip(*(at_most(figure, 0)(found) for figure in figures))
+            for truths in [[case.true for case in cases]]
+        ]
+
+    return rule
+
+
 def at_least(figure: str, limit: float) -> Rule:
     """The figure of the first architecture does not fall below this limit in any round."""
     return lambda found: [
@@ -206,10 +218,10 @@ def survives(*, partly: bool = False) -> Rule:
     ]
 
 
-def stops_without(at: int = 0) -> Rule:
-    """All operations stop without the killed part of this architecture."""
+def stops_without() -> Rule:
+    """All operations stop without the killed part."""
     return lambda found: [
-        Case(role, stops and not working) for role, (working, stops, _) in _parts(found, at).items()
+        Case(role, stops and not working) for role, (working, stops, _) in _parts(found, 0).items()
     ]
 
 
@@ -225,7 +237,21 @@ def evidence(found: Sweep | Comparison, names: Sequence[str], case: str = "") ->
     """The figures behind a ruling, in sentences; without names, the operations that work without each
     part."""
     if isinstance(found, Sweep):
-        return effects(found, names, case)
+        hidden = (  # sentences give medians, but one round can refute a claim
+            f"With {(case or case_of(found.axis.parameter)).format(value)}, {plain(name)} reached "
+            f"{number(max(spread.runs))} in one round."
+            for name in names
+            for value, (spread, *_) in _table(found, name)
+            if spread and spread.median == 0 < max(spread.runs)
+        )
+        return (*effects(found, names, case), *hidden)
+    if "recovery" in names:
+        return tuple(
+            f"After one {role} was killed, {run.architecture} {how}."
+            for at, run in enumerate(found.runs)
+            for role, (_, _, seconds) in _parts(found, at).items()
+            for how in ["did not recover" if seconds is None else f"recovered in {number(seconds)} s"]
+        )
     if not names:
         pros, cons = failures(found)
         return tuple(f"{line[0].upper()}{line[1:]}." for line in (*pros, *cons))
@@ -235,3 +261,32 @@ def evidence(found: Sweep | Comparison, names: Sequence[str], case: str = "") ->
         if figure.name in names
         for values in [[f"{written(figure, run)} with {run.architecture}" for run in found.runs]]
     )
+
+
+# -- on this machine ----------------------------------------------------------------------------------------
+
+
+def containers_against_machines(found: Sequence[Found]) -> tuple[Ruling, tuple[str, ...], tuple[str, ...]]:
+    """From the topic ``isolation``: the ruling, its figures, and the times measured on this machine."""
+    costs, *_, escapes = found
+    notes = costs.sentences[len(costs.rows) - 1 :]
+    if len(costs.rows) < 2:
+        raise ValueError(" ".join(notes).rstrip("."))
+    rows: Sequence[Mapping[str, Any]] = costs.rows
+    start, memory = ([row[name] for row in rows] for name in ("start (ms)", "memory (MB)"))
+    reached = [sum(value is True for value in row.values()) for row in escapes.rows]
+    parts = {"isolation": reached[::-1], "start-up time": start, "density": memory}
+    true = [name for name, (low, high) in parts.items() if high > _CLEAR * low]
+    if 0 < len(true) < len(parts):
+        ruling = Ruling("holds when", f"judged by {several(true, 'or')}")
+    else:
+        ruling = Ruling("holds" if true else "does not hold")
+    figures = (
+        f"A server takes {number(memory[0])} MB in a container and {number(memory[1])} MB in a virtual "
+        "machine.",
+        f"Of {len(escapes.rows[0]) - 1} attempts to reach a neighbour, {reached[0]} succeeded from the "
+        f"container and {reached[1]} from the virtual machine; none of them attacks the kernel.",
+        *notes,
+    )
+    times = f"A container started in {number(start[0])} ms, a virtual machine in {number(start[1])} ms."
+    return ruling, figures, (times,)

@@ -89,7 +89,7 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     events = sorted(
         [
             *_operations(result.history, conflict),
-            *_faults(result.schedule.faults, end),
+            *_faults(result.schedule.faults, result.schedule.duration, end),
             *_messages(watcher, result, end),
         ],
         key=lambda e: e.time,
@@ -180,12 +180,12 @@ def _operations(history: Sequence[Done], conflict: Sequence[Done]) -> Iterator[E
             yield Event(done.end, "answer", text, _client(done.client), contradicts=marked)
 
 
-def _faults(faults: Sequence[Fault], end: float) -> Iterator[Event]:
+def _faults(faults: Sequence[Fault], duration: float, end: float) -> Iterator[Event]:
     for fault in faults:
         where = fault.sources[0] if fault.kind not in _LINKS and len(fault.sources) == 1 else ""
         yield Event(fault.start, "fault", words(fault), where)
-        if fault.end is not None and fault.end < end:
-            yield Event(fault.end, "healed", f"end of {words(fault)}", where)
+        if fault.end is not None and (healed := min(fault.end, duration)) < end:  # all end with the load
+            yield Event(healed, "healed", f"end of {words(fault)}", where)
 
 
 def _messages(watcher: _Watcher, result: Result, end: float) -> Iterator[Event]:

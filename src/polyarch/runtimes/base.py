@@ -121,7 +121,8 @@ def _is_authors(file: str) -> bool:
     ours = Path(__file__).parents[1]
     if Path(file).is_relative_to(ours):
         return Path(file).relative_to(ours).parts[0] not in ("core", "runtimes")
-    return not file.startswith(("<", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib")))
+    compiled = "polyarch/_"  # the compiled kernel names its sources without their folder
+    return not file.startswith(("<", compiled, sysconfig.get_path("stdlib"), sysconfig.get_path("purelib")))
 
 
 class Rule(Record):

@@ -36,6 +36,10 @@ class Replicated(Architecture):
     data_servers: int = parameter(
         1, "PostgreSQL servers; 3 or more are one database that survives the loss of one", least=1, most=20
     )
+    service_cost: float = parameter(
+        0.0, "core time of a logic server's messages, in a simulation; 0: as for the others",
+        least=0, most=0.1, unit="s",
+    )  # fmt: skip
     cores: int = parameter(1, "cores of each host, in a simulation", least=1)
 
     def build(self, system: System) -> None:
@@ -47,7 +51,7 @@ class Replicated(Architecture):
             cores=self.cores,
         )
         shop = services(SHOP, tables=data, queue=TableQueue(data))
-        system.role("logic", *shop, count=self.servers, cores=self.cores)
+        system.role("logic", *shop, count=self.servers, cores=self.cores, cost=self.service_cost or None)
         backends = system.addresses(shop[0])
         switch: Http
         if self.switch == "caddy":

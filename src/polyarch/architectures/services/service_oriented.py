@@ -227,6 +227,8 @@ class Bound(Record):
     """Answered calls, by technology."""
     failed: int
     """Calls to an instance that was down, did not answer, or had changed its version."""
+    uses: dict[str, int]
+    """By service: the number of different operations for which it has answered."""
 
 
 class Portal(Almanac, Web):
@@ -248,6 +250,7 @@ class Portal(Almanac, Web):
         self.turn = 0
         self.calls: dict[str, int] = {}
         self.failed = 0
+        self.uses: dict[str, set[str]] = {}
 
     # -- find and bind -----------------------------------------------------------------------------------
 
@@ -269,10 +272,11 @@ class Portal(Almanac, Web):
         return bound[self.turn % len(bound)]
 
     async def use(
-        self, service: str, versions: tuple[int, ...], call: Callable[[Any, int], Any], port: type
+        self, port: type[Provider], versions: tuple[int, ...], call: Callable[[Any, int], Any], operation: str
     ) -> Any:
         """Call a service, and use another instance if one is gone or has changed its version.  The calls
         change nothing, so they can be repeated."""
+        service = port.service
         failure: Failure = NoService(service)
         for _ in range(self.tries):
             instance = await self.bind(service, versions)
@@ -286,35 +290,42 @@ class Portal(Almanac, Web):
                 self.found[service] = [] if changed else [i for i in self.found[service] if i != instance]
                 continue
             self.calls[instance.technology] = self.calls.get(instance.technology, 0) + 1
+            self.uses.setdefault(service, set()).add(operation)
             return answer
         raise failure
 
     @rpc
     async def bound(self) -> Bound:
         """Its counters."""
-        return Bound(self.calls, self.failed)
+        return Bound(self.calls, self.failed, {service: len(by) for service, by in self.uses.items()})
 
     # -- what clients ask for ----------------------------------------------------------------------------
 
     async def date_time(self, city: str) -> str:
-        hours = almanac.city(city).hours
-        text: str = await self.use("date-time", (1,), lambda there, _: there.date_time(hours), DateTime)
-        return text
+        return await self._date_time(city, "date_time")
 
     async def weather(self, city: str, day: int) -> Weather:
+        return await self._weather(city, day, "weather")
+
+    async def report(self, city: str) -> Report:
+        local_time = await self._date_time(city, "report")
+        return Report(local_time, await self._weather(city, almanac.day_of(local_time), "report"))
+
+    async def _date_time(self, city: str, operation: str) -> str:
+        hours = almanac.city(city).hours
+        text: str = await self.use(DateTime, (1,), lambda there, _: there.date_time(hours), operation)
+        return text
+
+    async def _weather(self, city: str, day: int, operation: str) -> Weather:
         versions = {"1": (1,), "2": (2,), "both": (1, 2)}[self.understands]
 
         def call(there: Any, version: int) -> Any:
             return there.weather(city, day) if version == 1 else there.weather_v2(city, day)
 
-        answer = await self.use("weather", versions, call, WeatherService)
+        answer = await self.use(WeatherService, versions, call, operation)
         if isinstance(answer, WeatherV2):
             return Weather(answer.city, answer.day, (answer.centikelvin - 27_315) / 100)
         return answer  # type: ignore[no-any-return]
-
-    async def report(self, city: str) -> Report:
-        local_time = await self.date_time(city)
-        return Report(local_time, await self.weather(city, almanac.day_of(local_time)))
 
 
 class Client(relaying(Almanac)):  # type: ignore[misc]
@@ -343,6 +354,7 @@ class ServiceOriented(Architecture):
     metrics = {
         "finds_per_call": "lookups in the registry per call of a service",
         "failed_calls": "calls to an instance that was gone or had changed its version",
+        "uses_per_service": "different operations of the portal that a service has answered for",
         "nodejs_share": "share of the calls that were answered by Node.js",
     }
 
@@ -395,6 +407,7 @@ class ServiceOriented(Architecture):
         calls = sum(portal.calls.values())
         nodejs = portal.calls.get("Node.js", 0) / calls
         metrics: dict[str, Any] = {"failed_calls": portal.failed, "nodejs_share": nodejs}
+        metrics["uses_per_service"] = sum(portal.uses.values()) / len(portal.uses)
         if not isinstance(finds, Failure):
             metrics["finds_per_call"] = finds / calls
         return metrics, []

@@ -87,9 +87,9 @@ ANSWERS: dict[str, Sequence[Shown]] = {
     "two_phase_commit": (
         Shown(
             "What if the coordinator crashes?",
-            "bank", "two_phase_commit", "fault=crash:coordinator@0-0.5,crash:coordinator@0-2",
-            ("failed", "in_doubt_longest_s", "latency p90"), {"duration": "9"},
-            "the coordinator down for {} s",
+            "bank", "two_phase_commit", "fault=crash:coordinator@0.5-1,crash:coordinator@0.5-2.5",
+            ("failed", "in_doubt_longest_s", "latency p90"), {"duration": "9", "latency": "10ms"},
+            "the coordinator crashing at 0.5 s and back at {} s",
         ),
         beside("bank", "two_phase_commit", "single_server"),
     ),

@@ -10,9 +10,9 @@ ANSWERS: dict[str, Sequence[Shown]] = {
     "replicated": (
         beside("shop", "replicated", "three_tier"),
         Shown(
-            "How far do more servers help?",
+            "How much do more servers help, if the logic is the bottleneck?",
             "shop", "replicated", "servers=1,3", ("saturation throughput", "latency p50"),
-            {"handler-cost": "200us", "rounds": "2"},
+            {"service-cost": "0.005", "rate": "20"},
         ),
     ),
     "application_switch": (

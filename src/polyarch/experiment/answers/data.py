@@ -22,7 +22,8 @@ ANSWERS: dict[str, Sequence[Shown]] = {
     "sharded": (
         Shown(
             "How do balance and throughput change with the number of shards?",
-            "kv", "sharded", "shards=1,4,16", ("saturation throughput", "imbalance"), {"keys": "1000"},
+            "kv", "sharded", "shards=1,4,16", ("saturation throughput", "imbalance"),
+            {"keys": "1000", "handler-cost": "1ms"},
         ),
     ),
     "chunk_store": (

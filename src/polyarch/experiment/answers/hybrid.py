@@ -13,7 +13,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         *FILES,
         Shown(
             "The last piece: the origin leaves after some seconds.  Which clients get the whole file?",
-            "files", "swarm", "fault=crash:origin@1-99,crash:origin@2-99,crash:origin@8-99",
+            "files", "swarm", "fault=crash:origin@0.5-99,crash:origin@2-99,crash:origin@8-99",
             ("clients_without_file",), _GONE, "the origin gone after {} s",
         ),
         Shown(
