@@ -102,6 +102,7 @@ programs:
 
 TESTS_OF_DOCS := tests/docs tests/api/test_readme.py $(addprefix tests/cli/test_,readme_commands.py course.py claims.py)
 docs: $(INSTALLED_DOCS)
+	rm -rf out/site
 	$(BIN)/python docs/pages.py out/site-source
 	$(BIN)/python -m sphinx -q -W --keep-going out/site-source out/site
 	$(BIN)/python -m pytest -n 2 -m "" $(TESTS_OF_DOCS)

@@ -12,6 +12,7 @@ html_css_files = ["site.css"]
 html_static_path = ["static"]
 html_copy_source = False
 exclude_patterns = ["extra"]
+smartquotes = False  # they turn --option into a dash
 myst_heading_anchors = 3
 suppress_warnings = [
     "myst.header",

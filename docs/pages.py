@@ -28,7 +28,7 @@ ROOT = DOCS.parent
 
 GALLERY = {
     "A leader dies": "run raft kv --fault crash:leader@2-4 --rate 40 --duration 6",
-    "A shop loses its data": "run three_tier shop --on sim --fault crash:data@2-4 --rate 40 --duration 5",
+    "A database dies": "run three_tier shop --on sim --fault crash:data@2-4 --rate 40 --duration 5",
     "A search floods a network": "run flooding lookup --nodes 200 --rate 5 --duration 2",
     "A lookup finds its way": "run chord lookup --nodes 64 --formation converged --rate 10 --duration 2",
     "A swarm hands out a file": "run swarm files --nodes 8 --size 8 --pieces 16",
@@ -76,13 +76,13 @@ def _architectures(folder: Path) -> None:
     kinds = catalogue.architectures()
     lines = ["# Architectures\n", "Each page has a question, and an answer that was measured.\n"]
     for family, names in catalogue.families().items():
-        lines += [f"## {family[:1].upper()}{family[1:].replace('-work', ' work')}\n"]
+        lines += [f"\n## {family[:1].upper()}{family[1:].replace('-work', ' work')}\n"]
         for name in names:
             lines.append(f"- [{name}]({name}.md): {show_document(kinds[name])['summary']}")
             (folder / "architectures" / f"{name}.md").write_text("\n".join(architecture(kinds[name])))
             picture = wiring.svg(kinds[name]().system(), f"{name}: how it is wired")
             (folder / "architectures" / f"{name}.svg").write_text(picture)
-        lines.append("\n```{toctree}\n:hidden:\n\n" + "\n".join(names) + "\n```\n")
+    lines.append("\n```{toctree}\n:hidden:\n\n" + "\n".join(sorted(kinds)) + "\n```\n")
     (folder / "architectures" / "index.md").write_text("\n".join(lines))
 
 
@@ -111,12 +111,9 @@ def architecture(kind: type[Architecture]) -> Iterator[str]:
 
 
 def _markdown(docstring: str) -> str:
-    """A docstring, whose examples are indented as in Markdown."""
-    parts = re.split(r"(?m)((?:^    .*\n|^\n(?=    ))+)", docstring + "\n")
-    return "".join(
-        part if at % 2 else re.sub(r"([*<>|])", r"\\\1", part.replace("``", "`"))
-        for at, part in enumerate(parts)
-    )
+    """A docstring, whose examples and code are written as in Markdown."""
+    parts = re.split(r"(?m)((?:^    .*\n|^\n(?=    ))+|``[^`]+``)", docstring + "\n")
+    return "".join(part if at % 2 else re.sub(r"([*<>|])", r"\\\1", part) for at, part in enumerate(parts))
 
 
 # -- recordings -------------------------------------------------------------------------------------------

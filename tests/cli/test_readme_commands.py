@@ -12,6 +12,7 @@ import pytest
 
 from polyarch import api
 from polyarch.cli.app import app
+from polyarch.experiment import catalogue
 
 ROOT = Path(__file__).parent.parent.parent
 GUIDES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
@@ -30,6 +31,12 @@ ASKED = [
     and "--serve" not in command
     and not any(file in command for file in OWN)
 ]
+OF_ARCHITECTURES = [
+    pytest.param(f"run {name} {job.name}", marks=pytest.mark.docs)
+    for name, kind in catalogue.architectures().items()
+    for job in catalogue.offered(kind)
+]
+"""The commands on the generated pages."""
 STEPS = re.compile(
     r"^```(python|diff)\n((?:.*\n)*?)```$|^    \$ polyarch (.*)\n((?:    .*\n|\n(?=    ))*)", re.MULTILINE
 )
@@ -43,7 +50,7 @@ def test_every_command_has_the_options_that_a_guide_gives_it() -> None:
             app.parse_args(words, exit_on_error=False, print_error=False)
 
 
-@pytest.mark.parametrize("command", ASKED)
+@pytest.mark.parametrize("command", [*ASKED, *OF_ARCHITECTURES])
 def test_it_is_asked_for_what_can_be_asked(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:

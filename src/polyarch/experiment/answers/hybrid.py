@@ -12,9 +12,9 @@ ANSWERS: dict[str, Sequence[Shown]] = {
     "swarm": (
         *FILES,
         Shown(
-            "The last piece: the origin leaves after some seconds.  Which clients get the whole file?",
-            "files", "swarm", "fault=crash:origin@0.5-99,crash:origin@2-99,crash:origin@8-99",
-            ("clients_without_file",), _GONE, "the origin gone after {} s",
+            "The last piece: the origin leaves, and returns at 30 s.  Must the clients wait for it?",
+            "files", "swarm", "fault=crash:origin@0.5-30,crash:origin@2-30,crash:origin@8-30",
+            ("last_client_s",), _GONE, "the origin gone after {} s",
         ),
         Shown(
             "Some of 16 clients upload nothing: how long do these free riders and the others need?",
