@@ -191,3 +191,13 @@ def test_a_course_has_twelve_lessons_of_one_shape(polyarch: Any) -> None:
         assert lesson.judges
         assert all(f"polyarch {judge}" in exercise.read_text() for judge in lesson.judges)
     assert "there are 1 to 12" in polyarch.complaint("lesson", 13)
+
+
+def test_a_story_ends_a_crash_when_the_load_ends(polyarch: Any, tmp_path: Path) -> None:
+    polyarch("new", "exercise", 2)
+    file = tmp_path / "increments.py"
+    early = SOLUTIONS["increments"].strip().replace("await", "    await")  # a repeated request does not wait
+    file.write_text(file.read_text().replace("raise NotImplementedError", early))
+    code, out, _ = polyarch("check", file, "--workers", 1)
+    assert (code, "total()  LOST" in out) == (1, False)
+    assert out.index("end of crash") < out.index("total = ")

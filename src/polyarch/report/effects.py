@@ -93,9 +93,9 @@ def _unit(figure: Figure) -> str:
 
 def _many(name: str) -> bool:
     """Whether the noun is a plural: ``hops``, ``messages per operation``, but not ``success``."""
-    head = re.split(r" (?:per|of|that|until|written|without|reordered|declared|given|caught) ", plain(name))[
-        0
-    ]
+    head = re.split(
+        r" (?:per|of|that|until|written|without|reordered|declared|assigned|caught) ", plain(name)
+    )[0]
     return head.endswith("s") and not head.endswith("ss")
 
 
@@ -259,7 +259,7 @@ def _undecided(figure: Figure, columns: Sequence[_Column], case: str) -> list[st
 
 def in_case(case: str, value: str) -> str:
     """``10 records``, ``1 record``"""
-    text = case.format(value)
+    text = re.sub(r"^(1 \w+)ies\b", r"\1y", case.format(value))
     return re.sub(r"^1 ((?:\w+ )??\w+?)(?:(?<=ss|sh|ch)e)?s\b", r"1 \1", text) if value == "1" else text
 
 

@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 
 from polyarch.experiment.record import Comparison, Spread
 from polyarch.experiment.sweep import Sweep
-from polyarch.machines.topic import Found
 from polyarch.report.effects import case_of, distinct, effects, failures, plain, weighed, written
 from polyarch.report.figures import number, several
 
@@ -266,8 +265,8 @@ def evidence(found: Sweep | Comparison, names: Sequence[str], case: str = "") ->
 # -- on this machine ----------------------------------------------------------------------------------------
 
 
-def containers_against_machines(found: Sequence[Found]) -> tuple[Ruling, tuple[str, ...], tuple[str, ...]]:
-    """From the topic ``isolation``: the ruling, its figures, and the times measured on this machine."""
+def containers_against_machines(found: Sequence[Any]) -> tuple[Ruling, tuple[str, ...], tuple[str, ...]]:
+    """From what the topic ``isolation`` has ``Found``: the ruling, its figures, and its timings."""
     costs, *_, escapes = found
     notes = costs.sentences[len(costs.rows) - 1 :]
     if len(costs.rows) < 2:

@@ -191,7 +191,7 @@ def _faults(faults: Sequence[Fault], duration: float, end: float) -> Iterator[Ev
 def _messages(watcher: _Watcher, result: Result, end: float) -> Iterator[Event]:
     begin = result.begin
     down = [
-        (name, fault.start, end if fault.end is None else fault.end)
+        (name, fault.start, min(end if fault.end is None else fault.end, result.schedule.duration))
         for fault in result.schedule.faults
         if fault.kind in ("crash", "power")
         for name in fault.sources
