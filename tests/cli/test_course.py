@@ -125,7 +125,7 @@ def test_a_summary_is_finished_when_a_measurement_backs_each_claim(polyarch: Any
 
 def test_no_file_is_overwritten_by_an_exercise(polyarch: Any, tmp_path: Path) -> None:
     (tmp_path / "ring.py").write_text("mine")
-    assert "ring.py is there already" in polyarch.complaint("new", "exercise", "ring")
+    assert "ring.py already exists" in polyarch.complaint("new", "exercise", "ring")
     assert (tmp_path / "ring.py").read_text() == "mine"
     assert "did you mean 'ring'?" in polyarch.complaint("new", "exercise", "rign")
 
@@ -155,6 +155,20 @@ def test_a_prediction_is_compared_with_what_is_measured(
     assert answer in out
 
 
+def test_a_lesson_in_a_browser_hides_its_run_until_the_prediction(polyarch: Any, tmp_path: Path) -> None:
+    assert polyarch("lesson", 1, "--browser")[:2] == (0, "lesson-1.html\n")
+    asked, hidden = (tmp_path / "lesson-1.html").read_text().split("<section hidden>")
+    assert ("Your prediction" in asked, "Measured" in asked, "Measured: " in hidden) == (True, False, True)
+    assert (tmp_path / re.findall('<iframe src="(.*?)"', hidden)[0]).exists()
+
+
+def test_a_mistake_is_reported_with_its_line_in_the_exercise(polyarch: Any, tmp_path: Path) -> None:
+    polyarch("new", "exercise", 3)
+    file = tmp_path / "ring.py"
+    file.write_text(file.read_text().replace("raise NotImplementedError", "await pa.gather([])"))
+    assert "(ring.py:" in polyarch("run", file, "--duration", 0.1)[1]
+
+
 def test_a_lesson_has_no_links_to_files_in_a_terminal() -> None:
     console = Console(force_terminal=True, file=io.StringIO(), width=200)
     console.print(_shown("[increments.py](increments.py), [Raft](https://raft.github.io)"))
@@ -177,3 +191,13 @@ def test_a_course_has_twelve_lessons_of_one_shape(polyarch: Any) -> None:
         assert lesson.judges
         assert all(f"polyarch {judge}" in exercise.read_text() for judge in lesson.judges)
     assert "there are 1 to 12" in polyarch.complaint("lesson", 13)
+
+
+def test_a_story_ends_a_crash_when_the_load_ends(polyarch: Any, tmp_path: Path) -> None:
+    polyarch("new", "exercise", 2)
+    file = tmp_path / "increments.py"
+    early = SOLUTIONS["increments"].strip().replace("await", "    await")  # a repeated request does not wait
+    file.write_text(file.read_text().replace("raise NotImplementedError", early))
+    code, out, _ = polyarch("check", file, "--workers", 1)
+    assert (code, "total()  LOST" in out) == (1, False)
+    assert out.index("end of crash") < out.index("total = ")
