@@ -25,6 +25,8 @@ class RayNodes:
 
     def __init__(self) -> None:
         os.environ |= {"RAY_USAGE_STATS_ENABLED": "0", "RAY_raylet_start_wait_time_s": "120"}
+        # Ray runs any program for any caller.  Despite its name, this keeps it on loopback on Linux too.
+        os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"
         from ray.cluster_utils import Cluster  # only make cluster-test installs it
 
         self.client_port = free_port()

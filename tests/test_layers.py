@@ -62,6 +62,7 @@ MAY_IMPORT = {
         "runtimes.local",
         "runtimes.cluster",
         "components.base",
+        "own_systems",
         "supervise",
     ],
     # L2: users' own systems are architectures too, read from their files

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -14,10 +16,13 @@ import psutil
 import pytest
 
 import polyarch as pa
+from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.cluster import labs
 
 pytestmark = pytest.mark.cluster
 
 STORE = Path(__file__).parents[2] / "examples" / "store.py"
+SERVER = Path(__file__).parents[1] / "own_systems" / "server.py"
 
 
 def outposts() -> list[int]:
@@ -35,6 +40,34 @@ def all_ended(seconds: float = 30.0) -> bool:
     while (left := outposts()) and time.monotonic() < deadline:
         time.sleep(0.1)
     return not left
+
+
+def losing_a_machine(ray_nodes: Any, *what: Any, **settings: Any) -> Any:
+    """A run in which the second Ray node is killed after a second of load."""
+    begun = threading.Event()
+
+    def progress(phase: str, done: float, total: float | None) -> None:
+        if phase.endswith("load") and done > 1:
+            begun.set()
+
+    def kill() -> None:
+        begun.wait()
+        ray_nodes.kill()
+
+    killer = threading.Thread(target=kill)
+    killer.start()
+    try:
+        return pa.run(*what, on="cluster", rate=20, progress=progress, **settings)
+    finally:
+        begun.set()
+        killer.join()
+        ray_nodes.add()
+
+
+def test_the_ray_nodes_of_these_tests_listen_on_loopback_only(ray_nodes: Any) -> None:
+    ours = {process.pid for process in psutil.Process().children(recursive=True)}
+    hosts = {c.laddr.ip for c in psutil.net_connections() if c.pid in ours and c.status == "LISTEN"}
+    assert hosts <= {"127.0.0.1", "::ffff:127.0.0.1", "::1"}
 
 
 def test_nodes_of_one_zone_stand_on_one_machine_and_nothing_is_left(ray_nodes: Any) -> None:
@@ -65,29 +98,80 @@ def test_nodes_of_one_zone_stand_on_one_machine_and_nothing_is_left(ray_nodes: A
 def test_a_system_keeps_its_promises_when_a_machine_is_lost_and_the_run_says_so(
     ray_nodes: Any, architecture: str, job: str, settings: dict[str, Any]
 ) -> None:
-    begun = threading.Event()
-
-    def progress(phase: str, done: float, total: float | None) -> None:
-        if phase.endswith("load") and done > 1:
-            begun.set()
-
-    def kill() -> None:
-        begun.wait()
-        ray_nodes.kill()
-
-    killer = threading.Thread(target=kill)
-    killer.start()
-    try:
-        run = pa.run(architecture, job, on="cluster", duration=10, rate=20, progress=progress, **settings)
-    finally:
-        begun.set()
-        killer.join()
-        ray_nodes.add()
+    run = losing_a_machine(ray_nodes, architecture, job, duration=10, **settings)
     (lost,) = (host for host in run.machines if host.lost_s is not None)
     assert lost.processes
     assert {f"crash:{name}" for name in lost.processes} <= {fault.partition("@")[0] for fault in run.faults}
     assert run.exit_code in (0, 3), run  # 3: some promise could not be tested in so short a time
     assert all_ended()
+
+
+def test_the_link_to_a_database_on_another_machine_can_be_slowed(ray_nodes: Any) -> None:
+    place = "logic=dallas,data=dallas:2,front=dallas,client=dallas"
+    slow = ["delay:150ms:logic|data@0-2"]
+    run = pa.run("three_tier", "shop", on="cluster", duration=2, rate=3, place=place, faults=slow)
+    assert run.latency_ms.mean > 200
+
+
+def test_name_servers_answer_other_machines_also_after_a_restart(ray_nodes: Any) -> None:
+    small = {"servers": 1, "domains": 1, "ttl": 0}  # each request asks the name server
+    run = pa.run("dns_round_robin", on="cluster", duration=8, rate=10, faults=["crash:names@1-1.5"], **small)
+    assert 0 < run.lost < 60, run
+
+
+def compose(folder: Path, web: dict[str, Any], **others: dict[str, Any]) -> Path:
+    """A Compose file whose services are test servers, with these further settings."""
+    shutil.copy(SERVER, folder)
+    each = {
+        "image": "python", "working_dir": "/app", "volumes": [".:/app"], "expose": [8000],
+        "command": [sys.executable, "server.py", "0.0.0.0", "8000"], "environment": {"USERS": "users:8000"},
+    }  # fmt: skip
+    services = {name: each | own for name, own in {"web": web, **others}.items()}
+    (folder / "compose.yaml").write_text(json.dumps({"services": services}))
+    return folder / "compose.yaml"
+
+
+def test_an_own_system_is_diagnosed_across_machines(ray_nodes: Any, tmp_path: Path) -> None:
+    file = compose(tmp_path, {"depends_on": ["users"]}, users={})
+    found = pa.run(file, on="cluster", ask="GET /ask/$USERS/", quick=True)
+    assert sorted(host.processes for host in found.run.machines) == [("users-0",), ("web-0",)]
+    (cost,) = found.requests
+    assert [(step.target, step.depth) for step in cost.steps] == [("web", 0), ("users", 1)]
+    assert [bool(card.stopped and card.recovery_s) for card in found.failures] == [True, True]
+    assert all(part.memory_mb for part in found.parts)
+    assert (found.lost, found.exit_code) == (0, 0)
+    assert all_ended()
+
+
+def test_a_delay_between_services_is_applied_once(ray_nodes: Any, tmp_path: Path) -> None:
+    file, slow = compose(tmp_path, {}, users={}), ["delay:150ms:web|users@0-2"]
+    run = pa.run(file, on="cluster", ask="GET /ask/$USERS/", duration=2, rate=3, faults=slow)
+    assert 600 <= run.latency_ms.max < 1200  # two round trips: the handshake and the request
+
+
+def test_replicas_of_a_service_outlive_a_machine(ray_nodes: Any, tmp_path: Path) -> None:
+    run = losing_a_machine(ray_nodes, compose(tmp_path, {"deploy": {"replicas": 2}}), ask="GET /", duration=6)
+    assert [host.processes for host in run.machines if host.lost_s is not None] == [("web-1",)]
+    assert run.lost < run.operations.attempted / 5
+    assert all_ended()
+
+
+def test_services_that_share_a_volume_share_a_machine(ray_nodes: Any, tmp_path: Path) -> None:
+    shared = {"volumes": [".:/app", "uploads:/uploads"]}
+    run = pa.run(compose(tmp_path, shared, users=shared), on="cluster", ask="GET /ask/$USERS/", duration=1)
+    assert sorted(host.processes for host in run.machines) == [(), ("web-0", "users-0")]
+    assert (run.lost, run.exit_code) == (0, 0)
+
+
+def test_a_machine_with_another_copy_of_the_project_refuses(
+    ray_nodes: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = compose(tmp_path, {})
+    ours = labs.fingerprints(str(tmp_path))
+    monkeypatch.setattr(labs, "fingerprints", lambda _: ours)
+    (tmp_path / "server.py").write_text("# an older version")
+    with pytest.raises(SessionError, match=r"same path, but .*/server.py differs \(on 127.0.0.1\)"):
+        pa.run(file, on="cluster", ask="GET /", duration=1)
 
 
 def test_a_script_defines_what_runs_with_modules_of_its_own(ray_nodes: Any, tmp_path: Path) -> None:

@@ -306,7 +306,9 @@ def scale(
     ``shop=1,2,4``.
     """
     if isinstance(architecture, str | Path) and is_system(str(architecture)):
-        on, of = "local" if profile is None else "sim", "replicas"
+        of = "replicas"
+        if on != "cluster":
+            on = "local" if profile is None else "sim"
         if isinstance(nodes, str) and "=" in nodes:
             parameters["replicated"], _, nodes = nodes.partition("=")
     with one_line():

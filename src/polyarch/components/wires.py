@@ -32,6 +32,8 @@ SEND_AGAIN = 0.2
 """Seconds until TCP retransmits a lost packet; doubled each time."""
 PATIENCE = 0.005
 """Maximum seconds for which this loop may delay others in the process."""
+RELAYED = "(relayed)"
+"""The source of connections that a wire on another machine has already disturbed and recorded."""
 _NEVER = float("inf")
 """Arrival time on a disconnected link: as in TCP, data is retransmitted until the link works again."""
 
@@ -70,7 +72,7 @@ class Link:
         """Combine the rules that apply."""
         self.delay = self.bandwidth = 0.0
         arrives = answered = 1.0
-        for rule in rules:
+        for rule in () if RELAYED in (self.source, self.target) else rules:
             if (rule.sources is None or self.source in rule.sources) and (
                 rule.targets is None or self.target in rule.targets
             ):
@@ -469,6 +471,6 @@ class Wires(Pairs[Side]):
 
     def exchanges(self) -> list[list[Any]]:
         """The exchanges since the last call; ``own_systems/ledger.py`` converts them to records."""
-        found = list(self.ledger)
+        found = [exchange for exchange in self.ledger if exchange[0] != RELAYED]
         self.ledger.clear()
         return found

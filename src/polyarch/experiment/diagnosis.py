@@ -37,7 +37,7 @@ from polyarch.own_systems.consequences import Answers, Work
 from polyarch.own_systems.costs import RequestCost, cost_of, service_of
 from polyarch.own_systems.records import Ended, Exchange
 from polyarch.own_systems.users import CONFIRMED, ONCE, refusal
-from polyarch.runtimes.base import Experimenter
+from polyarch.runtimes.base import Experimenter, SessionError
 
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
 """Seconds in which requests are sent one at a time, for each kind of request and for all together."""
@@ -271,6 +271,10 @@ class _Examination:
 
     async def hopeless(self) -> bool:
         """Whether a service has ended that nothing restarts."""
+        if getattr(self.session, "losses", None):
+            raise SessionError(
+                "a machine of the cluster was lost, so the effects of faults cannot be told apart"
+            )
         self.ended += await asyncio.ensure_future(self.session.wires.ended())
         return any(not self.services[service_of(ended.process)].restarts for ended in self.ended)
 

@@ -477,8 +477,6 @@ def check_question(question: Question) -> None:
     name = question.called
     system = built(question.architecture, name, question.options.get("per_process", 1))
     question.placement.check(system)
-    if question.runtime == "cluster" and isinstance(question.architecture, OwnSystem):
-        raise BadUse("--on cluster: your own system runs on one machine; leave it out")
     if question.placement.isolation != "none" and isinstance(question.architecture, OwnSystem):
         raise BadUse("--isolation: the services of your own system always have namespaces of their own")
     load = load_of(question)

@@ -142,7 +142,7 @@ class _Project:
     def _with_contents(self, service: Service) -> Service:
         """All services that share a named volume find the same initial content in it."""
         volumes = (
-            Volume(source=self.contents[v.name], target=v.target, read_only=v.read_only)
+            Volume(source=self.contents[v.name], target=v.target, name=v.name, read_only=v.read_only)
             if v.name in self.contents
             else v
             for v in service.volumes

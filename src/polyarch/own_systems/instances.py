@@ -11,14 +11,14 @@ import socket
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 
 import msgspec
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.networks import Ports
-from polyarch.own_systems.records import Ended
+from polyarch.own_systems.records import Ended, State
 from polyarch.supervise.enter import ENTER
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import descendants
@@ -97,20 +97,26 @@ class Instance:
         """Called when ``ports`` changes."""
         self.on_end: Callable[[Ended], None] = lambda _: None
         """Called when it ends and Polyarch has not killed it."""
+        self.remote: State | None = None
+        """Its state, if it was started on another machine."""
         self._starts = 0
         self._entered = 0
 
     @property
     def running(self) -> bool:
+        if self.remote is not None:
+            return self.remote.running
         return self.process is not None and not self.process.exited
 
     @property
     def was_started(self) -> bool:
-        return self._starts > 0
+        return self._starts > 0 or self.remote is not None
 
     @property
     def failed(self) -> bool:
         """Whether it has failed and will not be restarted."""
+        if self.remote is not None:
+            return self.remote.failed
         return bool(self.status) and not self.killed and not self.service.restarts
 
     # -- starting -----------------------------------------------------------------------------------------
@@ -216,6 +222,21 @@ class Instance:
         return total
 
     # -- running ------------------------------------------------------------------------------------------
+
+    def reach(self, port: int) -> tuple[socket.socket, Any]:
+        """A new socket, and the address at which that reaches one of its ports."""
+        family, address, number = self.ports[port]
+        if family == socket.AF_UNIX:
+            return socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK), address
+        return self.network.socket(socket.AddressFamily(family)), (address, number)
+
+    def mirror(self, state: State) -> None:
+        """Adopt its state on another machine."""
+        if state.ready and not self.ready:
+            self.ready_at = time.monotonic()
+        self.remote, self.ready, self.status = state, state.ready, state.status
+        self.ports = {port: (socket.AF_UNIX, str(self.lab / at), 0) for port, at in state.sockets.items()}
+        self.changed()
 
     def look(self) -> None:
         """Update the ports on which it listens, and truncate its log."""

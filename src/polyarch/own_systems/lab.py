@@ -91,27 +91,27 @@ class Lab:
     async def start(self, process: str) -> Started:
         """Start or restart a process (``users-0``) after its dependencies, and return when it listens and is
         healthy.  ComponentError with the last error in its log if it fails."""
-        return msgspec.convert(await self._ask("start", process=process), Started)
+        return msgspec.convert(await self.ask("start", process=process), Started)
 
     async def kill(self, process: str, signum: int = signal.SIGKILL) -> None:
         """Send a signal to all processes of an instance.  After SIGKILL, connections to it are refused;
         SIGSTOP and SIGCONT pause and resume it."""
-        await self._ask("kill", process=process, signum=int(signum))
+        await self.ask("kill", process=process, signum=int(signum))
 
     async def disturb(self, rules: Sequence[Rule]) -> None:
         """Replace all rules in force."""
-        await self._ask("disturb", rules=rules)
+        await self.ask("disturb", rules=rules)
 
     async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
         """The path of a Unix socket that is forwarded to a port of a service (None: the first published one);
         or, with ``tcp``, a port of this machine's loopback address (0: any free one)."""
-        answer: str | int = await self._ask("door", service=service, port=port, tcp=tcp)
+        answer: str | int = await self.ask("door", service=service, port=port, tcp=tcp)
         return answer
 
     async def exchanges(self) -> list[Exchange]:
         """The exchanges on the wires since the last call."""
         found = []
-        for exchange in map(told, await self._ask("exchanges")):
+        for exchange in map(told, await self.ask("exchanges")):
             if exchange.protocol or exchange.status == 101:
                 self._speaks[exchange.connection] = exchange.protocol or "WebSocket"
             elif speaks := self._speaks.get(
@@ -124,13 +124,13 @@ class Lab:
 
     async def figures(self) -> dict[str, Any]:
         """The metrics of services that run as functions."""
-        found: dict[str, Any] = await self._ask("figures")
+        found: dict[str, Any] = await self.ask("figures")
         return found
 
     async def used(self) -> dict[str, Usage]:
         """The resources that each running process has used since its start.  Process ids in the laboratory
         differ from those of the machine."""
-        first = await self._ask("pids")
+        first = await self.ask("pids")
         children: dict[int, list[int]] = {}
         for pid, parent in parents().items():
             children.setdefault(parent, []).append(pid)
@@ -143,7 +143,7 @@ class Lab:
 
     async def spent(self) -> float:
         """Core seconds used for forwarding so far."""
-        return float(await self._ask("spent"))
+        return float(await self.ask("spent"))
 
     def first(self, process: str) -> psutil.Process | None:
         """The root of the process tree of a process (``users-0``); None if it does not run."""
@@ -156,7 +156,7 @@ class Lab:
 
     async def ended(self) -> list[Ended]:
         """The processes that have ended since the last call without being killed by Polyarch."""
-        return msgspec.convert(await self._ask("ended"), list[Ended])
+        return msgspec.convert(await self.ask("ended"), list[Ended])
 
     async def close(self) -> None:
         """End all processes.  Safe to repeat."""
@@ -165,7 +165,8 @@ class Lab:
         await self._process.wait()
         await self._listening
 
-    async def _ask(self, do: str, **arguments: Any) -> Any:
+    async def ask(self, do: str, **arguments: Any) -> Any:
+        """Execute a command: one of the ``do_`` methods of ``Laboratory``."""
         if self._listening.done():
             raise ComponentError(f"the laboratory has ended: {_last_line(self.folder / 'laboratory.log')}")
         self._asked += 1

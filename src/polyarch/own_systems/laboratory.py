@@ -17,13 +17,13 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.components.base import ComponentError
-from polyarch.components.wires import REMEMBERED, Wire, Wires
+from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.functions import Meter
 from polyarch.own_systems.instances import BINDS, Instance
 from polyarch.own_systems.names import SERVER, answer
 from polyarch.own_systems.networks import Network, ignore, listen
-from polyarch.own_systems.records import CLIENT, Ended, Rule, Started
+from polyarch.own_systems.records import CLIENT, Ended, Rule, Started, State
 from polyarch.own_systems.views import make_view, make_volumes
 from polyarch.supervise import kernel
 from polyarch.supervise.binds import hear_binds
@@ -105,6 +105,8 @@ class Laboratory:
         self.tasks: set[asyncio.Task[Any]] = set()
         self.name_servers: dict[str, socket.socket] = {}
         """DNS sockets by instance, which may bind that port itself."""
+        self.published: dict[str, State] = {}
+        """The states that the laboratories of other machines were last told."""
 
     def make_places(self) -> None:
         """Create the networks and file systems of all instances, before anything else runs in this
@@ -244,7 +246,7 @@ class Laboratory:
         """Monitor the services."""
         while True:
             for instance in self.instances.values():
-                if instance.running:
+                if instance.running and instance.remote is None:
                     instance.look()
                     if instance.service.idle and instance.ready:
                         await self.rest(instance)
@@ -394,8 +396,7 @@ class Laboratory:
             return None
         self.turns[service] += 1
         instance = able[self.turns[service] % len(able)]
-        family, *address = instance.ports[port]
-        return instance.name, instance.network.socket(socket.AddressFamily(family)), tuple(address)
+        return instance.name, *instance.reach(port)
 
     def source(self, address: Any) -> str:
         """The client that connects from an address."""
@@ -430,11 +431,7 @@ class Laboratory:
                 raise ComponentError(f"{service} does not listen on any port")
             port = next((p for p in (*said.published, *said.ports) if p in ports), ports[0])
         path = self.folder / f"{list(self.services).index(service)}.{port}"  # short: 107 bytes are allowed
-        if not path.exists():
-            listener = socket.socket(socket.AF_UNIX)
-            listener.bind(str(path))
-            listener.listen(1024)
-            self.wires.listen(listener, self.wire(service, port), _always(CLIENT))
+        self.listen_at(path, self.wire(service, port), CLIENT)
         if tcp is None:
             return str(path)
         reader, writer = self.outside
@@ -443,6 +440,42 @@ class Laboratory:
         if "error" in answer:
             raise ComponentError(f"port {tcp}: {answer['error']}")
         return int(answer["port"])
+
+    def listen_at(self, path: Path, wire: Wire, source: str) -> None:
+        """Accept a wire's connections at a Unix socket, unless that exists."""
+        if not path.exists():
+            listener = socket.socket(socket.AF_UNIX)
+            listener.bind(str(path))
+            listener.listen(1024)
+            self.wires.listen(listener, wire, _always(source))
+
+    # -- other machines (``runtimes/cluster/labs.py``) ----------------------------------------------------
+
+    def states(self) -> dict[str, State]:
+        """The states of the processes that were started here."""
+        return {
+            name: State(
+                running=i.running, ready=i.ready, failed=i.failed, status=i.status,
+                sockets={port: f"p{number}.{port}" for port in i.ports},
+            )
+            for number, (name, i) in enumerate(self.instances.items())
+            if i.process is not None
+        }  # fmt: skip
+
+    async def do_changed(self) -> None:
+        while self.states() == self.published:
+            await asyncio.sleep(0.02)
+
+    async def do_states(self) -> dict[str, State]:
+        self.published = self.states()
+        for name, state in self.published.items():
+            for port, at in state.sockets.items():
+                self.listen_at(self.folder / at, _straight_to(self.instances[name], port), RELAYED)
+        return self.published
+
+    async def do_mirror(self, states: dict[str, Any]) -> None:
+        for name, state in states.items():
+            self.instances[name].mirror(msgspec.convert(state, State, str_keys=True))
 
     # -- commands ----------------------------------------------------------------------------
 
@@ -505,6 +538,10 @@ class Laboratory:
         return {
             name: i.process.pid for name, i in self.instances.items() if i.process is not None and i.running
         }
+
+
+def _straight_to(instance: Instance, port: int) -> Wire:
+    return Wire(port, lambda _: (instance.name, *instance.reach(port)) if port in instance.ports else None)
 
 
 def _always(name: str) -> Callable[[Any], str]:

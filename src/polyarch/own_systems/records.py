@@ -5,7 +5,7 @@ from __future__ import annotations
 from polyarch.components.wires import Rule
 from polyarch.core.records import Record
 
-__all__ = ["CLIENT", "Ended", "Exchange", "Rule", "Started", "Usage"]
+__all__ = ["CLIENT", "Ended", "Exchange", "Rule", "Started", "State", "Usage"]
 
 CLIENT = "client"
 """The process name of the users' clients."""
@@ -50,6 +50,17 @@ class Started(Record, frozen=True, kw_only=True):
     """The ports on which it listens; none: a worker, or a completed task."""
     datagrams: tuple[int, ...] = ()
     """Ports on which it receives UDP, which is not forwarded."""
+
+
+class State(Record, frozen=True, kw_only=True):
+    """What the laboratories of other machines know about a process that was started."""
+
+    running: bool = False
+    ready: bool = False
+    failed: bool = False
+    status: int | None = None
+    sockets: dict[int, str] = {}
+    """For each port on which it listens: the Unix socket that leads to it, in each laboratory's folder."""
 
 
 class Ended(Record, frozen=True, kw_only=True):

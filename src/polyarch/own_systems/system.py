@@ -137,18 +137,18 @@ class Program(Component):
         return RunningProgram(self)
 
 
-_laboratories: WeakKeyDictionary[Janitor, asyncio.Task[Lab]] = WeakKeyDictionary()
-"""The laboratory of each run, created when its first service starts."""
+laboratories: WeakKeyDictionary[Janitor, asyncio.Task[Lab]] = WeakKeyDictionary()
+"""The laboratory of each run, created when its first service starts unless the session provides one."""
 
 
 def laboratory(janitor: Janitor, description: Description) -> asyncio.Task[Lab]:
     """The laboratory in which the services of a run are executed."""
     from polyarch.own_systems.lab import Lab
 
-    if janitor not in _laboratories:
+    if janitor not in laboratories:
         opening = Lab.open(janitor, janitor.folder / "laboratory", description)
-        _laboratories[janitor] = asyncio.get_running_loop().create_task(opening)
-    return _laboratories[janitor]
+        laboratories[janitor] = asyncio.get_running_loop().create_task(opening)
+    return laboratories[janitor]
 
 
 class RunningProgram(LiveComponent):

@@ -6,10 +6,12 @@ import contextlib
 import hashlib
 import importlib.abc
 import importlib.util
+import os
 import site
 import sys
 import sysconfig
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -18,6 +20,9 @@ from polyarch.core.records import Record
 from polyarch.runtimes.base import Enough, only_loading
 
 _OURS = Path(__file__).parents[2]
+_SOURCES = (".py", ".js", ".mjs", ".cjs", ".ts", ".rb", ".php", ".go", ".sh", ".sql", ".conf")
+_COMPARED = 2000
+"""Maximum number of a project's source files that are compared between machines."""
 
 
 class Source(Record):
@@ -48,6 +53,34 @@ def sources() -> list[Source]:
         if own and name != "__main__" and path.is_file():
             found.append(Source(name, path.name == "__init__.py", path.read_bytes()))
     return found
+
+
+def fingerprints(project: str) -> dict[str, str]:
+    """By path, hashes of the source files of a user's own system, without its installed packages."""
+
+    def files() -> Iterator[str]:
+        for folder, inner, names in os.walk(project):
+            inner[:] = sorted(n for n in inner if n[0] != "." and n not in ("node_modules", "site-packages"))
+            yield from (os.path.join(folder, name) for name in sorted(names) if name.endswith(_SOURCES))
+
+    return {path: found for path in islice(files(), _COMPARED) if (found := _hash(path))}
+
+
+def check_project(project: str, expected: Mapping[str, str]) -> None:
+    """``ValueError`` unless this machine has the project with these fingerprints."""
+    remedy = "each machine needs a copy of the project at the same path"
+    if not os.path.isdir(project):
+        raise ValueError(f"{remedy}, but {project} is missing")
+    for path, theirs in expected.items():
+        if (ours := _hash(path)) != theirs:
+            raise ValueError(f"{remedy}, but {path} {'differs' if ours else 'is missing'}")
+
+
+def _hash(path: str) -> str:
+    try:
+        return hashlib.sha256(Path(path).read_bytes()).hexdigest()[:16]
+    except OSError:
+        return ""
 
 
 class Sent(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):

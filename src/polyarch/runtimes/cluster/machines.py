@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import sys
 import time
 from collections.abc import Callable
@@ -10,11 +11,14 @@ from pathlib import Path
 from typing import Any, get_type_hints
 
 import msgspec
+import psutil
 
 from polyarch.components.base import ComponentError, Place
 from polyarch.core import Architecture, Record, System
+from polyarch.own_systems.description import Description
+from polyarch.own_systems.lab import Lab
 from polyarch.runtimes.base import ImportPath, SessionError
-from polyarch.runtimes.cluster.code import Source, write
+from polyarch.runtimes.cluster.code import Source, check_project, write
 from polyarch.runtimes.cluster.tunnel import Peer, Tunnel
 from polyarch.runtimes.local.child import ChildSpec
 from polyarch.runtimes.local.definitions import Program
@@ -32,7 +36,9 @@ class Station(Machine):
     tunnel: Tunnel
 
     async def lead(self, machine: str, there: Place, here: Place = 0) -> Place:
-        return await self.tunnel.lead(machine, there, here) if machine != self.name or here else there
+        if machine == self.name and here in (0, there):
+            return there
+        return await self.tunnel.lead(machine, there, here)
 
 
 class Opening(Record):
@@ -46,7 +52,8 @@ class Opening(Record):
     """Definitions of the running program that node processes need."""
     text: bytes
     """The content of its file."""
-    architecture: ImportPath
+    architecture: ImportPath | None
+    """None: a user's own system, which has no nodes."""
     per_process: int
     disturbed: bool
     isolation: str
@@ -62,6 +69,9 @@ class Outpost(Station):
 
     _own: Path
     """The folder of the user's files."""
+    _lab: Lab
+    _services: frozenset[str] = frozenset()
+    """The processes that its laboratory has started."""
 
     @classmethod
     def opened(cls, opening: Opening, tunnel: Tunnel, folder: Path, ended: Any) -> Outpost:
@@ -75,7 +85,8 @@ class Outpost(Station):
             Path(program.path).write_bytes(opening.text)
             program.load()
         system = System(per_process=opening.per_process)
-        opening.architecture.load().make(Architecture).build(system)  # type: ignore[type-abstract]
+        if opening.architecture is not None:
+            opening.architecture.load().make(Architecture).build(system)  # type: ignore[type-abstract]
         self = cls(system, ended)
         self.name, self.tunnel, self._own = opening.name, tunnel, own
         return self
@@ -85,6 +96,27 @@ class Outpost(Station):
         if program is not None:
             program = _here(program, self.folder)
         return super()._written(msgspec.structs.replace(spec, path=path, program=program))
+
+    async def open_lab(self, described: Any, files: dict[str, str]) -> tuple[str, tuple[str, ...]]:
+        """Open a laboratory for a user's own system; returns its folder and its limitations."""
+        description = msgspec.convert(described, Description)
+        check_project(description.root, files)
+        self._lab = await Lab.open(self.janitor, self.folder / "laboratory", description)
+        return str(self._lab.folder), self._lab.limits
+
+    async def lab(self, do: str, arguments: dict[str, Any]) -> Any:
+        """Pass a command to its laboratory."""
+        if do == "start":
+            self._services |= {arguments["process"]}
+        return await (self._lab.used() if do == "used" else self._lab.ask(do, **arguments))
+
+    def _pids(self) -> dict[str, list[int]]:
+        pids = super()._pids()
+        for name in self._services:
+            with contextlib.suppress(psutil.Error):
+                if first := self._lab.first(name):
+                    pids[name] = [child.pid for child in first.children(recursive=True)]
+        return pids
 
 
 class RemoteMachine(Machine):
@@ -110,14 +142,14 @@ class RemoteMachine(Machine):
         """Begin the session there.  ``control``: the local address of its control connection."""
         reader, self._writer = await asyncio.open_unix_connection(str(control))
         self._listening = asyncio.get_running_loop().create_task(self._listen(reader))
-        await self._ask("open", (opening,))
+        await self.ask("open", (opening,))
 
     async def compare_clocks(self) -> None:
         """Measure how far its clock is ahead; the error is half a round trip."""
         found = []
         for _ in range(_SAMPLES):
             before, date = time.monotonic_ns(), time.time_ns()
-            there = await self._ask("clock", ())
+            there = await self.ask("clock", ())
             error = (time.monotonic_ns() - before) // 2
             found.append((error, there[0] - before - error, there[1] - date - error))
         self.clock_error, self.clock, self.date = min(found)
@@ -128,7 +160,8 @@ class RemoteMachine(Machine):
             self._writer.close()  # whereupon it cleans up, even if this process fails
             await asyncio.wait({self._listening}, timeout=3.0)
 
-    async def _ask(self, method: str, arguments: tuple[Any, ...]) -> Any:
+    async def ask(self, method: str, arguments: tuple[Any, ...]) -> Any:
+        """Call a method of its ``Outpost``; ``ConnectionError`` if it is lost."""
         if self.lost:
             raise ConnectionError
         self._asked += 1
@@ -174,7 +207,7 @@ def _asked(method: str, otherwise: Any) -> Any:
 
     async def ask(self: RemoteMachine, *arguments: Any) -> Any:
         try:
-            return msgspec.convert(await self._ask(method, arguments), returned)
+            return msgspec.convert(await self.ask(method, arguments), returned)
         except ConnectionError:
             if otherwise is _NEEDED:
                 raise SessionError(f"the machine {self.host} was lost") from None
@@ -219,6 +252,8 @@ async def serve(
                 ended = lambda *what: _send(writer, [0, "ended", what])  # noqa: E731
                 machine = Outpost.opened(opening, tunnel, janitor.folder, ended)
                 await machine.open(disturbed=opening.disturbed, isolation=opening.isolation, janitor=janitor)
+            elif method in ("open_lab", "lab"):
+                value = await getattr(machine, method)(*arguments)
             elif method in _CALLS:
                 kinds = get_type_hints(getattr(Machine, method)).values()
                 converted = [msgspec.convert(value, kind) for value, kind in zip(arguments, kinds)]

@@ -13,9 +13,10 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Dns
+from polyarch.own_systems.system import OwnSystem, laboratories
 from polyarch.runtimes.base import EXPERIMENTER, Host, ImportPath, SessionError
 from polyarch.runtimes.cluster.code import sources, version
+from polyarch.runtimes.cluster.labs import Labs, inseparable
 from polyarch.runtimes.cluster.machines import Opening, RemoteMachine, Station
 from polyarch.runtimes.cluster.outpost import Hello
 from polyarch.runtimes.cluster.tunnel import Tunnel
@@ -23,7 +24,6 @@ from polyarch.runtimes.local.machine import Machine
 from polyarch.runtimes.local.session import LocalSession
 from polyarch.supervise.assistant import Assistant, Refusal
 
-_JOIN_SECONDS = 120.0
 _DRIFT = 20_000_000
 """Maximum drift between clocks during a run, in ns."""
 
@@ -37,17 +37,19 @@ class ClusterSession(LocalSession):
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         self._others: list[RemoteMachine] = []
+        self._services: dict[str, RemoteMachine] = {}
+        """The machine of each process of a user's own system.  These are controlled from here."""
         self.losses: dict[str, tuple[float, tuple[str, ...]]] = {}
         """By machine: when it was lost (session clock), and its processes at that time."""
         super().__init__(*arguments, **options)
 
     async def _machines(self) -> dict[str, Machine]:
-        for process in self.system.processes():
-            if any(isinstance(node, Dns) for _, node in process.nodes):
-                raise SessionError(f"{process.name} answers DNS, which tunnels do not carry: use --on local")
+        self.process.tunnelled = True
         self.process.listens_since -= _DRIFT
         children = self._children
-        children.specs = {n: msgspec.structs.replace(s, drift=_DRIFT) for n, s in children.specs.items()}
+        children.specs = {
+            n: msgspec.structs.replace(s, drift=_DRIFT, tunnelled=True) for n, s in children.specs.items()
+        }
         children.move = self._move
         try:
             found = await self._start_outposts()
@@ -58,7 +60,19 @@ class ClusterSession(LocalSession):
             self._others.append(RemoteMachine(name, hello.host, self.system, self._ended, self._lost))
             await self.home.tunnel.know(name, hello.peer)
         await asyncio.gather(*(self._begin(*one, found) for one in zip(self._others, found)))
-        return self._spread()
+        if not isinstance(self.architecture, OwnSystem):
+            return {**self._spread({})}
+        description = self.architecture.description
+        self._services = self._spread(inseparable(description))
+        opening = asyncio.create_task(Labs(self.home, self._services).begin(description))
+        laboratories[self.home.janitor] = opening
+        await opening
+        return dict.fromkeys(self._services, self.home)
+
+    @property
+    def machines(self) -> list[Machine]:
+        """All on which the session has begun.  Those without processes take over when another one is lost."""
+        return [self.home, *(machine for machine in self._others if machine.ports and not machine.lost)]
 
     async def _start_outposts(self) -> list[Hello]:
         """Have Ray start the outposts on all machines of its cluster."""
@@ -75,13 +89,14 @@ class ClusterSession(LocalSession):
     async def _begin(self, machine: RemoteMachine, hello: Hello, all: list[Hello]) -> None:
         """Begin the session on a machine."""
         program = next(iter(self._children.specs.values())).program
+        own = isinstance(self.architecture, OwnSystem)
         opening = Opening(
             machine.name,
             {other.name: one.peer for other, one in zip(self._others, all) if other is not machine},
             sources(),
             program,
             Path(program.path).read_bytes() if program else b"",
-            ImportPath.of(self.architecture, self.architecture.values),
+            None if own else ImportPath.of(self.architecture, self.architecture.values),
             self._per_process,
             self._disturbed,
             self.placement.isolation,
@@ -91,24 +106,31 @@ class ClusterSession(LocalSession):
         await machine.compare_clocks()
         machine.ports[EXPERIMENTER] = int(await machine.lead("", self.process.ports[EXPERIMENTER]))
 
-    def _spread(self) -> dict[str, Machine]:
+    def _spread(self, groups: dict[str, str]) -> dict[str, RemoteMachine]:
         """Assign the processes to machines in turn.  Processes placed in the same zone of a region share a
-        machine."""
+        machine, and so do the roles of each of the ``groups``."""
         processes, placement = self.system.processes(), self.placement
         if placement.text == "each" and len(processes) > len(self._others):
             raise SessionError(f"--place each needs {len(processes)} machines; there are {len(self._others)}")
-        places: dict[Any, Machine] = {}
-        on: dict[str, Machine] = {}
+        places: dict[Any, RemoteMachine] = {}
+        on: dict[str, RemoteMachine] = {}
+        first: dict[str, Any] = {}
         for process in processes:
             place = placement.of(process) if placement.places or placement.together else process.name
+            if group := groups.get(process.role.name):
+                place = first.setdefault(group, place)
             on[process.name] = places.setdefault(place, self._others[len(places) % len(self._others)])
         return on
+
+    def _on(self, machine: Machine) -> tuple[str, ...]:
+        return tuple(
+            name for name, there in (self._services or self._children.on).items() if there is machine
+        )
 
     def _lost(self, machine: RemoteMachine) -> None:
         """A machine no longer answers, and will have ended its processes."""
         children = self._children
-        running = [*children.running, *self._entrances]
-        gone = tuple(name for name in running if children.on[name] is machine)
+        gone = tuple(name for name in self._on(machine) if name in children.running or name in self._parts)
         self.losses[machine.name] = self.process.now(), gone
         children.expected.update(gone)
         for name in gone:
@@ -139,6 +161,6 @@ class ClusterSession(LocalSession):
                 await machine.compare_clocks()
             lost, gone = self.losses.get(machine.name, (None, ()))
             error = machine.clock_error + abs(machine.date - before)
-            names = tuple(name for name, there in self._children.on.items() if there is machine) or gone
+            names = gone or self._on(machine)
             found.append(Host(machine.host, names, machine.date * 1e-6, error * 1e-6, lost))
         return tuple(found)

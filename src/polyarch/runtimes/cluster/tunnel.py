@@ -35,8 +35,7 @@ from polyarch.supervise.strangers import is_stranger
 LOST_SECONDS = 5
 """Seconds without an answer after which a machine is considered lost, and connections to it end."""
 _CONNECT_SECONDS = 5.0
-_LONGEST = 4096
-"""Maximum length in bytes of the line that contains a connection's destination."""
+_HEADER = 4
 
 
 class Peer(Record):
@@ -81,35 +80,62 @@ class _End(asyncio.Protocol):
 
     transport: asyncio.Transport
     other: _End | None = None
-    received = b""
-    """Data received before the destination was known."""
+    finished = False
+    """Whether it has received the end of its stream."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
         self.transport.set_write_buffer_limits(high=1 << 18)
+        self.early: list[bytes] = []
+        """Pieces received before the other end was connected."""
 
     def join(self, other: _End) -> None:
         """Forward data in both directions between the two."""
         self.other, other.other = other, self
-        other.transport.write(self.received)
-        if self.transport.is_closing():
-            other.transport.close()
-        else:
-            self.transport.resume_reading()
+        for source, target in (self, other), (other, self):  # a server may speak first
+            for piece in source.early:
+                target.send(piece)
+            source.early.clear()
+            if source.transport.is_closing():
+                target.transport.close()
+            elif not source.finished:
+                source.transport.resume_reading()
 
     def data_received(self, data: bytes) -> None:
+        self.forward(data)
+
+    def eof_received(self) -> bool:
+        self.forward(b"")
+        return True  # the other direction stays open
+
+    def forward(self, piece: bytes) -> None:
+        """Pass on received data; an empty piece ends this direction."""
+        self.finished = not piece
         if self.other is not None:
-            self.other.transport.write(data)
+            self.other.send(piece)
         else:
-            self.received += data
+            self.early.append(piece)
             self.transport.pause_reading()
+
+    def send(self, piece: bytes) -> None:
+        """Send a piece, and close the connection when both directions have ended."""
+        if not self.transport.is_closing():
+            self.write(piece)
+            if self.finished and not piece:
+                self.transport.close()
+
+    def write(self, piece: bytes) -> None:
+        if piece:
+            self.transport.write(piece)
+        else:
+            self.transport.write_eof()
 
     def pause_writing(self) -> None:
         if self.other is not None:
             self.other.transport.pause_reading()
 
     def resume_writing(self) -> None:
-        if self.other is not None:
+        if self.other is not None and not self.other.finished:
             self.other.transport.resume_reading()
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -142,25 +168,39 @@ class _Departure(_End):
             self.transport.abort()
 
 
-class _Arrival(_End):
-    """A connection from another machine, whose first line contains its destination."""
+class _Encrypted(_End):
+    """A connection between two tunnels.  It carries pieces with their lengths, because asyncio's TLS cannot
+    end one direction alone."""
+
+    unread = b""
+
+    def write(self, piece: bytes) -> None:
+        self.transport.write(len(piece).to_bytes(_HEADER) + piece)
+
+    def data_received(self, data: bytes) -> None:
+        data, at = self.unread + data, 0
+        while (end := at + _HEADER + int.from_bytes(data[at : at + _HEADER])) <= len(data):
+            self.forward(data[at + _HEADER : end])
+            at = end
+        self.unread = data[at:]
+
+    def eof_received(self) -> bool:
+        return False
+
+
+class _Arrival(_Encrypted):
+    """A connection from another machine, whose first piece is its destination."""
 
     def __init__(self, program: _Program) -> None:
         self.program = program
         self.leads = False
 
-    def data_received(self, data: bytes) -> None:
+    def forward(self, piece: bytes) -> None:
         if self.leads:
-            super().data_received(data)
-            return
-        line, newline, self.received = (self.received + data).partition(b"\n")
-        if newline:
-            self.leads = True
-            self.program.keep(self._arrive(msgspec.json.decode(line, type=Place)))
-        elif len(line) > _LONGEST:
-            self.transport.abort()
+            super().forward(piece)
         else:
-            self.received = line
+            self.leads = True
+            self.program.keep(self._arrive(msgspec.json.decode(piece, type=Place)))
 
     async def _arrive(self, there: Place) -> None:
         try:
@@ -246,12 +286,12 @@ class _Program:
         try:
             await self.loop.sock_connect(sock, (peer.host, peer.port))
             _, end = await self.loop.create_connection(
-                _End, sock=sock, ssl=self.contexts[1], server_hostname=""
+                _Encrypted, sock=sock, ssl=self.contexts[1], server_hostname=""
             )
         except BaseException:
             sock.close()
             raise
-        end.transport.write(msgspec.json.encode(there) + b"\n")
+        end.send(msgspec.json.encode(there))
         return end
 
     async def connect_here(self, there: Place) -> _End:

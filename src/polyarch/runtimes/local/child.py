@@ -50,6 +50,8 @@ class ChildSpec(Record):
     """Whether the process runs in a virtual machine on the session's machine."""
     drift: int = 0
     """Maximum difference between the clocks of the run's processes, in ns."""
+    tunnelled: bool = False
+    """Whether tunnels lie between the run's processes."""
     incarnation: int = 0
     """How often it was started before."""
     port: int = 0
@@ -134,6 +136,7 @@ async def _run(spec: ChildSpec) -> None:
         process.add(address, node)
     await process.listen(spec.port, spec.http_ports, spec.public)
     process.listens_since -= spec.drift
+    process.tunnelled = spec.tunnelled
     agent = process.add(f"agent-{spec.process}", Agent(process=given(process)))
     process.places["hub"] = process.places[EXPERIMENTER] = EXPERIMENTER
     process.ports[EXPERIMENTER] = spec.hub

@@ -1,7 +1,7 @@
 """DNS messages of a live process: outgoing queries over UDP, and incoming ones over UDP and TCP.
 
 dnslib packs and parses the messages.  Like any message, a query is a single datagram: a client detects its
-loss by a timeout, and may retry.
+loss by a timeout, and may retry.  On a cluster, queries use TCP.
 """
 
 from __future__ import annotations
@@ -173,7 +173,8 @@ class DnsLinks:
                 port = process.http_ports.get(to)
                 if not isinstance(port, int):
                     raise Unreachable(f"{to} answers no DNS")
-                questions = self._sockets[to] = _Questions(process, port)
+                kind = _StreamedQuestions if process.tunnelled else _Questions
+                questions = self._sockets[to] = kind(process, port)
             number, data = questions.pack(query, call.account)
         except Failure as failure:
             call.fail(failure)
@@ -293,6 +294,44 @@ class _Questions:
     def close(self) -> None:
         self.process.loop.remove_reader(self.socket.fileno())
         self.socket.close()
+
+
+class _StreamedQuestions(_Questions):
+    """The same over one TCP connection, on which queries do not wait for each other (RFC 7766)."""
+
+    def open(self) -> None:
+        self.writer: asyncio.StreamWriter | None = None
+        self.connected = False
+        """Whether a connection exists, or is being made."""
+
+    def ask(self, number: int, data: bytes, done: Done) -> None:
+        self.waiting[number] = data, done
+        if self.writer is not None and not self.writer.is_closing():
+            self.writer.write(len(data).to_bytes(2, "big") + data)
+        elif not self.connected:
+            self.connected = True
+            self.process.keep(self.converse())
+
+    async def converse(self) -> None:
+        """Send the pending queries, and read answers until the connection ends."""
+        with contextlib.suppress(OSError, EOFError):
+            reader, self.writer = await asyncio.open_connection(HOST, self.port)
+            for number, (data, done) in list(self.waiting.items()):
+                self.ask(number, data, done)
+            while True:
+                try:
+                    async with asyncio.timeout(IDLE / 2):
+                        size = int.from_bytes(await reader.readexactly(2), "big")
+                except TimeoutError:
+                    if not self.waiting:  # close it before the server does, which a query could run into
+                        break
+                else:
+                    self.process.event(self.take, await reader.readexactly(size))
+        self.process.event(self.refused, *self.waiting)
+
+    def close(self) -> None:
+        if self.writer is not None:
+            self.writer.close()
 
 
 # -- server --------------------------------------------------------------------------------------------

@@ -203,9 +203,9 @@ class Machine:
 
     async def disturb(self, rules: list[Rule]) -> None:
         """Replace the rules for links between processes and components."""
-        parts = self.components.values()
-        for wires in {id(part.wires): part.wires for part in parts if part.wires is not None}.values():
-            await wires.disturb(rules)
+        for wires in {self._carrier, *(part.wires for part in self.components.values())}:
+            if wires is not None:
+                await wires.disturb(rules)
 
     # -- measurements ---------------------------------------------------------------------------------
 

@@ -225,8 +225,7 @@ class LocalSession(Session):
     @property
     def machines(self) -> list[Machine]:
         """All machines of the session, this one first."""
-        on = self._children.on.values() if "_children" in vars(self) else ()
-        return [machine for machine in dict.fromkeys([self.home, *on]) if not machine.lost]
+        return [self.home]
 
     async def _start_component(self, name: str, http_ports: dict[str, int]) -> None:
         machine, address = self._children.on[name], self._parts[name].address

@@ -62,6 +62,8 @@ class Member(Turns, abc.ABC):
         self.incoming: set[Connection] = set()
         self.handshakes: dict[ServerHandshake, asyncio.TimerHandle] = {}
         """Incoming connections that have not authenticated yet, oldest first, each with its timeout."""
+        self.tunnelled = False
+        """Whether other processes are behind tunnels, which carry no datagrams."""
         self.listens_since = FOREVER_NS
         """Since when this process has owned its port, in the time of ``stamp``."""
 

@@ -21,8 +21,7 @@ s, if the name server checks its servers every 0.5 s; 2,069 if it does not. A sh
 but makes requests wait for the DNS: 5.97 messages each with a TTL of 0, 4.05 with 10 s. It is better if
 answers contain all addresses and clients try the next one: then no request was lost. And more servers than
 domains are useless: with a TTL of a minute, 6 domains get 5,600 requests per second from 8 servers and 5,500
-from 16, while 200 domains get 14,700 from 16 (`polyarch scale`). requests per second from 8 servers and 5,500
-from 16, 200 domains 14,700 from 16 (`polyarch scale`).
+from 16, while 200 domains get 14,700 from 16 (`polyarch scale`).
 """
 
 from __future__ import annotations
