@@ -156,6 +156,13 @@ def test_replicas_of_a_service_outlive_a_machine(ray_nodes: Any, tmp_path: Path)
     assert all_ended()
 
 
+def test_a_diagnosis_blames_no_service_for_a_lost_machine(ray_nodes: Any, tmp_path: Path) -> None:
+    file = compose(tmp_path, {}, users={})
+    with pytest.raises(SessionError, match="a machine of the cluster was lost"):
+        pa.run(file, on="cluster", ask="GET /ask/$USERS/", quick=True, early=lambda _: ray_nodes.kill())
+    ray_nodes.add()
+
+
 def test_services_that_share_a_volume_share_a_machine(ray_nodes: Any, tmp_path: Path) -> None:
     shared = {"volumes": [".:/app", "uploads:/uploads"]}
     run = pa.run(compose(tmp_path, shared, users=shared), on="cluster", ask="GET /ask/$USERS/", duration=1)

@@ -140,7 +140,12 @@ def compared(tmp_path: Path) -> Path:
     assert isinstance(run, RunRecord)
     cores = 0.5 / run.environment.cpus
     live = msgspec.structs.replace(
-        run, runtime="local", memory_mb=29.5, processes=1, utilisation={"server": {"cores": cores}}
+        run,
+        runtime="local",
+        memory_mb=29.5,
+        memory_by_role_mb={"server": 29.5, "client": 12},
+        processes=1,
+        utilisation={"server": {"cores": cores}},
     )
     killed = BlastRadius(
         architecture="single_server", role="server", process="server-0", runtime="local", attempted=10,
@@ -155,6 +160,7 @@ def compared(tmp_path: Path) -> Path:
 def test_requests_and_disruption_budgets_are_those_of_the_record(compared: Path, tmp_path: Path) -> None:
     made = pa.export("single_server", to="kubernetes", output=tmp_path / "k", measured=compared)
     assert made.requests["server"] == {"cpu": "500m", "memory": "30M"}
+    assert made.requests["api"]["memory"] == "12M"
     objects = list(yaml.safe_load_all((tmp_path / "k" / "kubernetes.yaml").read_text()))
     (budget,) = (o for o in objects if o["kind"] == "PodDisruptionBudget")
     assert budget["spec"]["maxUnavailable"] == 0

@@ -74,7 +74,8 @@ def test_a_compose_file_becomes_objects_for_kubernetes(shop: Path, record: Path,
     web, db = found["Deployment", "web"]["spec"], found["StatefulSet", "db"]["spec"]
     assert web["replicas"] == 2
     container = web["template"]["spec"]["containers"][0]
-    assert container["command"] == ["/bin/sh", "-c", "python server.py"]
+    assert container["args"] == ["python", "server.py"]
+    assert "command" not in container  # it would replace the entry point of the image
     assert container["resources"]["requests"] == {"cpu": "250m", "memory": "31M"}
     assert found["ConfigMap", "web-0"]["data"] == {"site.conf": "title shop\n"}
     assert db["volumeClaimTemplates"][0]["metadata"]["name"] == "db-0"
@@ -98,8 +99,41 @@ def test_passwords_are_in_a_file_that_nobody_else_can_read(shop: Path, record: P
 def test_for_compose_a_second_file_adds_what_was_measured(shop: Path, record: Path, tmp_path: Path) -> None:
     made = pa.export(shop, output=tmp_path / "out", measured=record)
     added = yaml.safe_load((tmp_path / "out" / "measured.yaml").read_text())["services"]
-    assert added["web"] == {"deploy": {"resources": {"reservations": {"cpus": "0.25", "memory": "31M"}}}}
+    assert added["web"] == {
+        "deploy": {"replicas": 2, "resources": {"reservations": {"cpus": "0.25", "memory": "31M"}}}
+    }
     assert f"-f {shop} -f {tmp_path}/out/measured.yaml" in made.start[0]
+
+
+def test_tasks_aliases_and_overrides_are_not_lost(shop: Path, record: Path, tmp_path: Path) -> None:
+    override = shop.with_name("compose.override.yaml")
+    override.write_text("""
+    services:
+      db_migrate: {build: ., command: python server.py}
+      db: {networks: {default: {aliases: [database]}}}
+      web:
+        depends_on: {db_migrate: {condition: service_completed_successfully}}
+        environment: {BROKER: "amqp://shop:geheim@db"}
+        volumes: ["rows:/rows"]
+    """)
+    made = pa.export(shop, to="kubernetes", output=tmp_path / "out", measured=record)
+    written = tmp_path / "out" / "kubernetes.yaml"
+    assert {("Job", "db-migrate"), ("Service", "database")} <= set(objects(written))
+    assert "geheim" not in written.read_text()
+    assert "db_migrate is called db-migrate" in str(made)
+    assert "its own volume rows" in str(made)
+    assert f"-f {override} " in pa.export(shop, output=tmp_path / "compose", measured=record).start[0]
+
+
+def test_what_was_not_measured_is_not_exported(shop: Path, record: Path, tmp_path: Path) -> None:
+    shop.write_text(COMPOSE.replace("  db:", "  store:"))
+    for says, options in {
+        "about the services db, web, not store, web": {},
+        "compose or kubernetes": {"to": "swarm"},
+        "setup cannot be exported": {"setup": "timeout"},
+    }.items():
+        with pytest.raises(ValueError, match=says):
+            pa.export(shop, output=tmp_path / "out", measured=record, **options)
 
 
 def test_only_a_compose_file_can_be_exported(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""What ``polyarch export`` writes for Kubernetes is valid: its own schemas say so, in strict mode."""
+"""What ``polyarch export`` writes passes independent validators, and runs again."""
 
 from __future__ import annotations
 
@@ -7,15 +7,27 @@ from pathlib import Path
 
 import pytest
 
+import polyarch as pa
 from polyarch.core import Architecture
 from polyarch.experiment import catalogue, request
 from polyarch.experiment.export import check_exportable
-from polyarch.experiment.manifests import Manifests
+from polyarch.experiment.manifests import Manifests, Target
 
 pytestmark = pytest.mark.systems
 
+COMPOSE_SPEC = """
+import sys, compose_spec
+for file in sys.argv[1:]:
+    print(file)
+    compose_spec.PyCompose.from_yaml(open(file).read()).validate()
+"""
+VALIDATORS: dict[Target, list[str]] = {
+    "compose": ["python", "-c", COMPOSE_SPEC],
+    "kubernetes": ["kubernetes-validate", "--strict"],
+}
 
-def exported(kind: type[Architecture], folder: Path) -> bool:
+
+def exported(kind: type[Architecture], to: Target, folder: Path) -> bool:
     """Write its files, unless it cannot be exported."""
     architecture = kind()
     try:
@@ -23,15 +35,36 @@ def exported(kind: type[Architecture], folder: Path) -> bool:
     except ValueError:
         return False
     requests = {role: {"cpu": "50m", "memory": "30M"} for role in [*system.roles, "api"]}
-    made = Manifests(architecture, request.job_of(kind).make({}), kind.name, requests, {}).files("kubernetes")
-    (folder / f"{kind.name}.yaml").write_text(str(made["kubernetes.yaml"]))
+    tolerates = dict.fromkeys(system.roles, True)
+    made = Manifests(architecture, request.job_of(kind).make({}), kind.name, requests, tolerates)
+    (folder / f"{kind.name}.yaml").write_text(str(made.files(to)[f"{to}.yaml"]))
     return True
 
 
-def test_the_objects_of_every_architecture_are_valid(tmp_path: Path) -> None:
-    written = [kind for kind in catalogue.architectures().values() if exported(kind, tmp_path)]
-    assert len(written) > 40
-    done = subprocess.run(
-        ["kubernetes-validate", "--strict", *tmp_path.iterdir()], capture_output=True, text=True
-    )
+def validate(to: Target, *files: Path) -> None:
+    done = subprocess.run([*VALIDATORS[to], *files], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("to", VALIDATORS)
+def test_the_files_of_every_architecture_are_valid(to: Target, tmp_path: Path) -> None:
+    written = [kind for kind in catalogue.architectures().values() if exported(kind, to, tmp_path)]
+    assert len(written) > 40
+    validate(to, *tmp_path.iterdir())
+
+
+def test_an_exported_shop_is_valid_and_runs_again(tmp_path: Path) -> None:
+    made = pa.export("three_tier", "shop", output=tmp_path)
+    assert made.requests["data"]["memory"] != made.requests["front"]["memory"]
+    validate("compose", tmp_path / "compose.yaml")
+    run = pa.run(tmp_path / "compose.yaml", front="front-0", ask="GET /products", duration=1)
+    assert (run.lost, run.operations.expected_refusals, run.exit_code) == (0, 0, 0), run
+
+
+@pytest.mark.parametrize("project", ["orders"], indirect=True)
+def test_the_files_of_an_own_system_are_valid(project: Path, tmp_path: Path) -> None:
+    file, record = project / "compose.yaml", tmp_path / "record.json"
+    pa.run(file, quick=True).save(record)
+    for to in VALIDATORS:
+        pa.export(file, to=to, output=tmp_path / to, measured=record)
+        validate(to, *(tmp_path / to).iterdir())

@@ -165,6 +165,7 @@ class _Examination:
         rate = trial.question.rate or min(trial.question.job.rate, max(1.0, _SHARE / single))
         load = Load(duration=_CALM, rate=rate, name="calm")
         results = [trial.load(load, phase="all parts in order")]
+        self.check_machines()
         footprint = trial.footprint()
         usual = {name: latency.max * 1e-3 for name, latency in latency_of(results)[1].items()}
         trial.question.rate = rate
@@ -272,14 +273,20 @@ class _Examination:
     async def hopeless(self) -> bool:
         """Whether a service has ended that nothing restarts."""
         if getattr(self.session, "losses", None):
-            raise SessionError(
-                "a machine of the cluster was lost, so the effects of faults cannot be told apart"
-            )
+            return True
         self.ended += await asyncio.ensure_future(self.session.wires.ended())
         return any(not self.services[service_of(ended.process)].restarts for ended in self.ended)
 
+    def check_machines(self) -> None:
+        """``SessionError`` if a machine was lost: its effects would be attributed to the broken part."""
+        if getattr(self.session, "losses", None):
+            raise SessionError(
+                "a machine of the cluster was lost, which invalidates the diagnosis: run it again"
+            )
+
     def revive(self) -> dict[str, str]:
         """Restart services that ended although another one was broken; returns the causes by service."""
+        self.check_machines()
         self.session.outside(self.hopeless())
         ended, self.ended = {one.process: one.cause for one in self.ended}, []
         for process in ended:

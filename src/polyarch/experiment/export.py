@@ -18,6 +18,7 @@ from polyarch.experiment.question import Question
 from polyarch.experiment.record import BlastRadius, Comparison, Environment, RunRecord, environment, load
 from polyarch.experiment.request import BadUse
 from polyarch.experiment.result import ResultRecord
+from polyarch.own_systems.merged import overrides_of
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.local.deployed import GATEWAY, PORTS
 
@@ -70,13 +71,17 @@ def check_exportable(architecture: Architecture, name: str) -> System:
 
 def requests_of(run: RunRecord, system: System) -> dict[str, dict[str, str]]:
     """Resources that each role's processes used under a live load: processor time of the busiest one, in
-    thousandths of a core, and memory of an average one."""
+    thousandths of a core, and memory of the largest one."""
     if run.memory_mb is None or not run.processes:
         raise BadUse(f"that run was on {run.runtime}, which measures no memory: make one with --on local")
-    memory = run.memory_mb / run.processes
     names = {**{role: role for role in system.roles}, GATEWAY: "client"}
+    memory = run.memory_by_role_mb
+    if missing := [name for name in names.values() if name not in memory]:
+        raise BadUse(f"that run did not measure the memory of {missing[0]}: use one in which all roles run")
     shares = {role: run.utilisation.get(name, {}).get("cores", 0.0) for role, name in names.items()}
-    return {role: asked_for(share * run.environment.cpus, memory) for role, share in shares.items()}
+    return {
+        role: asked_for(share * run.environment.cpus, memory[names[role]]) for role, share in shares.items()
+    }
 
 
 def tolerance(cards: Sequence[BlastRadius]) -> dict[str, bool]:
@@ -84,9 +89,11 @@ def tolerance(cards: Sequence[BlastRadius]) -> dict[str, bool]:
     return {card.role: not card.single_point_of_failure for card in cards if card.way == "crash"}
 
 
-def folder_for(output: str | Path | None, name: str, force: bool) -> Path:
+def folder_for(output: str | Path | None, name: str, to: Target, force: bool) -> Path:
     """The output folder; ``BadUse`` if files would be replaced."""
-    folder = Path(output or name)
+    if to not in ("compose", "kubernetes"):
+        raise BadUse(f"--to takes compose or kubernetes, not {to!r}")
+    folder = Path(output or f"{name}-{to}")
     request.check_folder("--output", folder)
     if not force and folder.exists() and any(folder.iterdir()):
         raise BadUse(f"{folder} is not empty: --force replaces files in it")
@@ -103,25 +110,31 @@ class OwnPlan:
         self.file = Path(asked.architecture.file)
         if self.file.suffix not in (".yaml", ".yml"):
             raise BadUse(f"{asked.called} cannot be exported: only a Compose file names images")
+        if asked.architecture.setup != "as-is":
+            raise BadUse("--setup cannot be exported: change the Compose file, and export that")
+        self.description = asked.architecture.description
         self.to = to
-        self.name = re.sub("[^a-z0-9-]", "", self.file.absolute().parent.name.lower()) or "system"
-        self.folder = folder_for(output, f"{self.name}-{to}", force)
+        self.name = re.sub("[^a-z0-9-]", "", self.file.absolute().parent.name.lower()).strip("-") or "system"
+        self.folder = folder_for(output, self.name, to, force)
         self.found: Diagnosis | None = None
         self.measured = "while each service was killed on this machine"
         if measured is not None:
             request.check_readable(measured, "--from ")
             self.found = load(Path(measured), Diagnosis)
+            theirs = sorted(part.name for part in self.found.parts)
+            ours = sorted(service.name for service in self.description.services if not service.completes)
+            if theirs != ours:
+                raise BadUse(f"{measured} is about the services {', '.join(theirs)}, not {', '.join(ours)}")
             self.measured = f"in {measured}"
 
     def write(self, found: Diagnosis) -> Exported:
         """Write the files; ``found``: the system's resource needs, and its tolerance of failures."""
-        made = OwnManifests(self.file, self.name, found, os.environ)
+        made = OwnManifests(self.description, self.name, found, os.environ)
         files = made.files(self.to)
         for file, content in files.items():
-            write_file(self.folder / file, content)
-        if "secret.yaml" in files:
-            (self.folder / "secret.yaml").chmod(0o600)
-        start: tuple[str, ...] = (f"docker compose -f {self.file} -f {self.folder}/measured.yaml up --build",)
+            write_file(self.folder / file, content, private=file == "secret.yaml")
+        named = (self.file, *overrides_of(self.file), self.folder / "measured.yaml")  # -f hides overrides
+        start: tuple[str, ...] = (f"docker compose -f {' -f '.join(map(str, named))} up --build",)
         if self.to == "kubernetes":
             start = (*made.builds, f"kubectl apply -f {self.folder}")
         return Exported(
@@ -145,13 +158,11 @@ class Plan:
         self, asked: Question, to: Target, output: str | Path | None, measured: str | Path | None, force: bool
     ) -> None:
         """``BadUse`` if it cannot be exported."""
-        if to not in ("compose", "kubernetes"):
-            raise BadUse(f"--to takes compose or kubernetes, not {to!r}")
         self.asked = asked
         self.to = to
         self.name = type(asked.architecture).name
         self.system = check_exportable(asked.architecture, self.name)
-        self.folder = folder_for(output, f"{self.name}-{to}", force)
+        self.folder = folder_for(output, self.name, to, force)
         self.run: RunRecord | None = None
         """A live run, if there is one."""
         self.killed: Sequence[BlastRadius] | None = None if asked.job.kills else ()
@@ -182,8 +193,7 @@ class Plan:
         made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates)
         files = made.files(self.to)
         for file, content in files.items():
-            write_file(self.folder / file, content)
-        (self.folder / made.secret[self.to]).chmod(0o600)
+            write_file(self.folder / file, content, private=file == made.secret[self.to])
         start = {
             "compose": (f"docker compose -f {self.folder}/compose.yaml up --build",),
             "kubernetes": (
@@ -200,5 +210,8 @@ class Plan:
             requests=requests,
             measured=self.measured,
             tolerates=tolerates,
+            notes=(
+                "messages between nodes are authenticated, but not encrypted: keep their network private",
+            ),
             environment=environment(),
         )

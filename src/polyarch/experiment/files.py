@@ -6,11 +6,13 @@ import contextlib
 import os
 import secrets
 import shutil
+from functools import partial
 from pathlib import Path
 
 
-def write_file(file: str | Path, content: str | bytes) -> None:
-    """Write a file; text in UTF-8.  Creates missing folders.  After an OSError the file is unchanged."""
+def write_file(file: str | Path, content: str | bytes, *, private: bool = False) -> None:
+    """Write a file; text in UTF-8.  Creates missing folders.  After an OSError the file is unchanged.
+    ``private``: other users cannot read it at any time."""
     path = Path(os.path.realpath(file))  # preserve symbolic links
     path.parent.mkdir(parents=True, exist_ok=True)
     data = content.encode() if isinstance(content, str) else content
@@ -19,11 +21,11 @@ def write_file(file: str | Path, content: str | bytes) -> None:
         return
     new = path.with_name(f".{path.name[:200]}.{secrets.token_hex(4)}")
     try:
-        with open(new, "xb") as stream:
+        with open(new, "xb", opener=partial(os.open, mode=0o600 if private else 0o666)) as stream:
             stream.write(data)
             stream.flush()
             os.fsync(stream.fileno())
-        if path.exists():
+        if path.exists() and not private:
             with contextlib.suppress(PermissionError):
                 shutil.copymode(path, new)
         os.replace(new, path)

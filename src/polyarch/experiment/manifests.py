@@ -345,6 +345,7 @@ def _command(process: str) -> list[str]:
 _VERSIONS = {
     "Deployment": "apps/v1",
     "StatefulSet": "apps/v1",
+    "Job": "batch/v1",
     "PodDisruptionBudget": "policy/v1",
     "NetworkPolicy": "networking.k8s.io/v1",
 }

@@ -8,16 +8,20 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from polyarch.experiment.diagnosis import Diagnosis
 from polyarch.experiment.manifests import Target, asked_for, manifest, reservations, yaml_text
+from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.merged import Sources
 
 _SECRET = re.compile(r"PASS|SECRET|TOKEN|CREDENTIAL|_KEY|DSN|DATABASE_URL", re.I)
-"""Environment variables that are not passed on."""
+"""Environment variables whose values go into a Secret."""
+_LOGIN = re.compile(r"://[^/@\s]*@|password=", re.I)
+"""Values that go there too, whatever their name: addresses with credentials."""
 _LARGE = 500_000
 """Maximum size of a file in a ConfigMap, in bytes."""
 
@@ -35,14 +39,21 @@ def requests_of(found: Diagnosis) -> dict[str, dict[str, str]]:
 class OwnManifests:
     """The files for one system."""
 
-    def __init__(self, file: Path, name: str, found: Diagnosis, variables: Mapping[str, str]) -> None:
+    def __init__(
+        self, description: Description, name: str, found: Diagnosis, variables: Mapping[str, str]
+    ) -> None:
         """``variables``: those that the Compose file may refer to."""
-        self.file = file
         self.name = name
         self.found = found
         self.requests = requests_of(found)
-        services = Sources(file, variables).project().map("services")
-        self.services = {part.name: services[part.name] for part in found.parts if part.name in services}
+        self.told = Sources(Path(description.file), variables).project().map("services")
+        self.services = {
+            name: service
+            for service in description.services
+            for name in (service.name, *service.aliases)
+            if name in self.told and (name == service.name or service.name not in self.told)
+        }
+        """By their names in the file; a service called ``client`` has another one in a run."""
         self.parts = {part.name: part for part in found.parts}
         self.notes: list[str] = []
         self.builds: list[str] = []
@@ -51,11 +62,23 @@ class OwnManifests:
     def files(self, to: Target) -> dict[str, str]:
         """The files to write, by name."""
         if to == "compose":
-            services = {name: {"deploy": reservations(of)} for name, of in self.requests.items()}
+            services = {
+                name: {"deploy": {"replicas": part.processes, **reservations(self.requests[part.name])}}
+                for name, service in self.services.items()
+                if (part := self.parts.get(service.name))
+            }
             return {"measured.yaml": yaml_text([{"services": services}])}
         objects, secrets = list[dict[str, Any]](), dict[str, str]()
-        for name, told in self.services.items():
-            objects += self._service(name, told, secrets)
+        for name, service in self.services.items():
+            objects += self._service(self._host(name), service, self.told[name], secrets)
+        self.notes += [
+            f"{name} is left out: it did not run here" for name in self.told if name not in self.services
+        ]
+        mounts = [v.name for s in self.services.values() for v in s.volumes * s.replicas if v.name]
+        for volume in sorted({name for name in mounts if mounts.count(name) > 1}):
+            self.notes.append(
+                f"each pod gets its own volume {volume}: to share it, use a ReadWriteMany claim"
+            )
         made = {"kubernetes.yaml": yaml_text(objects)}
         if secrets:
             made["secret.yaml"] = yaml_text(
@@ -63,13 +86,25 @@ class OwnManifests:
             )
         return made
 
-    def _service(self, name: str, told: Any, secrets: dict[str, str]) -> Iterator[dict[str, Any]]:
+    def _host(self, name: str) -> str:
+        """A host name as Kubernetes accepts it."""
+        host = re.sub("[^a-z0-9]+", "-", name.lower()).strip("-")
+        host = host if host[:1].isalpha() else f"service-{host}"
+        note = f"{name} is called {host} in Kubernetes: change the addresses that refer to it"
+        if host != name.lower() and note not in self.notes:
+            self.notes.append(note)
+        return host
+
+    def _service(
+        self, name: str, service: Service, told: Any, secrets: dict[str, str]
+    ) -> Iterator[dict[str, Any]]:
         labels = {"app.kubernetes.io/name": self.name, "app.kubernetes.io/component": name}
         container: dict[str, Any] = {
             "name": name,
             "image": str(told.get("image") or f"{self.name}-{name}"),
-            "resources": {"requests": self.requests[name]},
         }
+        if part := self.parts.get(service.name):  # a task that ends is not measured
+            container["resources"] = {"requests": self.requests[part.name]}
         if "build" in told:
             build = told.map("build")
             file = Path(str(build["context"])) / str(build.get("dockerfile") or "Dockerfile")
@@ -77,12 +112,9 @@ class OwnManifests:
             container["imagePullPolicy"] = "IfNotPresent"
         for ours, theirs in ("command", "entrypoint"), ("args", "command"):
             if words := told.get(theirs):
-                given = isinstance(words, list)
-                container[ours] = [str(w) for w in words] if given else ["/bin/sh", "-c", str(words)]
-        if "args" in container and "command" not in container and container["args"][:2] == ["/bin/sh", "-c"]:
-            container["command"] = container.pop("args")
+                container[ours] = [*map(str, words)] if isinstance(words, list) else shlex.split(str(words))
         container["env"] = list(self._variables(name, told, secrets))
-        ports = self.parts[name].ports
+        ports = part.ports if part else ()
         container["ports"] = [{"containerPort": port} for port in ports]
         if probe := _probe(told.map("healthcheck"), ports):
             container |= {"readinessProbe": probe, "startupProbe": {**probe, "failureThreshold": 60}}
@@ -104,11 +136,21 @@ class OwnManifests:
             inside = {} if mounted in disks else {"subPath": Path(source).name}
             container.setdefault("volumeMounts", []).append({**mount, **inside})
         pod: dict[str, Any] = {"containers": [container], "automountServiceAccountToken": False}
+        pod["enableServiceLinks"] = False  # they would set variables such as REDIS_PORT to a URL
+        if part is None:
+            volumes += [{"name": disk, "emptyDir": {}} for disk in disks]
+            pod["restartPolicy"] = "OnFailure"
         if volumes:
             pod["volumes"] = volumes
         template = {"metadata": {"labels": labels}, "spec": pod}
+        if part is None:
+            self.notes.append(
+                f"{name} is a Job: other services do not wait for it, and its volumes end with it"
+            )
+            yield manifest("Job", name, labels, spec={"template": template})
+            return
         spec = {
-            "replicas": self.parts[name].processes,
+            "replicas": part.processes,
             "selector": {"matchLabels": labels},
             "template": template,
         }
@@ -122,8 +164,9 @@ class OwnManifests:
             yield manifest("Deployment", name, labels, spec=spec)
         if ports:
             listed = [{"name": f"port-{port}", "port": port} for port in ports]
-            yield manifest("Service", name, labels, spec={"selector": labels, "ports": listed})
-        if card := next((f for f in self.found.failures if f.role == name and f.way == "crash"), None):
+            for host in dict.fromkeys([name, *map(self._host, service.aliases)]):
+                yield manifest("Service", host, labels, spec={"selector": labels, "ports": listed})
+        if card := next((f for f in self.found.failures if f.role == part.name and f.way == "crash"), None):
             most = int(not card.single_point_of_failure)
             spec = {"maxUnavailable": most, "selector": {"matchLabels": labels}}
             yield manifest("PodDisruptionBudget", name, labels, spec=spec)
@@ -136,7 +179,7 @@ class OwnManifests:
         for variable, value in told.map("environment").items():
             if value is None:
                 self.notes.append(f"{name}: {variable} is taken from your shell by Docker: set a value")
-            elif _SECRET.search(str(variable)):
+            elif _SECRET.search(str(variable)) or _LOGIN.search(str(value)):
                 key = f"{name}.{variable}"
                 secrets[key] = _text(value)
                 of = {"name": f"{self.name}-secrets", "key": key}

@@ -299,6 +299,8 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     memory_mb: float | None = None
     """Memory of those processes under load, in 10^6 bytes; shared pages count once if the system can
     determine that."""
+    memory_by_role_mb: dict[str, float] = {}
+    """Memory of the largest process of each role, and of the clients' process."""
     other_programs_percent: float | None = None
     """Share of the processors' time used by programs other than Polyarch under load.  Above about 10 %, the
     figures say more about the machine than about the architecture."""

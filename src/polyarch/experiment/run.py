@@ -71,6 +71,8 @@ class Trial:
         """The faults during a load."""
         self.under_faults: dict[str, Any] = {}
         """Metrics from the end of the load, before the remaining faults were healed."""
+        self.memory_by_role: dict[str, float] = {}
+        """At the latest ``footprint``."""
         self.loaded_at = 0.0
         """Start of the load with the faults, by the clock of histories."""
         self.aimed: dict[str, str] = {}
@@ -380,10 +382,17 @@ class Trial:
         async def ask(x: Experimenter) -> dict[str, dict[str, float]]:
             return await x.control.resources()
 
-        parts = {name: r for name, r in self.perform(ask).items() if name != "client"}
+        found = self.perform(ask)
+        parts = {name: r for name, r in found.items() if name != "client"}
         if not parts or any("memory_mb" not in r for r in parts.values()):
             return None, None
         memory = sum(r["memory_mb"] for r in parts.values()) * 1.048576
+        roles = {name: role.process_names() for name, role in self.system.roles.items()} | {
+            "client": ["client"]
+        }
+        for role, names in roles.items():
+            if most := max((found[name]["memory_mb"] for name in names if name in found), default=0.0):
+                self.memory_by_role[role] = round(most * 1.048576, 1)
         return len(parts), round(memory, 1)
 
     def caused(self) -> Caused:
@@ -491,6 +500,7 @@ def record_of(
         utilisation=averaged(r.utilisation for r in results),
         processes=processes,
         memory_mb=memory,
+        memory_by_role_mb=trial.memory_by_role,
         other_programs_percent=trial.elsewhere.percent,
         restart_s=trial.restarts,
         regions=getattr(trial.session, "regions", {}),

@@ -11,11 +11,17 @@ from typing import Any
 from polyarch.own_systems.documents import Map, Notes, Override, Place, Text, load, merge, place_of
 from polyarch.own_systems.variables import interpolate, read_variables
 
-__all__ = ["OURS", "Sources"]
+__all__ = ["OURS", "Sources", "overrides_of"]
 
 OURS = "polyarch.yaml"
 _OVERRIDDEN = ("compose", "docker-compose")
 _NEVER_INHERITED = ("depends_on", "links", "volumes_from", "extends")
+
+
+def overrides_of(main: Path) -> list[Path]:
+    """The override files that belong to a Compose file."""
+    others = (main.with_name(f"{main.stem}.override{end}") for end in (".yaml", ".yml"))
+    return [other for other in others if main.stem in _OVERRIDDEN and other.is_file()]
 
 
 class Sources:
@@ -32,11 +38,8 @@ class Sources:
     def project(self) -> Map:
         """Everything merged."""
         whole: Map = merge(None, self._file(self.main))
-        if self.main.stem in _OVERRIDDEN:
-            for end in (".yaml", ".yml"):
-                other = self.main.with_name(f"{self.main.stem}.override{end}")
-                if other.is_file():
-                    whole = merge(whole, self._file(other))
+        for other in overrides_of(self.main):
+            whole = merge(whole, self._file(other))
         ours = self.main.with_name(OURS)
         if self.main.name != OURS and ours.is_file():
             whole = _with_ours(whole, merge(None, self._file(ours)))

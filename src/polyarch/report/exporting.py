@@ -17,8 +17,7 @@ def exported_document(made: Exported) -> Document:
         about=f"processors and memory were measured {made.measured}",
         answer=[f"Start it with: {' && '.join(made.start)}"],
         brief=[Grid("", ["role", "cpu", "memory", "works without one process"], rows)],
-        notes=list(made.notes)
-        or ["Messages between nodes are authenticated, but not encrypted: keep their network private."],
+        warnings=made.notes,
     )
 
 
