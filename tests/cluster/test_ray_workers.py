@@ -66,7 +66,8 @@ def test_a_cluster_elsewhere_is_reached_by_its_client_port(ray_nodes: Any, tmp_p
         from polyarch.experiment.forks import spread_out
         from polyarch.runtimes.base import SessionError
         there = "ray://{host}:{ray_nodes.client_port}"
-        assert dict(spread_out(abs, [-1, -2], workers=there)) == {{0: 1, 1: 2}}
+        for _ in range(2):  # the first releases the processors
+            assert dict(spread_out(abs, [-1, -2], workers=there)) == {{0: 1, 1: 2}}
         try:
             dict(spread_out(abs, [-1, -2], workers="ray://127.0.0.1:1"))
         except SessionError as error:

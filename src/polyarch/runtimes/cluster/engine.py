@@ -29,6 +29,8 @@ def join(address: str = "") -> Any:
     """The module ``ray``, connected to a cluster: the given address, RAY_ADDRESS, or the cluster to which
     this machine belongs.  ``Refusal`` explains in one line why that is impossible."""
     os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
+    # By default the workers of a client that has ended hold their processors for 30 s, in case it returns.
+    os.environ.setdefault("RAY_CLIENT_RECONNECT_GRACE_PERIOD", "2")
     try:
         import ray
     except ModuleNotFoundError:
