@@ -9,7 +9,7 @@ from rich.console import Console
 
 from polyarch.experiment.record import Churned, Comparison, Measure, Verdict
 from polyarch.report.comparison import comparison_document, run_document
-from polyarch.report.document import Document
+from polyarch.report.document import Document, Grid
 from polyarch.report.figures import SATURATION, best, number
 from polyarch.report.table import shown
 
@@ -30,6 +30,12 @@ def row(comparison: Comparison, name: str) -> list[str]:
     """The cells of the row that begins with ``name``."""
     line = next(line for line in text(comparison).splitlines() if line.strip().startswith(name))
     return [cell for cell in line.strip().removeprefix(name).split("  ") if cell.strip()]
+
+
+def test_a_long_name_with_colons_cuts_off_no_digits() -> None:
+    cells = ['POST /orders {"name": "{unique}", "price": {1-9}}', *["1,234"] * 6]
+    grid = Grid("", ["operation", *"abcdef"], [cells], folds=True)
+    assert text(Document(title="", brief=[grid]), 80, full=False).count("1,234") == 6
 
 
 def test_a_terminal_shows_the_answer_last_and_the_figures_only_on_demand(comparison: Comparison) -> None:

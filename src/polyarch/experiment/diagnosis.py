@@ -181,6 +181,11 @@ class _Examination:
             )
         self.never = never_done(self.history)
         self.remarks += [f"{kind} always fails: {how}" for kind, how in self.never.items()]
+        if trial.question.runtime == "cluster":
+            self.remarks.append(
+                "each new connection between machines needs a TLS handshake, which counts as time in the "
+                "service that is called"
+            )
         interrupted = False
         try:
             for role in (

@@ -38,10 +38,11 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
     """A table with its title; split into several tables if its figures do not fit side by side."""
     marked = any(isinstance(cell, Cell) and cell.tone == "best" for row in grid.rows for cell in row)
     texts = [[cell if isinstance(cell, str) else cell.text for cell in row] for row in grid.rows]
+    names = [name.replace(":", "\n") for name in grid.names]
     sizes = [  # words can be wrapped
         min(
             _PROSE if 0 < at < grid.texts else 999,
-            max(len(line) for row in [grid.names, *texts] for line in row[at].replace(":", "\n").split("\n")),
+            max(len(line) for row in [names, *texts] for line in row[at].split("\n")),
         )
         + 2 * (1 + marked)
         for at in range(len(grid.names))
