@@ -25,7 +25,7 @@ _SECONDS = 180.0
 """Timeout for starting programs on the machines."""
 
 
-def join(address: str = "") -> Any:
+def join(address: str = "", *, retries: int = 2) -> Any:
     """The module ``ray``, connected to a cluster: the given address, RAY_ADDRESS, or the cluster to which
     this machine belongs.  ``Refusal`` explains in one line why that is impossible."""
     os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
@@ -46,6 +46,9 @@ def join(address: str = "") -> Any:
     try:
         ray.init(address=where or "auto", logging_level=logging.ERROR, log_to_driver=False)
     except ConnectionError as error:
+        if retries and "Initialization failure" in str(error):  # Ray's server for this client sometimes dies
+            ray.shutdown()
+            return join(address, retries=retries - 1)
         if where:
             raise Refusal(f"no Ray cluster can be reached at {where}: {_line(error)}") from None
         raise Refusal(
