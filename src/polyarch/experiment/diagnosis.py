@@ -37,7 +37,7 @@ from polyarch.own_systems.consequences import Answers, Work
 from polyarch.own_systems.costs import RequestCost, cost_of, service_of
 from polyarch.own_systems.records import Ended, Exchange
 from polyarch.own_systems.users import CONFIRMED, ONCE, refusal
-from polyarch.runtimes.base import Experimenter
+from polyarch.runtimes.base import Experimenter, SessionError
 
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
 """Seconds in which requests are sent one at a time, for each kind of request and for all together."""
@@ -165,6 +165,7 @@ class _Examination:
         rate = trial.question.rate or min(trial.question.job.rate, max(1.0, _SHARE / single))
         load = Load(duration=_CALM, rate=rate, name="calm")
         results = [trial.load(load, phase="all parts in order")]
+        self.check_machines()
         footprint = trial.footprint()
         usual = {name: latency.max * 1e-3 for name, latency in latency_of(results)[1].items()}
         trial.question.rate = rate
@@ -180,6 +181,11 @@ class _Examination:
             )
         self.never = never_done(self.history)
         self.remarks += [f"{kind} always fails: {how}" for kind, how in self.never.items()]
+        if trial.question.runtime == "cluster":
+            self.remarks.append(
+                "each new connection between machines needs a TLS handshake, which counts as time in the "
+                "service that is called"
+            )
         interrupted = False
         try:
             for role in (
@@ -271,11 +277,21 @@ class _Examination:
 
     async def hopeless(self) -> bool:
         """Whether a service has ended that nothing restarts."""
+        if getattr(self.session, "losses", None):
+            return True
         self.ended += await asyncio.ensure_future(self.session.wires.ended())
         return any(not self.services[service_of(ended.process)].restarts for ended in self.ended)
 
+    def check_machines(self) -> None:
+        """``SessionError`` if a machine was lost: its effects would be attributed to the broken part."""
+        if getattr(self.session, "losses", None):
+            raise SessionError(
+                "a machine of the cluster was lost, which invalidates the diagnosis: run it again"
+            )
+
     def revive(self) -> dict[str, str]:
         """Restart services that ended although another one was broken; returns the causes by service."""
+        self.check_machines()
         self.session.outside(self.hopeless())
         ended, self.ended = {one.process: one.cause for one in self.ended}, []
         for process in ended:
