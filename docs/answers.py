@@ -40,7 +40,8 @@ def answer(name: str) -> Iterator[str]:
     for one in seen:
         yield from section(one)
     machine = f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}"
-    yield f"*Measured with seed 0 on {datetime.now(UTC).date()} by `polyarch answer {name}` ({machine}).*\n"
+    how = "Simulated" if all("--on sim" in one.command for one in seen) else "Measured"
+    yield f"*{how} with seed 0 on {datetime.now(UTC).date()} by `polyarch answer {name}` ({machine}).*\n"
 
 
 def section(seen: Seen) -> Iterator[str]:

@@ -256,7 +256,9 @@ def test_a_worker_and_a_task_are_ready_without_a_port(here: Here, odd: Lab) -> N
 
 def test_a_loud_service_keeps_a_short_log(here: Here, odd: Lab) -> None:
     log = odd.folder / "loud-0.log"
-    text = log.read_text()
+    until = time.monotonic() + 20
+    while len(text := log.read_text()) >= 5 << 20 and time.monotonic() < until:
+        time.sleep(0.05)
     assert len(text) < 5 << 20
     assert text.startswith("0 x")
     assert "299 x" in text

@@ -159,7 +159,7 @@ class Tally:
         for promise, tested in told.tested.items():
             self.tested[promise] = tested or self.tested.get(promise, False)
         self.undecided += told.undecided
-        if told.kind is not None and (self.failing is None or told.seed < self.failing):
+        if told.kind is not None:
             self.failing = told.seed
 
 
@@ -186,14 +186,21 @@ def explore(
         nonlocal began
         tally.workers, began = count, time.monotonic()
 
-    more = lambda: tally.failing is None  # noqa: E731
+    # Results count in the order of their seeds, so that the figures do not depend on the number of workers.
+    early: dict[int, _Tried] = {}
+
+    def more() -> bool:
+        return tally.failing is None and all(one.kind is None for one in early.values())
+
     found = spread_out(attempt, seeds, workers=workers, more=more, begun=begin)
     with no_collector(), contextlib.closing(found):  # type: ignore[type-var]
-        for _, one in found:
-            tally.count(one)
+        for at, one in found:
+            early[at] = one
+            while tally.failing is None and tally.seeds in early:
+                tally.count(early.pop(tally.seeds))
             tally.seconds = time.monotonic() - began
             progress(tally)
-            if seconds is not None and tally.seconds > seconds:
+            if seconds is not None and tally.seconds > seconds and tally.seeds and more():
                 break
     tally.seconds = time.monotonic() - began
     return tally

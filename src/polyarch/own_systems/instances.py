@@ -75,6 +75,8 @@ class Instance:
         self.folder = folder / "places" / self.name
         self.folder.mkdir(parents=True)
         self.log = folder / f"{self.name}.log"
+        self.logged = 0
+        """The size of the log in bytes when it was last checked."""
         self.process: Process | None = None
         self.killed = False
         """Whether Polyarch has killed it; it then stays down until it is started again."""
@@ -247,7 +249,9 @@ class Instance:
             self.ports = ports
             self.changed()
         with contextlib.suppress(OSError):
-            if self.log.stat().st_size > 4 * KEPT:
+            before, self.logged = self.logged, self.log.stat().st_size
+            # Lines that are written during the truncation are lost, so wait for a pause if there is one.
+            if self.logged > (4 if self.logged == before else 16) * KEPT:
                 with self.log.open("rb+") as log:
                     log.seek(-KEPT, os.SEEK_END)
                     end = log.read()

@@ -190,7 +190,8 @@ def _sentences(sweep: Sweep, figures: Sequence[Figure], chosen: Figure | None) -
     said = [(figure, text) for figure, text in said if text]
     said.sort(key=lambda pair: (pair[0] is not chosen, not _certain(sweep, pair[0])))
     texts = [text for _, text in said]
-    first = chosen if chosen is not None else next(iter(there), None)
+    moving = [figure for figure in there if _moves(sweep, figure.name)]
+    first = chosen if chosen is not None else next(iter(moving or there), None)
     if first is not None and all(figure is not first for figure, _ in said):
         known = chosen is not None or bool(_best_at_each(sweep, first))
         if known or not any(_certain(sweep, figure) for figure, _ in said):
