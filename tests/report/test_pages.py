@@ -150,3 +150,15 @@ def test_where_nothing_was_measured_a_line_has_a_gap() -> None:
     drawn = lines("t", "", Axis("x"), Axis("y", log=True), [Line("a", (1, 2, 3, 4), (1.0, None, 3.0, 4.0))])
     (path,) = re.findall(r'<path d="([^"]+)" fill="none"', drawn.svg)
     assert re.sub(r"[0-9.,]", "", path) == "MML"
+
+
+def test_a_jobs_own_figures_are_drawn_with_plain_titles_and_latency_by_region() -> None:
+    measures = (Measure("last_client_s", "the last client had it after {} s", "s", "low"),)
+    metrics = {"last_client_s": 20, "latency_by_region_ms": {"Tokyo": 3.0}}
+    runs = make_run("a", metrics=metrics), make_run("b", metrics={"last_client_s": 50})
+    own, regions = pictures(Comparison(job="f", runtime="sim", runs=runs, blast_radius=(), measures=measures))
+    assert (own.title, own.note) == (
+        "Last client (s)",
+        "a: the last client had it after 20 s. Less is better.",
+    )
+    assert regions.title == "a: median latency by region (ms)"

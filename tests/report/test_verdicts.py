@@ -82,7 +82,9 @@ def test_where_no_load_was_measured_the_jobs_own_figure_decides() -> None:
         Measure("detection_s", "a crash is known after {} s", "s", "low"),
     )
     runs = [make_run(name, metrics={"links": 3, "detection_s": s}) for name, s in (("a", 4.0), ("b", 1.5))]
-    assert answer(compared(*runs, measures=measures)) == ("b is best by detection (1.50 s).",)
+    assert answer(compared(*runs, measures=measures)) == (
+        "b is best by detection (1.50 s), ahead of a (4 s).",
+    )
 
 
 def test_a_system_that_gives_wrong_results_is_named_first_and_is_best_at_nothing() -> None:
@@ -285,7 +287,7 @@ def test_a_run_is_also_told_in_the_jobs_own_figures() -> None:
 
 
 def test_operations_that_take_too_long_between_regions_are_explained() -> None:
-    late: dict[str, Any] = {"never_done": {"fill": "timeout fill was not answered in time"}}
+    late: dict[str, Any] = {"never_done": {"fill": "fill was not answered in time"}}
     apart = ran(regions={"logic": ("Frankfurt",), "data": ("Sydney",), "client": ("Tokyo",)}, **late)
     assert "Its parts are far apart (logic in Frankfurt and data in Sydney): several messages" in apart
     assert "far apart" not in ran(regions={"logic": ("Tokyo",), "client": ("Dallas",)}, **late)

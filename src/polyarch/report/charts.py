@@ -61,9 +61,9 @@ class Bar:
     """Whether the measurement ended before the value was reached."""
 
 
-def bars(title: str, note: str, given: Sequence[Bar]) -> Picture:
-    """Horizontal bars, each under its name, so that names of any length fit."""
-    most = max([*(b.value for b in given), *(b.high or 0.0 for b in given)]) or 1.0
+def bars(title: str, note: str, given: Sequence[Bar], most: float = 0.0) -> Picture:
+    """Horizontal bars, each under its name, so that names of any length fit.  The scale reaches ``most``."""
+    most = max([most, *(b.value for b in given), *(b.high or 0.0 for b in given)]) or 1.0
     room = max(len(b.label) for b in given) * _LETTER * 1.12 + 12
     scale = (_WIDTH - room) / most
     marks = []
@@ -125,16 +125,18 @@ def lines(
     title: str, note: str, x: Axis, y: Axis, given: Sequence[Line], above: Sequence[float] = ()
 ) -> Picture:
     """Lines that are named at their ends.  ``above``: positions with a dotted vertical line."""
-    height, top, bottom, left = 260, 10, 214, 46
+    height, top, bottom = 260, 10, 214
     right = _WIDTH - 14 - min(150, max(len(line.name) for line in given) * _LETTER)
     xs = [v for line in given for v in line.x]
     ys = [v for line in given for v in line.y if v is not None]
     ys += [end for line in given for r in line.ranges if r for end in r if end > 0 or not y.log]
-    across = _scale(min(xs), max(xs), x.log, left + 8, right - 8)
     low, high = _round(min(ys), max(ys)) if y.log else (0.0, max(ys))
+    ticks = _ticks(low, high or 1.0, y.log)
+    left = max([46, *(8 + math.ceil(len(number(value)) * _LETTER * 1.12) for value in ticks)])
+    across = _scale(min(xs), max(xs), x.log, left + 8, right - 8)
     up = _scale(low, high or 1.0, y.log, bottom, top + 4)
     marks = []
-    for value in _ticks(low, high or 1.0, y.log):
+    for value in ticks:
         marks.append(
             f'<path d="M{left},{up(value):.1f}H{right:.1f}" stroke="currentColor" opacity=".15"/>'
             + text(left - 6, up(value) + 4, number(value), "end")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
+from polyarch.core.job import Measure
 from polyarch.experiment.record import BlastRadius, Comparison, RunRecord
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
@@ -22,13 +23,14 @@ from polyarch.report.figures import (
     outcome,
     percentiles,
     places,
+    plain_name,
     recovery,
     remarks,
     warnings,
     write,
 )
 from polyarch.report.predicting import predictions
-from polyarch.report.verdict import answer, run_answer, sentences, stop, stops
+from polyarch.report.verdict import answer, in_own_words, run_answer, sentences, stop, stops
 
 
 def run_document(run: RunRecord) -> Document:
@@ -224,15 +226,36 @@ def pictures(comparison: Comparison) -> list[Picture]:
     runs = comparison.runs
     drawn = [_latency(runs)]
     if len(runs) > 1:
-        own = [(m, measured(m)) for m in comparison.measures]
         drawn = [
-            *(_bars(f, runs, f"{f.name.replace('_', ' ')} ({f.unit})" if f.unit else f.name.replace("_", " "),
-                    m.words.format("…")) for m, f in own),
+            *(_own(measure, runs) for measure in comparison.measures),
             *(_bars(f, runs, *_HEADINGS[f.name]) for f in FIGURES if f is SATURATION),
             *drawn,
             *(_bars(f, runs, *_HEADINGS[f.name]) for f in FIGURES if f.name in _HEADINGS if f != SATURATION),
         ]  # fmt: skip
-    return [picture for picture in [*drawn, *_outages(comparison)] if picture is not None]
+    return [picture for picture in [*drawn, *_regions(runs), *_outages(comparison)] if picture is not None]
+
+
+def _own(measure: Measure, runs: Sequence[RunRecord]) -> Picture | None:
+    """A job's own figure; the note reads one of the bars aloud."""
+    figure = measured(measure)
+    title = plain_name(figure) + (f" ({figure.unit})" if figure.unit else "")
+    read = (f"{run.architecture}: {words}." for run in runs for words in in_own_words(run, [measure]))
+    better = {"high": " More is better.", "low": " Less is better.", None: ""}[measure.better]
+    return _bars(figure, runs, title, next(read, "") + better)
+
+
+def _regions(runs: Sequence[RunRecord]) -> list[Picture]:
+    """What clients in each region wait, on one scale for all architectures."""
+    medians = [run.metrics.get("latency_by_region_ms", {}) for run in runs]
+    most = max((ms for one in medians for ms in one.values()), default=0.0)
+    return [
+        bars(
+            f"{run.architecture}: median latency by region (ms)", "",
+            [Bar(region, ms, number(ms), at) for region, ms in one.items()], most,
+        )
+        for at, (run, one) in enumerate(zip(runs, medians))
+        if one
+    ]  # fmt: skip
 
 
 def _bars(figure: Figure, runs: Sequence[RunRecord], title: str, note: str) -> Picture | None:
@@ -258,7 +281,7 @@ def _latency(runs: Sequence[RunRecord]) -> Picture | None:
         for at, run in enumerate(runs)
         if run.latency_ms is not None
     ]
-    if not given:
+    if not any(y is not None for line in given for y in line.y[:-1]):  # too few answers for a curve
         return None
     note = "From the time at which each operation was due; logarithmic, less is better."
     few = " A percentile needs ten slower answers." if any(None in line.y for line in given) else ""

@@ -78,6 +78,11 @@ def measured(measure: Measure) -> Figure:
     return Figure(measure.name, measure.unit, measure.better, value)
 
 
+def plain_name(figure: Figure) -> str:
+    """``last client`` for ``last_client_s``"""
+    return figure.name.removesuffix(f"_{figure.unit}").replace("_", " ")
+
+
 def _processor(run: RunRecord) -> float | None:
     """Of all processes except the load generator's, under the highest measured load."""
     for busy, throughput in (

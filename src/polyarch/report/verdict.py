@@ -25,6 +25,7 @@ from polyarch.report.figures import (
     measured,
     number,
     percent,
+    plain_name,
     several,
     singular,
     write,
@@ -98,7 +99,7 @@ def _ranking(runs: Sequence[RunRecord], measures: Sequence[Measure]) -> list[str
     )
     said = []
     if first := load or own or quick:
-        said.append(_best(first, runs))
+        said.append(_ahead(first, runs) if first is own else _best(first, runs))
     if (
         quick
         and quick is not first
@@ -109,17 +110,24 @@ def _ranking(runs: Sequence[RunRecord], measures: Sequence[Measure]) -> list[str
     return said
 
 
+def _ahead(figure: Figure, runs: Sequence[RunRecord]) -> str:
+    """The best by a job's own figure, and the next one: such figures have no range, so the lead must show."""
+    known = [run for run in runs if figure.value(run) is not None]
+    first, second, *_ = sorted(known, key=lambda run: figure.value(run) or 0, reverse=figure.better == "high")
+    return (
+        f"{first.architecture} is best by {plain_name(figure)} ({_amount(figure, first)}), "
+        f"ahead of {second.architecture} ({_amount(figure, second)})."
+    )
+
+
 def _best(figure: Figure, runs: Sequence[RunRecord]) -> str:
     """``replicated handles the most load (3,950/s).``"""
     winners = sorted(best(figure, runs))
     known = [run for run in runs if figure.value(run) is not None]
     if figure in (SATURATION, CLIENTS):
         does, do, same = "handles the most load", "handle the most load", "handle the same load"
-    elif figure in PERCENTILES:
-        does, do, same = "answers fastest", "answer fastest", "answer equally fast"
     else:
-        name = figure.name.removesuffix("_s").replace("_", " ")
-        does, do, same = f"is best by {name}", f"are best by {name}", f"have the same {name}"
+        does, do, same = "answers fastest", "answer fastest", "answer equally fast"
     if len(winners) == 1:
         return f"{runs[winners[0]].architecture} {does} ({_amount(figure, runs[winners[0]])})."
     tied = [runs[at] for at in winners] or known
@@ -208,7 +216,7 @@ def sentence(run: RunRecord, cards: Sequence[BlastRadius] = (), measures: Sequen
         *(f"WRONG, {broken}" for broken in _broken(run)),
         *(f"WRONG, {kind} never succeeded" for kind in never(run.operations_by_kind)),
         *([f"violated, but not promised: {several(lax)}"] if lax else []),
-        *_measures(run, measures),
+        *in_own_words(run, measures),
         *_speed(run),
         *(
             [f"{_amount(PROCESSOR, run)} of processor time per operation"]
@@ -223,7 +231,7 @@ def sentence(run: RunRecord, cards: Sequence[BlastRadius] = (), measures: Sequen
     return f"{run.architecture}: {'; '.join(parts) or 'nothing was measured'}."
 
 
-def _measures(run: RunRecord, measures: Sequence[Measure]) -> list[str]:
+def in_own_words(run: RunRecord, measures: Sequence[Measure]) -> list[str]:
     """The job's own figures, in its own words, if they are relevant."""
     figures = [(measure, measured(measure)) for measure in measures]
     return [
@@ -311,7 +319,7 @@ def _weak(cards: Sequence[BlastRadius]) -> list[str]:
 def _far(run: RunRecord) -> list[str]:
     """Why nothing of a kind was answered in time, if its parts are in several regions."""
     places = {role: regions for role, regions in run.regions.items() if role != "client"}
-    late = any(reason.startswith("timeout") for reason in run.never_done.values())
+    late = any(reason.endswith("not answered in time") for reason in run.never_done.values())
     if not late or len({region for regions in places.values() for region in regions}) < 2:
         return []
     where = several(f"{role} in {several(regions)}" for role, regions in places.items())
@@ -367,7 +375,7 @@ def run_answer(run: RunRecord) -> tuple[str, ...]:
         within = f", {share} of them within {number(at)} ms" if share else ""
         all_ = "its only operation" if done.attempted == 1 else f"all {number(done.attempted)} operations"
         parts.append(f"{name} answered {all_}{within}.")
-    if told := "; ".join(_measures(run, run.measures)):
+    if told := "; ".join(in_own_words(run, run.measures)):
         parts.append(f"Measured: {told}.")
     if run.outage_s is not None and done.lost < done.attempted:
         when = "after the fault" if len(run.faults) == 1 else "while faults were injected"
