@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
 import itertools
 from pathlib import Path
 
@@ -11,39 +10,10 @@ import pytest
 from polyarch.blocks.web.caching import control_of
 from polyarch.blocks.web.store import PolicyName, SecondRequest, Store
 from polyarch.jobs.workload import web_log
+from polyarch.laws.caching import hits, optimal
+from polyarch.laws.engine import check, laws
 
 DAY = Path("/work/shared/data/nasa_http_1995-08-01.csv")
-
-
-def hits(requests: list[str], policy: PolicyName, capacity: int) -> int:
-    store, found = Store[bool](capacity, policy), 0
-    for path in requests:
-        if store.get(path):
-            found += 1
-        else:
-            store.put(path, True)
-    return found
-
-
-def optimal(requests: list[str], capacity: int) -> int:
-    """Belady's policy, which keeps every newcomer: the object goes that is asked for again the latest."""
-    never = len(requests)
-    following, later = [never] * len(requests), dict[str, int]()
-    for at in reversed(range(len(requests))):
-        following[at] = later.get(requests[at], never)
-        later[requests[at]] = at
-    kept: dict[str, int] = {}
-    latest: list[tuple[int, str]] = []
-    found = 0
-    for at, path in enumerate(requests):
-        found += path in kept
-        if path not in kept and len(kept) == capacity:
-            while kept.get(latest[0][1]) != -latest[0][0]:
-                heapq.heappop(latest)
-            del kept[heapq.heappop(latest)[1]]
-        kept[path] = following[at]
-        heapq.heappush(latest, (-following[at], path))
-    return found
 
 
 @pytest.mark.skipif(not DAY.exists(), reason="the log is not here")
@@ -60,6 +30,9 @@ def test_policies_find_on_a_real_day_exactly_what_others_have_counted() -> None:
         assert hits(requests, "fifo", capacity) == fifo
         assert optimal(requests, capacity) == best
         assert hits(requests, "lfu", capacity) < best
+    law = check(laws()["CA-20"], given={"trace": str(DAY), "c": 100})
+    assert law.holds
+    assert law.measured == {"LRU": 20_016, "FIFO": 18_189, "no limit": 28_558, "optimal": 24_232}
 
 
 @pytest.mark.parametrize("policy", ["lru", "lfu", "fifo"])

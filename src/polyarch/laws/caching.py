@@ -5,17 +5,21 @@ Those of policies ask the ``Store`` that edges use; the others run edges before 
 
 from __future__ import annotations
 
+import heapq
 from functools import cache
+from itertools import islice
 from math import exp, expm1
+from pathlib import Path
 from typing import Any
 
 from polyarch.architectures.hybrid.edges import Edge
 from polyarch.blocks.web.origin import Origin
 from polyarch.blocks.web.store import BloomFilter, PolicyName, Store
 from polyarch.core import Http, Random, Request, System, settle
-from polyarch.jobs.pages import WebObject
+from polyarch.jobs.pages import PagesJob, WebObject
+from polyarch.jobs.workload import web_log
 from polyarch.jobs.workload.popularity import Popularity
-from polyarch.laws.engine import COMPUTED, CONFIRMED, Expected, Law, exactly, relative, within
+from polyarch.laws.engine import COMPUTED, CONFIRMED, Expected, Law, between, exactly, relative, within
 from polyarch.laws.simulations import Beside, simulated
 from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant
@@ -91,6 +95,78 @@ def false_positives(seed: int, n: int, each: int, k: int) -> dict[str, float]:
     for i in range(n):
         members.add(f"{seed}/{i}")
     return {"false positives": sum(f"{seed}/other/{i}" in members for i in range(200_000)) / 200_000}
+
+
+# -- the requests of a day ----------------------------------------------------------------------------------
+
+
+def day(trace: str) -> list[str]:
+    """The paths that a log requests; without a log, those of the job's model of a real day."""
+    if not trace:
+        return [visit[0].arguments[0] for visit in islice(PagesJob(changes=0).visits(Random(0)), 30_000)]
+    if not Path(trace).is_file():
+        raise ValueError(f"--trace: no such file: {trace}")
+    return [request.path for request in web_log.requests(Path(trace))]
+
+
+def counted(trace: str, c: int) -> dict[str, Expected]:
+    """Hits, counted without a cache.  LRU has an object if fewer than c others were requested since its last
+    request; FIFO, if there were fewer than c misses since its own."""
+    requests, stack, entered = day(trace), list[str](), dict[str, int]()
+    near = misses = 0
+    for path in requests:
+        if path in entered:
+            distance = stack.index(path)
+            near += distance < c
+            del stack[distance]
+        stack.insert(0, path)
+        if path not in entered or misses - entered[path] >= c:
+            entered[path] = misses = misses + 1
+    fifo, repeats = len(requests) - misses, len(requests) - len(stack)
+    return {
+        "LRU": exactly(near), "FIFO": exactly(fifo), "no limit": exactly(repeats),
+        "optimal": between(max(near, fifo), repeats),
+    }  # fmt: skip
+
+
+def hits(requests: list[str], policy: PolicyName, capacity: int) -> int:
+    """The number of requests that find their object in a cache that starts empty."""
+    store, found = Store[bool](capacity, policy), 0
+    for path in requests:
+        if store.get(path):
+            found += 1
+        else:
+            store.put(path, True)
+    return found
+
+
+def optimal(requests: list[str], capacity: int) -> int:
+    """Belady's policy, which admits every object and evicts the one that is needed again last."""
+    never = len(requests)
+    following, later = [never] * len(requests), dict[str, int]()
+    for at in reversed(range(len(requests))):
+        following[at] = later.get(requests[at], never)
+        later[requests[at]] = at
+    kept: dict[str, int] = {}
+    latest: list[tuple[int, str]] = []
+    found = 0
+    for at, path in enumerate(requests):
+        found += path in kept
+        if path not in kept and len(kept) == capacity:
+            while kept.get(latest[0][1]) != -latest[0][0]:
+                heapq.heappop(latest)
+            del kept[heapq.heappop(latest)[1]]
+        kept[path] = following[at]
+        heapq.heappush(latest, (-following[at], path))
+    return found
+
+
+def replayed(seed: int, trace: str, c: int) -> dict[str, int]:
+    requests = day(trace)
+    return {
+        "LRU": hits(requests, "lru", c), "FIFO": hits(requests, "fifo", c),
+        "no limit": hits(requests, "lru", len(requests)), "optimal": optimal(requests, c),
+    }  # fmt: skip
 
 
 # -- what a time to live does -------------------------------------------------------------------------------
@@ -187,6 +263,12 @@ LAWS = (
         free={"n": ("members", 1000, 10**6), "each": ("bits for each", 2, 12), "k": ("hashes", 1, 12)},
         seeds=4,
         note="the filter by which edges --admit second know what was asked for before"),
+    Law("CA-20", "edges",
+        "The order of a day's requests determines the hits of LRU and FIFO exactly; neither beats Belady's "
+        "policy", "Mattson et al., IBM Systems Journal 9(2), 1970; Belady, IBM Systems Journal 5(2), 1966",
+        COMPUTED, counted, replayed, at=[{"trace": "", "c": c} for c in (10, 100, 1000)], seeds=1,
+        free={"trace": ("a web server's log", None, None), "c": ("objects in the cache", 1, 10**6)},
+        note="without --trace, 30,000 requests with the popularity of a real day (NASA, 1 August 1995)"),
     Law("CA-21", "edges", "Stampede: 1 + l d requests reach the origin when a page's time ends; coalesced: 1",
         "derived; seen of nginx, live: 50, and 1 with proxy_cache_lock", COMPUTED, expiry,
         simulated(

@@ -117,7 +117,7 @@ class Law:
     """The settings at which it is checked."""
     long: Sequence[Setting] = ()
     """Settings that take a minute or more: checked only when the law is asked for by its whole id."""
-    free: Mapping[str, tuple[str, float, float]] = dataclasses.field(default_factory=dict)
+    free: Mapping[str, tuple[str, float | None, float | None]] = dataclasses.field(default_factory=dict)
     """Parameters that may have other values: what each is, its least and its greatest value."""
     seeds: int = 2
     """How many measurements there are of each setting."""
@@ -146,7 +146,7 @@ class Law:
         """What values a parameter takes, in words."""
         if name in self.free:
             what, least, most = self.free[name]
-            return f"{least} to {most} ({what})"
+            return what if least is None else f"{least} to {most} ({what})"
         return " or ".join(map(str, self.values[name]))
 
     @property

@@ -43,7 +43,7 @@ class Measured:
     def get(self, id: str, module: str, setting: Mapping[str, Any], seed: int) -> tuple[Parts, float] | None:
         """The figures of a measurement, and the seconds that it took; None if it was not made."""
         with contextlib.suppress(OSError, msgspec.DecodeError):  # what cannot be read is measured again
-            if not self.again and "local" not in setting.values():
+            if not self.again and _lasts(setting):
                 return msgspec.json.decode(
                     self._file(id, module, setting, seed).read_bytes(), type=tuple[Parts, float]
                 )
@@ -53,13 +53,18 @@ class Measured:
         self, id: str, module: str, setting: Mapping[str, Any], seed: int, found: tuple[Parts, float]
     ) -> None:
         """Keep a measurement: the whole of it, or nothing."""
-        if "local" in setting.values():
+        if not _lasts(setting):
             return
         keep(self._file(id, module, setting, seed), found)
 
     def _file(self, id: str, module: str, setting: Mapping[str, Any], seed: int) -> Path:
         asked = f"{code_behind(id, module)} {sorted(setting.items())} {seed}"
         return self.folder / f"{sha256(asked.encode()).hexdigest()[:32]}.json"
+
+
+def _lasts(setting: Mapping[str, Any]) -> bool:
+    """Whether a measurement depends on nothing but the code: not on the machine, nor on a user's file."""
+    return "local" not in setting.values() and not setting.get("trace")
 
 
 def cache_folder(name: str) -> Path:
