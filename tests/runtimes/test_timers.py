@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 import pytest
 import uvloop
 
+from polyarch.architectures.hybrid.edges import Edges
+from polyarch.core import gather
+from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.local.timers import LoopTimer, Timer, TimerFd, precise_timer
+from polyarch.runtimes.sim.session import SimSession
 
 MS = 1_000_000
 
@@ -45,3 +50,22 @@ def test_on_linux_the_timer_is_a_timerfd_and_a_time_in_the_past_fires_at_once() 
         timer.close()
 
     uvloop.run(main())
+
+
+def test_a_task_that_gathers_when_its_session_ends_is_collected_quietly(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    reported: list[object] = []
+    monkeypatch.setattr(sys, "unraisablehook", reported.append)
+
+    async def outer(inner: Awaitable[object]) -> None:
+        await inner
+
+    async def experiment(x: Experimenter) -> None:
+        x.spawn(outer(gather(x.sleep(99))))
+        await x.sleep(1)
+
+    with SimSession(Edges(), seed=1) as session:
+        session.perform(experiment)
+    gc.collect()
+    assert not reported

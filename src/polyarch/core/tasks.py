@@ -344,6 +344,12 @@ async def settle(*awaitables: Awaitable[T]) -> list[T | Failure]:
                 await child
             except Failure:
                 pass
+            except GeneratorExit:
+                # The collector may close this frame before its callers.  Freeing the task now would close
+                # them from within it, which Python reports as an error.
+                if not me.done:
+                    me.result = me
+                raise
         me.depth = max(me.depth, child.depth)
         if child.error is not None:
             # Store the value: the frames would hold it for ever, because cycles are not collected during a
