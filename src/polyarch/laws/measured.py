@@ -165,6 +165,9 @@ def _imported(text: str) -> list[str]:
 
 @cache
 def _file_of(name: str) -> Path | None:
+    source = Path(__file__).parents[2] / f"{name.replace('.', '/')}.py"
+    if source.is_file():  # also of compiled modules, which name no origin
+        return source
     try:
         spec = find_spec(name)
     except ModuleNotFoundError:  # it is no module, but something in one

@@ -240,7 +240,9 @@ LAWS = (
         free={"gets": ("download of a client, in files a second", 0.0015, 0.1),
               "leaves": ("seeds that leave in a second, of each", 0.0002, 0.01)},
         note="lambda = 0.04, mu = 0.00125. Nobody gives up (theta = 0): the model lets clients give up at no "
-             "cost to the others, and ours have loaded in vain"),
+             "cost to the others, and ours have loaded in vain. Each sends one piece at a time, so the law "
+             "fails where downloads are hardly faster than uploads (--gets 0.002): senders wait for busy "
+             "receivers, which a fluid does not"),
     Law("BT-05", "swarm", "A client that gives nothing gets what optimistic unchoking gives: a slot of five",
         COHEN, COMPUTED, lambda: {"ratio": between(0.10, 0.35, 0.2)},
         simulated(lambda selfish: Swarm(nodes=40, selfish=selfish), free_riders, detailed=True, ready=False,
