@@ -12,12 +12,14 @@ from typing import Any
 
 import pytest
 
+import polyarch as pa
 from polyarch.architectures.client_server.client_server import PageServer
 from polyarch.architectures.hybrid.edges import SERVICE, Edge, Edges, Names
 from polyarch.architectures.hybrid.edges.files import FileEdges
 from polyarch.blocks.web.origin import Origin
 from polyarch.core import DnsQuery, Failure, Http, Request, Response, settle
 from polyarch.core.regions import network
+from polyarch.experiment.request import Conditions, question
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.files import Files
 from polyarch.jobs.pages import Page, PagesJob, WebObject
@@ -304,3 +306,38 @@ def test_a_browser_gets_a_page_from_an_edge_and_then_the_edges_copy():
             assert len(seen) >= 5000
         stats = session.perform(lambda x: x.at("edge-0", Edge).stats())
     assert stats.hits >= 1, "the second time; it may ask for an icon, too"
+
+
+def test_a_log_with_queries_is_replayed_at_a_rate_that_the_origin_can_serve(tmp_path: Path) -> None:
+    log = tmp_path / "log.csv"
+
+    def write(lines: int) -> Path:
+        rows = (f"{i},GET,{('/map', '/map?1', '/find?a')[i % 3]},200,500\n" for i in range(lines))
+        log.write_text("second,method,path,status,bytes\n" + "".join(rows))
+        return log
+
+    record = run(question("edges", "pages", Conditions(trace=write(60)), {"changes": 0.2}))
+    assert (record.exit_code, record.operations.lost) == (0, 0)
+    assert question("edges", "pages", Conditions(trace=write(4000)), {"changes": 0}).duration == 20
+
+
+def test_a_comparison_counts_hits_and_the_origins_load_over_the_same_requests() -> None:
+    (edges,) = pa.compare("pages", ["edges"], rate=50, duration=1, rounds=1, clients=2, objects=30).runs
+    assert edges.metrics["hit_ratio"] + edges.metrics["origin_load"] <= 1.001
+
+
+def test_a_post_through_an_edge_outdates_its_copies_in_all_languages() -> None:
+    async def experiment(x: Experimenter) -> str:
+        await get(x, accept_language="de")
+        await x.at("edge-0", Http).http(Request("POST", PAGE))
+        return (await get(x, accept_language="de")).headers["etag"]
+
+    assert tried(experiment, languages=2) == '"2-de"'
+
+
+def test_a_query_from_a_regions_network_gets_that_regions_edge_even_on_one_machine() -> None:
+    async def experiment(x: Experimenter) -> list[str]:
+        query = DnsQuery(SERVICE, subnet=network("Tokyo"))
+        return [(await x.at("names-0", Names).dns(query)).answers[0].node for _ in range(2)]
+
+    assert tried(experiment) == ["edge-1", "edge-1"]

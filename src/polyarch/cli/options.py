@@ -148,7 +148,7 @@ class Load(Place):
     )
     speedup: Annotated[
         float | None,
-        Option(help="With --trace: how many times faster.  [default: fits the duration]"),
+        Option(help="With --trace: how many times faster.  [default: fits the duration; pages: 200/s]"),
     ] = None
 
 

@@ -91,6 +91,12 @@ class Job(Parameterised, abc.ABC):
     do not count as failed operations."""
     runtime: ClassVar[str] = "sim"
     """The default runtime, unless ``--on`` is given."""
+    figures_include_kills: ClassVar[bool] = True
+    """Whether a comparison takes ``figures`` after it has killed each part, or before (without an audit)."""
+    trace_rate: ClassVar[float | None] = None
+    """The highest mean rate of visits at which a trace is replayed, unless its speed or duration is given."""
+    kind_of: ClassVar[str] = ""
+    """A more general job, whose name means this one for architectures that do not offer that job itself."""
     latency: ClassVar[str | None] = None
     """The default latency of links on ``sim``, written as for ``--latency``."""
     rate: float = 100.0
@@ -124,6 +130,10 @@ class Job(Parameterised, abc.ABC):
     @abc.abstractmethod
     def visits(self, random: Random) -> Iterator[Visit]:
         """The endless, seeded stream of the clients' visits."""
+
+    def replay_seconds(self, trace: str | Path | None) -> float:
+        """The time that a trace takes at ``trace_rate``; 0 without either."""
+        return sum(1 for _ in self.trace(Path(trace))) / self.trace_rate if trace and self.trace_rate else 0.0
 
     def trace(self, path: Path) -> Iterator[tuple[float, Visit]]:
         """The visits of a recorded trace in order, each with its time in seconds since the start.

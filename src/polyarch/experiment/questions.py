@@ -107,6 +107,8 @@ class ComparisonRequest:
             steady = max(steady, self.rounds * (over(c.faults) + 1.0))
         if c.duration is None and c.churn:
             steady = max(steady, _LONGER)
+        if c.duration is None and c.trace is not None:  # it is replayed in one round
+            steady = max(steady, self.rounds * self.job.make(job_values).replay_seconds(c.trace))
         session = c.session(runtime, self.job.kind)
         questions = [
             Question(

@@ -189,7 +189,7 @@ def job_of(kind: type[Architecture], given: Any = None) -> Chosen[Job]:
         raise BadUse(f"{kind.name} offers no job")
     if given is None:
         return Chosen(offered[0])
-    beside = next((kind for kind in offered if kind.name == given), None)
+    beside = next((kind for kind in offered if given in (kind.name, kind.kind_of or None)), None)
     wanted = Chosen(beside) if beside is not None else job(given)
     check_offers(kind, wanted.kind)
     return wanted
@@ -434,11 +434,11 @@ def question(given: Any, job: Any, conditions: Conditions, parameters: Mapping[s
     runtime = c.runtime(wanted.kind, [made])
     asked = Question(
         architecture=made,
-        job=wanted.make(job_values),
+        job=(work := wanted.make(job_values)),
         runtime=runtime,
         seed=c.seed,
         # A trace with a speed-up runs to its end, unless a duration is given.
-        duration=10.0 if c.duration is None and (c.trace is None or c.speedup is None) else c.duration,
+        duration=c.duration if c.duration or c.speedup else max(10.0, work.replay_seconds(c.trace)),
         rate=c.rate,
         clients=c.clients,
         faults=c.faults,

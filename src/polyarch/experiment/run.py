@@ -368,7 +368,8 @@ class Trial:
             return {}
 
         metrics = self.perform(look)
-        return {name: metrics[name] for name in names if name in metrics} | self.under_faults
+        own = {} if q.job.figures_include_kills else q.job.figures(self.history(), None)
+        return {name: metrics[name] for name in names if name in metrics} | own | self.under_faults
 
     def nodes(self) -> dict[str, int]:
         """Number of nodes of each role."""

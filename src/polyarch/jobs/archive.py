@@ -48,6 +48,7 @@ class ArchiveJob(Job):
     """
 
     name = "archive"
+    kind_of = "files"
     port = Archive
     rate = 20.0
     patience = 30.0

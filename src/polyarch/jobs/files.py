@@ -99,9 +99,9 @@ class Files(Job):
     one_client = True  # which distributes one file after another
     counts = False  # most messages belong to no single operation
     measures = (
+        Measure("clients_without_file", "{} downloads failed", better="low"),
         Measure("last_client_s", "the last client had the file after {} s", "s", "low"),
         Measure("first_client_s", "the first one after {} s", "s", "low"),
-        Measure("clients_without_file", "{} clients never got it", better="low"),
         Measure("origin_share", "the origin sent {} of the data", "%", "low", factor=100.0),
     )
     small = {"size": 1, "pieces": 4}

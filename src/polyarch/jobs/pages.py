@@ -86,10 +86,12 @@ class PagesJob(Job):
     name = "pages"
     port = Pages
     rate = 500.0
+    trace_rate = 200.0  # a day's busiest hours must fit through the origin's link
     latency = "regions"
+    figures_include_kills = False  # hits and the origin's load must be shares of the same requests
     measures = (
-        Measure("hit_ratio", "its caches answer {}", "%", "high", 100.0),
-        Measure("origin_load", "its origin gets {}", "%", "low", 100.0),
+        Measure("hit_ratio", "its caches answer {} of the requests", "%", "high", 100.0),
+        Measure("origin_load", "its origin gets {} of the requests", "%", "low", 100.0),
         Measure("outdated", "{} of its answers are outdated", "%", "low", 100.0),
         Measure("staleness_s", "at most {} s out of date", "s", "low"),
         Measure("stampede", "up to {} fetches of one object at the same time", better="low"),

@@ -37,6 +37,9 @@ class _Kept(Record, array_like=True):
     version: int
 
 
+_MISSING = _Kept(-1, 0)
+
+
 class Origin(Http):
     """Has the newest version of every object: GET reads it, POST publishes the next one."""
 
@@ -62,7 +65,7 @@ class Origin(Http):
         self.speak(self.disk.get("languages", int, 1))
 
     async def http(self, request: Request) -> Response:
-        path = request.target.partition("?")[0]
+        path = self.path_of(request.target)
         self.requests += request.method == "GET"
         try:
             if self.seconds:
@@ -70,6 +73,11 @@ class Origin(Http):
             return await self.answer(request, path)
         except NoSuchObject as refusal:
             return msgspec.structs.replace(failure_response(refusal), status=404)
+
+    def path_of(self, target: str) -> str:
+        """The object that a request names.  Its query is ignored, unless an object was supplied with it."""
+        path, query, _ = target.partition("?")
+        return target if query and self.disk.get(target, _Kept, _MISSING) is not _MISSING else path
 
     async def answer(self, request: Request, path: str) -> Response:
         if request.method == "POST":
@@ -104,8 +112,8 @@ class Origin(Http):
         """The current record of an object."""
         found = self.objects.get(path)
         if found is None:
-            found = self.disk.get(path, _Kept, _Kept(-1, 0))  # not requested since the last start
-            if found.size < 0:
+            found = self.disk.get(path, _Kept, _MISSING)  # not requested since the last start
+            if found is _MISSING:
                 raise NoSuchObject(f"nothing at {path[:80]}; see /")
             self.objects[path] = found
         return found

@@ -29,6 +29,7 @@ ms with a parent, 107 ms with peers. (`polyarch answer edges` repeats most of th
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Hashable, Iterator, Sequence
+from itertools import cycle
 from math import floor
 from typing import Any, Literal
 
@@ -282,8 +283,11 @@ class Edge(Http):
         headers = {**request.headers, "cdn-loop": f"{passed}, {self.address}" if passed else self.address}
         request = Request(request.method, request.target, request.body, headers)
         if request.method != "GET":
-            self.copies.drop(self.key(request))  # RFC 9111, 4.4
-            return await self.at(self.origin, Http, timeout=self.patience).http(request)
+            response = await self.at(self.origin, Http, timeout=self.patience).http(request)
+            if request.method != "HEAD" and response.status < 400:  # RFC 9111, 4.4: all variants are outdated
+                self.copies.drop(self.key(request))
+                await self.purge(request.target)
+            return response
         for place in self.others(request.target) if not passed else ():
             try:
                 return await self.at(place, Http, timeout=self.patience / 5).http(request)
@@ -346,14 +350,14 @@ class Nearest(Zone):
     """A name whose first host is the nearest one to the client."""
 
     def __init__(self, region_of: Callable[[str], str], hosts: Sequence[str], ttl: int, most: int) -> None:
-        self.where = {host: region_of(host) for host in hosts}
-        # Without regions, clients get all hosts, in turn.
-        super().__init__(ZONE, SERVICE, hosts, ttl, most if all(self.where.values()) else 0)
+        # Without regions, clients get all hosts in turn, unless they name a network (``dig +subnet``).
+        super().__init__(ZONE, SERVICE, hosts, ttl, most if all(map(region_of, hosts)) else 0)
+        self.where = {host: region_of(host) or usual for host, usual in zip(hosts, cycle(STANDS))}
         self.near: dict[str, list[Zone]] = {}
 
     def answer(self, query: DnsQuery, down: Container[str] = ()) -> DnsReply:
         region = region_in(query.subnet)
-        if not region or not all(self.where.values()):
+        if not region:
             return super().answer(query, down)
         if region not in self.near:
             hosts = nearest(region, self.where)
