@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from polyarch.architectures.hybrid.peer_storage import PeerStorage, StoragePeer
-from polyarch.core import Done
+from polyarch.core import Done, settle
+from polyarch.experiment.request import job_of
 from polyarch.jobs.archive import ArchiveJob
 from polyarch.runtimes import open_session
 from polyarch.runtimes.base import Experimenter
@@ -46,6 +47,29 @@ def test_without_losses_nothing_is_repaired_and_one_loss_costs_codes_more_than_c
         after_losses(3, needed=m, pieces=2 * m)[1]["repair_traffic"] for m in (1, 4)
     )  # the same space
     assert codes > 2 * copies > 0
+
+
+@pytest.mark.parametrize("overlay", ["chord", "pastry", "kademlia"])
+def test_files_move_to_newcomers_that_displace_their_holders(overlay: str) -> None:
+    architecture = PeerStorage(overlay=overlay, nodes=12, needed=2, pieces=3, formation="converged")
+    newcomers = [f"peer-{i}" for i in range(5, 12)]
+
+    async def experiment(x: Experimenter) -> tuple[list[str], float]:
+        for peer in newcomers:
+            await x.control.crash(peer)
+        await x.sleep(8)
+        await JOB.prepare(x.client)
+        await settle(*map(x.control.restart, newcomers))
+        await x.sleep(10)
+        return await JOB.audit(x.client), (await architecture.observe(x))[0]["space"]
+
+    digests, space = SimSession(architecture, seed=5).perform(experiment)
+    assert all(digests)
+    assert space == 1.5
+
+
+def test_its_job_is_also_called_files() -> None:
+    assert job_of(PeerStorage, "files").kind is ArchiveJob
 
 
 def test_a_file_with_other_content_is_found_out() -> None:

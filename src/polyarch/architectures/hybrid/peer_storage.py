@@ -4,12 +4,13 @@ Weatherspoon and Kubiatowicz: "Erasure coding vs. replication: a quantitative co
 et al.: "Designing a DHT for low latency and high throughput", NSDI 2004 (DHash, which this follows).
 
 A file becomes ``pieces`` pieces, of which any ``needed`` restore it.  If one is needed, they are copies. They
-are stored on the peers that follow the file's place on the ring of Chord; the first of these is its *owner*.
+are stored on the peers nearest to the file's place in an overlay; the first of these is its *owner*.  Any
+overlay will do that says who owns a place (``blocks/overlays/storing.py``): Chord, Pastry or Kademlia.
 Pieces are in memory: a peer that restarts is empty, like a new one.
 
 The owner *repairs* its files: it periodically checks which pieces exist, and recreates missing ones.  A new
-owner does not know its files, so each holder of a piece reminds the owner occasionally: on average, one of a
-file's holders does so in each round.
+owner does not know its files, and newcomers displace holders.  So a holder that is no longer asked about its
+piece reminds the owner, which repairs the file from such pieces too.
 
 What is the problem with this?  For the same space, erasure codes survive far more failures than copies do;
 but to recreate one piece the owner has to fetch as many bytes as the whole file has.  If peers join and leave
@@ -19,14 +20,18 @@ often, repairs need more bandwidth than the files themselves.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 from polyarch.architectures.peer_to_peer.chord import ChordClient, ChordPeer, ChordRing
+from polyarch.architectures.peer_to_peer.kademlia import KademliaClient, KademliaNetwork, KademliaPeer
+from polyarch.architectures.peer_to_peer.pastry import PastryClient, PastryOverlay, PastryPeer
 from polyarch.blocks.overlays.asking import answers
+from polyarch.blocks.overlays.dht import DhtClient
+from polyarch.blocks.overlays.overlay import TALLY
 from polyarch.blocks.overlays.ring import identifier
-from polyarch.blocks.overlays.storing import NotOwner
+from polyarch.blocks.overlays.storing import NotOwner, StoringPeer
 from polyarch.blocks.stores.erasure import MOST, decode, encode
-from polyarch.core import Failure, Record, Refused, System, Verdict, parameter, rpc, settle
+from polyarch.core import Architecture, Failure, Record, Refused, System, Verdict, parameter, rpc, settle
 from polyarch.core.bulk import content, digest
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.archive import NO_FILE_LOST, Archive, ArchiveJob
@@ -42,7 +47,7 @@ class Keeping(Record):
     """The storage parameters, the same for all peers."""
 
     bits: int
-    """Bits of identifiers on the ring."""
+    """Bits of identifiers in the overlay."""
     needed: int
     """Pieces that restore a file."""
     pieces: int
@@ -52,7 +57,7 @@ class Keeping(Record):
     """Number of pieces that may be missing before they are recreated."""
 
     def place(self, name: str) -> int:
-        """A file's place on the ring."""
+        """A file's place in the overlay."""
         return identifier(name, self.bits)
 
 
@@ -76,7 +81,7 @@ class Stored(Record, array_like=True):
     """Bytes of pieces that it has fetched and sent for repairs."""
 
 
-class StoragePeer(ChordPeer):
+class StoragePeer(StoringPeer):
     """A peer that stores pieces, and repairs the files that it owns."""
 
     keeping: Keeping
@@ -84,8 +89,10 @@ class StoragePeer(ChordPeer):
     async def start(self) -> None:
         await super().start()
         self.pieces: dict[str, Piece] = {}
-        self.watched: dict[str, None] = {}
-        """Files of which other peers have reminded it."""
+        self.checked: dict[str, float] = {}
+        """When an owner last sent or asked about each of them."""
+        self.watched: dict[str, dict[int, str]] = {}
+        """Files of which other peers have reminded it, with these peers by the numbers of their pieces."""
         self.complete: set[str] = set()
         """Its files that were complete in the last round."""
         self.traffic = 0
@@ -103,7 +110,7 @@ class StoragePeer(ChordPeer):
     @rpc
     async def hold(self, piece: Piece) -> None:
         """Keep a piece."""
-        self.pieces[piece.name] = piece
+        self.pieces[piece.name], self.checked[piece.name] = piece, self.now
 
     @rpc
     async def piece(self, name: str) -> Piece:
@@ -115,7 +122,9 @@ class StoragePeer(ChordPeer):
     @rpc
     async def numbers(self, names: tuple[str, ...]) -> dict[str, int]:
         """The numbers of this peer's pieces of some files."""
-        return {name: self.pieces[name].number for name in names if name in self.pieces}
+        numbers = {name: self.pieces[name].number for name in names if name in self.pieces}
+        self.checked |= dict.fromkeys(numbers, self.now)
+        return numbers
 
     @rpc
     async def stored(self) -> Stored:
@@ -133,50 +142,57 @@ class StoragePeer(ChordPeer):
                 holders[name] = await self.holders(name)
             except NotOwner:
                 self.watched.pop(name, None)
-                if self.random.below(self.keeping.pieces) == 0:
-                    self.spawn(self.remind_owner(name))
-        asked = dict.fromkeys(peer for some in holders.values() for peer in some)
-        there = await answers(asked, lambda peer: self.at(peer, StoragePeer).numbers(tuple(holders)))
+                if name in self.pieces and self.now - self.checked[name] > 1.25 * self.keeping.repair:
+                    self.spawn(self.remind_owner(self.pieces[name]))
+        asked = dict[str, list[str]]()
+        for name, some in holders.items():
+            for peer in some:
+                asked.setdefault(peer, []).append(name)
+        there = await answers(asked, lambda peer: self.at(peer, StoragePeer).numbers(tuple(asked[peer])))
         self.complete = set()
         for name, some in holders.items():
             numbers = {there[peer][name]: peer for peer in some if name in there.get(peer, {})}
             missing = [number for number in range(self.keeping.pieces) if number not in numbers]
             free = [peer for peer in some if peer in there and peer not in numbers.values()]
+            sources = self.watched.get(name, {}) | numbers
+            if len(sources) >= self.keeping.needed:
+                self.watched[name] = {}  # they may die; those that live remind it again
             if not missing:
                 self.complete.add(name)
-            elif len(missing) > self.keeping.spare and free and len(numbers) >= self.keeping.needed:
-                await self.repair(name, list(numbers.values()), dict(zip(missing, free)))
+            elif len(missing) > self.keeping.spare and free and len(sources) >= self.keeping.needed:
+                await self.recreate(name, list((numbers | sources).values()), dict(zip(missing, free)))
 
-    async def repair(self, name: str, holders: list[str], missing: dict[int, str]) -> None:
+    async def recreate(self, name: str, holders: list[str], missing: dict[int, str]) -> None:
         """Fetch as many pieces as are needed, and send the missing ones to these peers."""
         holders.sort(key=lambda peer: peer != self.address)  # its own piece is free
         told = await settle(*(self.at(p, StoragePeer).piece(name) for p in holders[: self.keeping.needed]))
-        found = [piece for piece in told if not isinstance(piece, Failure)]
+        found = {piece.number: piece for piece in told if not isinstance(piece, Failure)}
         if len(found) < self.keeping.needed:
             return  # next time
-        data = decode({piece.number: piece.data for piece in found}, self.keeping.needed)
+        data = decode({number: piece.data for number, piece in found.items()}, self.keeping.needed)
         made = encode(data, self.keeping.needed, self.keeping.pieces)
-        size = found[0].size
+        size = next(iter(found.values())).size
         new = [(peer, Piece(name, size, number, made[number])) for number, peer in missing.items()]
         await settle(*(self.at(peer, StoragePeer).hold(piece) for peer, piece in new))
         others = len(holders[: self.keeping.needed]) - (self.address in holders)
         self.traffic += len(made[0]) * (others + len(missing) - (self.address in missing.values()))
 
-    async def remind_owner(self, name: str) -> None:
+    async def remind_owner(self, piece: Piece) -> None:
         """Remind a file's owner that the file exists; delete the piece if others have all of them."""
-        owner = await self.find(self.keeping.place(name))
-        if await self.at(owner, StoragePeer).remind(name, self.address):
-            self.pieces.pop(name, None)
+        owner = await self.find(self.keeping.place(piece.name))
+        if await self.at(owner, StoragePeer).remind(piece.name, piece.number, self.address):
+            self.pieces.pop(piece.name, None)
+            self.checked.pop(piece.name, None)
 
     @rpc
-    async def remind(self, name: str, holder: str) -> bool:
+    async def remind(self, name: str, number: int, holder: str) -> bool:
         """A holder reminds this owner of a file; returns whether ``holder`` need not hold a piece of it."""
         holders = await self.holders(name)
-        self.watched[name] = None
+        self.watched.setdefault(name, {})[number] = holder
         return holder not in holders and name in self.complete
 
 
-class StorageClient(ChordClient, Archive):
+class StorageClient(DhtClient, Archive):
     """Splits files into pieces, and restores them."""
 
     keeping: Keeping
@@ -228,7 +244,38 @@ class StorageClient(ChordClient, Archive):
         return digest(data[: next(iter(found.values())).size]).hex()
 
 
-class PeerStorage(ChordRing):
+class ChordStorage(StoragePeer, ChordPeer):
+    """A storing peer of Chord."""
+
+
+class ChordArchive(StorageClient, ChordClient):
+    """Its client."""
+
+
+class PastryStorage(StoragePeer, PastryPeer):
+    """A storing peer of Pastry."""
+
+
+class PastryArchive(StorageClient, PastryClient):
+    """Its client."""
+
+
+class KademliaStorage(StoragePeer, KademliaPeer):
+    """A storing peer of Kademlia."""
+
+
+class KademliaArchive(StorageClient, KademliaClient):
+    """Its client."""
+
+
+NODES = {
+    "chord": (ChordStorage, ChordArchive),
+    "pastry": (PastryStorage, PastryArchive),
+    "kademlia": (KademliaStorage, KademliaArchive),
+}
+
+
+class PeerStorage(Architecture):
     """Files are stored in pieces on the peers of an overlay, as copies or with erasure codes."""
 
     name = "peer_storage"
@@ -236,42 +283,53 @@ class PeerStorage(ChordRing):
     jobs = (ArchiveJob,)
     claims = ("no single point of failure", "a file survives as long as enough of its pieces do")
     metrics = {
-        **ChordRing.metrics,
+        **TALLY,
         "space": "bytes stored on peers, relative to the files' size",
         "repair_traffic": "bytes sent for repairs, relative to the files' size",
     }
-    parameters = {
-        name: known
-        for name, known in ChordRing.parameters.items()
-        if name not in ("replicas", "successors", "virtual")
-    }
-    peer = StoragePeer
-    client = StorageClient
+    faults_not_tolerated = ChordRing.faults_not_tolerated
 
+    overlay: Literal["chord", "pastry", "kademlia"] = parameter("chord", "how peers find a file's owner")
+    nodes: int = parameter(16, "peers", least=1)
+    formation: Literal["joined", "converged"] = parameter("joined", "join one by one, or start stable")
+    stabilize: float = parameter(
+        0.5, "time between two rounds of upkeep in Chord and Pastry; 0: none", least=0, unit="s"
+    )
     needed: int = parameter(4, "pieces that restore a file; 1: they are copies", least=1, most=MOST)
     pieces: int = parameter(8, "pieces of a file, each on a different peer", least=1, most=MOST)
     repair: float = parameter(1.0, "time between two rounds of repair; 0: none", least=0, unit="s")
     spare: int = parameter(0, "pieces that may be missing before they are recreated", least=0)
 
     @property
-    def successors(self) -> int:  # type: ignore[override]
-        """Number of successors: enough to know all holders of the files that a peer owns."""
-        return max(8, self.pieces)
+    def network(self) -> ChordRing | PastryOverlay | KademliaNetwork:
+        """The overlay, in which a peer has enough neighbours to know all holders of its files."""
+        common: dict[str, Any] = {"nodes": self.nodes, "formation": self.formation}
+        near = max(8, self.pieces)
+        if self.overlay == "chord":
+            return ChordRing(**common, successors=near, stabilize=self.stabilize)
+        if self.overlay == "pastry":
+            return PastryOverlay(**common, bits=64, leaves=2 * near, keep_alive=self.stabilize)
+        return KademliaNetwork(**common, k=max(20, near))
 
     def not_guaranteed(self, faults: Any = ()) -> tuple[str, ...]:
         return (NO_FILE_LOST,) if faults else ()
 
-    def common(self, addresses: tuple[str, ...]) -> dict[str, Any]:
-        keeping = Keeping(self.bits, self.needed, self.pieces, self.repair, self.spare)
-        return {**super().common(addresses), "keeping": keeping}
-
     def build(self, system: System) -> None:
         if not self.needed <= self.pieces <= self.nodes:
             raise ValueError(f"--pieces takes {self.needed} to {self.nodes} here, not {self.pieces}")
-        super().build(system)
+        plain, (peer, client) = self.network.system(), NODES[self.overlay]
+        keeping = Keeping(self.network.bits, self.needed, self.pieces, self.repair, self.spare)
+        system.role("peer", peer(**vars(plain.roles["peer"].nodes[0]), keeping=keeping), count=self.nodes)
+        system.clients(client(**vars(plain.client), keeping=keeping))
+
+    async def ready(self, x: Any) -> None:
+        await self.network.ready(x)
+        if self.overlay == "chord" and self.formation == "joined":
+            await x.sleep(self.pieces * self.stabilize)  # a successor list gets one more entry right a round
 
     async def observe(self, x: Any) -> tuple[dict[str, Any], list[Verdict]]:
-        metrics, verdicts = await super().observe(x)
+        found, verdicts = await self.network.observe(x)
+        metrics = {name: value for name, value in found.items() if name in TALLY}
         peers = [f"peer-{i}" for i in range(self.nodes)]
         told = (await answers(peers, lambda peer: x.at(peer, StoragePeer).stored())).values()
         if held := sum(stored.held for stored in told):
