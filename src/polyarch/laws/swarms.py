@@ -225,7 +225,8 @@ LAWS = (
         at=({"who": "client_server", "n": 10, "u": 0.7}, {"who": "swarm", "n": 10, "u": 0.7}),
         long=[{"who": who, "n": 100, "u": u} for who in ("client_server", "swarm") for u in (0.3, 0.7, 2.0)],
         free={"n": ("clients", 2, 1000), "u": ("upload of each in Mbit/s", 0.1, 100.0)}, seeds=1,
-        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s"),
+        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. With 100 clients the swarm misses "
+             "the limit of 1.25 times the bound: it takes 1.3 to 1.7 times as long"),
     Law("BT-03", "swarm",
         "In the steady state of the fluid model a download takes T = max(1/c, 1/mu - 1/gamma), and lambda T "
         "clients are downloading",
