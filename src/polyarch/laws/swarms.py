@@ -225,7 +225,8 @@ LAWS = (
         at=({"who": "client_server", "n": 10, "u": 0.7}, {"who": "swarm", "n": 10, "u": 0.7}),
         long=[{"who": who, "n": 100, "u": u} for who in ("client_server", "swarm") for u in (0.3, 0.7, 2.0)],
         free={"n": ("clients", 2, 1000), "u": ("upload of each in Mbit/s", 0.1, 100.0)}, seeds=1,
-        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s"),
+        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. With 100 clients the swarm misses "
+             "the limit of 1.25 times the bound: it takes 1.3 to 1.7 times as long"),
     Law("BT-03", "swarm",
         "In the steady state of the fluid model a download takes T = max(1/c, 1/mu - 1/gamma), and lambda T "
         "clients are downloading",
@@ -240,7 +241,9 @@ LAWS = (
         free={"gets": ("download of a client, in files a second", 0.0015, 0.1),
               "leaves": ("seeds that leave in a second, of each", 0.0002, 0.01)},
         note="lambda = 0.04, mu = 0.00125. Nobody gives up (theta = 0): the model lets clients give up at no "
-             "cost to the others, and ours have loaded in vain"),
+             "cost to the others, and ours have loaded in vain. Each sends one piece at a time, so the law "
+             "fails where downloads are hardly faster than uploads (--gets 0.002): senders wait for busy "
+             "receivers, which a fluid does not"),
     Law("BT-05", "swarm", "A client that gives nothing gets what optimistic unchoking gives: a slot of five",
         COHEN, COMPUTED, lambda: {"ratio": between(0.10, 0.35, 0.2)},
         simulated(lambda selfish: Swarm(nodes=40, selfish=selfish), free_riders, detailed=True, ready=False,
