@@ -254,6 +254,13 @@ def test_a_worker_and_a_task_are_ready_without_a_port(here: Here, odd: Lab) -> N
     assert odd.started["worker"].ports == odd.started["task"].ports == ()  # type: ignore[attr-defined]
 
 
+def test_closed_connections_do_not_use_up_the_ports_of_a_service(here: Here) -> None:
+    limited = "assert int(open('/proc/sys/net/ipv4/tcp_max_tw_buckets').read()) < 10_000"
+    lab = here.open("ports", script("web", limited, 80))
+    assert here.run(lab.start("web-0")).ports
+    here.run(lab.close())
+
+
 def test_a_loud_service_keeps_a_short_log(here: Here, odd: Lab) -> None:
     log = odd.folder / "loud-0.log"
     until = time.monotonic() + 20

@@ -22,7 +22,7 @@ from polyarch.own_systems.description import Description
 from polyarch.own_systems.functions import Meter
 from polyarch.own_systems.instances import BINDS, Instance
 from polyarch.own_systems.names import SERVER, answer
-from polyarch.own_systems.networks import Network, ignore, listen
+from polyarch.own_systems.networks import Network, ignore, listen, prepare
 from polyarch.own_systems.records import CLIENT, Ended, Rule, Started, State
 from polyarch.own_systems.views import make_view, make_volumes
 from polyarch.supervise import kernel
@@ -111,7 +111,7 @@ class Laboratory:
     def make_places(self) -> None:
         """Create the networks and file systems of all instances, before anything else runs in this
         process."""
-        kernel.switch_on("lo")
+        prepare()
         own = os.open("/proc/self/ns/net", os.O_RDONLY)
         others = _address(NAMES, 0).rpartition(".")[0] + ".0", 16
         netlink = kernel.Netlink()

@@ -117,6 +117,15 @@ _DIAGNOSIS, _DONE, _ERROR = 4, 3, 2
 """Constants of netlink(7): a protocol, and message types."""
 
 
+def prepare() -> None:
+    """Set up a new network namespace, which this thread has just entered."""
+    kernel.switch_on("lo")
+    # A closed connection keeps its port for a minute.  Once half of all ports are kept like that, each
+    # connect searches through them, and a measurement would depend on the load that came before it.
+    with contextlib.suppress(OSError), open("/proc/sys/net/ipv4/tcp_max_tw_buckets", "w") as most:
+        most.write("4096")
+
+
 def listen(sock: socket.socket, address: str, port: int) -> socket.socket | None:
     """Make a socket listen, or close it if the port is taken."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -157,7 +166,7 @@ class Network:
         kernel.unshare(kernel.NEW_NETWORK)
         self.descriptor = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
         try:
-            kernel.switch_on("lo")
+            prepare()
             with open("/proc/sys/net/ipv4/ip_unprivileged_port_start", "w") as first:
                 first.write("0")  # services without root rights may listen on port 80 too
             outside.pair(name, "eth0", self.descriptor)
