@@ -124,9 +124,14 @@ class _Host:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_rates_are_max_min_fair_in_any_network(seed: int) -> None:
+@pytest.mark.parametrize("oscillating", [False, True])
+def test_the_rates_are_max_min_fair_in_any_network(
+    seed: int, oscillating: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     from polyarch.runtimes.sim.transfers import Link
 
+    if oscillating:  # as the offers do in the swarm of the law BT-03
+        monkeypatch.setattr("polyarch.runtimes.sim.transfers._UPDATES", 0)
     random = Random(seed)
     hosts = [_Host(Link(random.between(1, 9)), Link(random.between(1, 9))) for _ in range(8)]
     agenda = Agenda()

@@ -8,7 +8,8 @@ one that is not faster.
 To determine the rates, each link offers equal parts of its bandwidth to its transfers, after subtracting
 those that are limited by their other end; a transfer gets the lower of its two offers (Charny, Clark and
 Jain, ICC 1995).  When a link changes its offer, the links at the other ends of its transfers update theirs.
-So the cost of a change depends on the number of affected transfers, not on the size of the network.
+So the cost of a change depends on the number of affected transfers, not on the size of the network.  Offers
+can chase each other around a cycle of equally fast links for ever; then all rates are computed anew.
 """
 
 from __future__ import annotations
@@ -21,6 +22,8 @@ from polyarch.runtimes.sim.agenda import Agenda
 
 _ALIKE = 1e-3
 """Offers whose relative difference is smaller are considered equal."""
+_UPDATES = 20
+"""Updates of offers, for each transfer in transit, after which they are taken to oscillate."""
 
 
 class Link:
@@ -122,7 +125,12 @@ class Transfers:
         """Update the offers of links, and the rates of the affected transfers."""
         thinking = dict.fromkeys(changed)
         thinking.pop(UNLIMITED, None)
+        updates = _UPDATES * (len(self.under_way) + 1)
         while thinking:
+            if (updates := updates - 1) < 0:
+                self._fill()
+                affected = self.under_way
+                break
             link = next(iter(thinking))
             del thinking[link]
             offer, before = link.fair(), link.offer
@@ -143,6 +151,19 @@ class Transfers:
             if transfer.due <= now or transfer.end < transfer.due:  # otherwise it is checked when it is due
                 transfer.due = transfer.end
                 schedule(transfer.end, (on_sent, self, transfer))
+
+    def _fill(self) -> None:
+        """Compute all offers by progressive filling: the link with the smallest fair share is a bottleneck,
+        and the others divide what its transfers leave."""
+        links = dict.fromkeys(link for transfer in self.under_way for link in transfer.links)
+        links.pop(UNLIMITED, None)
+        for link in links:
+            link.offer = inf
+        shares = {link: link.fair() for link in links}
+        while shares:
+            link = min(shares, key=shares.__getitem__)
+            link.offer = shares.pop(link)
+            shares.update({other: other.fair() for other in link.transfers.values() if other in shares})
 
 
 def on_sent(event: tuple[Any, ...]) -> None:
