@@ -8,6 +8,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.architectures.client_server.client_server import FileServer
+from polyarch.architectures.hybrid.swarm import Swarm
 from polyarch.architectures.hybrid.tree import Tree
 from polyarch.core import Architecture
 from polyarch.jobs.files import Copies, File
@@ -81,6 +82,24 @@ def test_without_its_tracker_no_swarm_begins_and_without_a_seed_none_ends() -> N
     run = pa.run("swarm", "files", faults=["crash:origin@0.1-250"], duration=251, size=2, pieces=8)
     assert run.metrics["clients_without_file"] == 16  # a piece is missing everywhere
     assert all(verdict.holds for verdict in run.verdicts)  # it is there when the origin is back
+
+
+@pytest.mark.parametrize("fault", ["crash:origin@2-3", "crash:origin@2-99"])
+def test_the_share_of_an_origin_that_has_lost_its_count_is_absent(fault: str) -> None:
+    run = pa.run("swarm", "files", size=8, pieces=32, nodes=8, faults=[fault])
+    assert "last_client_s" in run.metrics
+    assert "origin_share" not in run.metrics
+
+
+def test_seeds_do_not_keep_each_other_as_neighbours() -> None:
+    with SimSession(Swarm(nodes=4)) as session:
+
+        async def experiment(x: Experimenter) -> None:
+            await x.client.distribute(SMALL)
+            await x.sleep(90.0)
+
+        session.perform(experiment)
+        assert not session.kernel.directory["origin-0"].node.known
 
 
 def test_when_clients_leave_with_the_file_the_origin_gives_more() -> None:

@@ -64,8 +64,8 @@ class Copies(Record):
     """The number of clients."""
     copies: tuple[Copy, ...]
     """The copies of the clients that answer."""
-    origin_uploaded: int
-    """Bytes."""
+    origin_uploaded: int | None
+    """Bytes; None if a crash has lost the count."""
 
 
 class Distributor(Node):
@@ -145,8 +145,9 @@ class Files(Job):
         times = [[c.seconds for c in one.copies if c.seconds is not None] for one in done]
         if not done:
             return {}
-        sent = sum(one.origin_uploaded for one in done)
-        received = sum(copy.downloaded for one in done for copy in one.copies)
+        counted = [one for one in done if one.origin_uploaded is not None]
+        sent = sum(one.origin_uploaded or 0 for one in counted)
+        received = sum(copy.downloaded for one in counted for copy in one.copies)
         last = done[-1].copies
         found = (
             {
@@ -158,7 +159,7 @@ class Files(Job):
         )
         return {
             **found,
-            "origin_share": min(1.0, sent / received) if received else 0.0,
+            **({"origin_share": min(1.0, sent / received)} if received else {}),
             "clients_without_file": sum(one.clients for one in done) - sum(map(len, times)),
             "uploaded_mb": {copy.address: copy.uploaded / 1e6 for copy in last},
             "downloaded_mb": {copy.address: copy.downloaded / 1e6 for copy in last},

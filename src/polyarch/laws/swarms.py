@@ -5,6 +5,8 @@ All measure the nodes of ``client_server`` and ``swarm`` over links with rates, 
 
 from __future__ import annotations
 
+from functools import partial
+from math import ceil
 from statistics import fmean
 from typing import Any
 
@@ -60,7 +62,7 @@ async def last_client(x: Experimenter) -> dict[str, float]:
 
 
 def distributed(seed: int, who: str, n: int, u: float) -> dict[str, float]:
-    kind: Any = FileServer if who == "client_server" else Swarm
+    kind: Any = FileServer if who == "client_server" else partial(Swarm, incoming=ceil(3 * 2 / min(u, 2)))
     links = {"origin": Rates(30 * MBIT), "peer": Rates(u * MBIT, 2 * MBIT)}
     measure = simulated(
         lambda: kind(nodes=n), last_client, detailed=True, ready=False, bandwidth=lambda: links
@@ -191,6 +193,12 @@ def fluid(gets: float, leaves: float) -> dict[str, Expected]:
     return {"seconds": relative(seconds, 0.06), "downloading": relative(COMING * seconds, 0.06)}
 
 
+def coming_and_going(gets: float, leaves: float) -> System:
+    """Peers that are set up for their links: they receive just enough pieces at a time to fill them."""
+    links = {"at_once": 3, "incoming": ceil(3 * gets / GIVES)}
+    return swarm(("peer", 300, 100 * MB * GIVES), stay=1 / leaves, **links)
+
+
 async def steady(x: Experimenter, gets: float, leaves: float) -> dict[str, float]:
     """Clients come regularly, and stay for a while when they have the file: how long a download takes, and
     how many are under way."""
@@ -225,25 +233,25 @@ LAWS = (
         at=({"who": "client_server", "n": 10, "u": 0.7}, {"who": "swarm", "n": 10, "u": 0.7}),
         long=[{"who": who, "n": 100, "u": u} for who in ("client_server", "swarm") for u in (0.3, 0.7, 2.0)],
         free={"n": ("clients", 2, 1000), "u": ("upload of each in Mbit/s", 0.1, 100.0)}, seeds=1,
-        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. With 100 clients the swarm misses "
-             "the limit of 1.25 times the bound: it takes 1.3 to 1.7 times as long"),
+        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. Peers are set up for their "
+             "links: they receive at most 3 d/u pieces at a time (--incoming). Otherwise 100 clients "
+             "with u = d take 1.7 times the bound"),
     Law("BT-03", "swarm",
         "In the steady state of the fluid model a download takes T = max(1/c, 1/mu - 1/gamma), and lambda T "
         "clients are downloading",
         "Qiu and Srikant, Modeling and performance analysis of BitTorrent-like networks, SIGCOMM 2004",
         COMPUTED, fluid,
-        simulated(lambda leaves: swarm(("peer", 300, 100 * MB * GIVES), stay=1 / leaves, at_once=1), steady,
-                  detailed=True, ready=False,
+        simulated(coming_and_going, steady, detailed=True, ready=False,
                   bandwidth=lambda gets: {
                       "origin": Rates(MB), "peer": Rates(100 * MB * GIVES, 100 * MB * gets)
                   }),
         at=({"gets": 0.01, "leaves": 0.0025},), seeds=1,
+        long=[{"gets": 0.002, "leaves": leaves} for leaves in (0.001, 0.005)],
         free={"gets": ("download of a client, in files a second", 0.0015, 0.1),
               "leaves": ("seeds that leave in a second, of each", 0.0002, 0.01)},
         note="lambda = 0.04, mu = 0.00125. Nobody gives up (theta = 0): the model lets clients give up at no "
-             "cost to the others, and ours have loaded in vain. Each sends one piece at a time, so the law "
-             "fails where downloads are hardly faster than uploads (--gets 0.002): senders wait for busy "
-             "receivers, which a fluid does not"),
+             "cost to the others, and ours have loaded in vain. Each sends 3 pieces at a time and receives "
+             "at most 3 c/mu; otherwise senders wait for busy receivers, which a fluid does not"),
     Law("BT-05", "swarm", "A client that gives nothing gets what optimistic unchoking gives: a slot of five",
         COHEN, COMPUTED, lambda: {"ratio": between(0.10, 0.35, 0.2)},
         simulated(lambda selfish: Swarm(nodes=40, selfish=selfish), free_riders, detailed=True, ready=False,

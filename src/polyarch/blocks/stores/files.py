@@ -66,6 +66,8 @@ class Holder(Node):
         await super().start()
         file = self.disk.get("file", File | None, None)  # type: ignore[arg-type]
         self.pieces: Pieces | None = None if file is None else self.made(file)
+        self.counted = file is None
+        """False for an origin whose crash has lost the count of what it sent."""
         self.getting: Task | None = None
 
     def made(self, file: File) -> Pieces:
@@ -86,6 +88,7 @@ class Holder(Node):
     async def publish(self, file: File) -> tuple[bytes, ...]:
         """Become the origin of a new file; returns the digests of its pieces."""
         self.pieces = pieces = self.made(file)
+        self.counted = True
         self.disk.put("file", file)
         await self.disk.sync()
         await self.offer()
@@ -112,6 +115,8 @@ class Holder(Node):
     @rpc(timeout=10.0)
     async def account(self) -> Copy:
         """What it has, has received and has sent."""
+        if not self.counted:
+            raise Refused(f"{self.address} has crashed since it published the file")
         p = self.pieces
         if p is None:
             return Copy(self.address, None, "", 0, 0)
@@ -160,7 +165,7 @@ class FilesClient(Distributor):
         found = await answers((self.origin, *self.peers), lambda a: self.at(a, Holder).account())
         origin = found.pop(self.origin, None)
         copies = tuple(Copy(a, seconds[a], c.digest, c.downloaded, c.uploaded) for a, c in found.items())
-        return Copies(self.last[0], len(self.peers), copies, origin.uploaded if origin else 0)
+        return Copies(self.last[0], len(self.peers), copies, origin.uploaded if origin else None)
 
     async def answers(self, peer: str) -> bool:
         """Whether a downloader is alive: then it is still fetching the file."""

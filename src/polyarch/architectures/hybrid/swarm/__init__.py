@@ -62,6 +62,8 @@ from polyarch.jobs.files import Copy, File, Files
 SNUBBED = 60.0
 """Seconds without a piece after which a neighbour is considered to send nothing any more (Cohen, section
 3.4)."""
+SLOWEST = 16_384
+"""Bytes per second, one block of BEP 3, at which a large piece is still expected to arrive."""
 STOCK = "libtorrent"
 """The role of clients of other implementations."""
 
@@ -114,6 +116,9 @@ class SwarmPeer(Holder, Framed):
     gets the blocks of a piece from several of them; whole pieces, one after another, arrive as early with
     fewer messages.  A peer with a much faster link than the others needs more concurrent pieces to saturate
     it."""
+    incoming: int = 0
+    """Pieces that it receives concurrently; 0: any number.  If its downlink is hardly faster than the uplinks
+    of others, further senders would only share it, while other peers get nothing."""
     interval: float = 10.0
     """Seconds between two choices of the neighbours to serve."""
     deficit: int = 0
@@ -162,7 +167,7 @@ class SwarmPeer(Holder, Framed):
         self.optimistic = ""
         self.seeds = 0
         """Number of peers with the whole file, according to the tracker."""
-        self.patience = SNUBBED
+        self.patience = max(SNUBBED, pieces.file.length(0) / SLOWEST if pieces else 0.0)
         """Timeout of a piece in seconds; it doubles when a piece takes longer, because links may be slow."""
         self.usual = 0.0
         """Mean time to receive a piece, in seconds."""
@@ -285,6 +290,8 @@ class SwarmPeer(Holder, Framed):
                 coming |= other.asked
                 if now - other.since > 2 * self.usual:
                     late |= other.asked
+        if 0 < self.incoming <= coming.bit_count():
+            return 0
         missing = neighbour.has & ~self.has
         wanted = missing & ~coming
         if not wanted and not self.all & ~self.has & ~coming:  # the end game
@@ -398,6 +405,9 @@ class SwarmPeer(Holder, Framed):
         if self.bargain and self.pieces is not None:
             self.bargain.review()
         known = self.known
+        for seed in [peer for peer, other in known.items() if self.has == other.has == self.all]:
+            known[seed].at.gone(self.address)  # two seeds part, to make room for peers that need them
+            self.forget(seed)
         interested = [peer for peer, other in known.items() if self.has & ~other.has]
         self.random.shuffle(interested)
         interested.sort(key=lambda peer: -known[peer].received)
@@ -507,6 +517,7 @@ class Swarm(Architecture):
     nodes: int = parameter(16, "clients that want the file", least=1)
     neighbours: int = parameter(20, "other peers that a peer looks for", least=1)
     slots: int = parameter(4, "neighbours that a peer serves by tit for tat, beside one more", least=0)
+    incoming: int = parameter(0, "pieces that a peer receives at a time; 0: any number", least=0)
     interval: float = parameter(10.0, "time after which it decides anew", least=0.1, unit="s")
     deficit: int = parameter(0, "pieces that a neighbour gets before it gives one; 0: any number", least=0)
     selfish: int = parameter(0, "clients that give nothing", least=0)
@@ -529,6 +540,7 @@ class Swarm(Architecture):
         tracker = Tracker(interval=3 * self.interval)
         common: dict[str, Any] = {
             "tracker": tracker, "neighbours": self.neighbours, "slots": self.slots, "interval": self.interval,
+            "incoming": self.incoming,
         }  # fmt: skip
         system.role("tracker", tracker)
         system.role("origin", SwarmPeer(at_once=16, **common), **ORIGIN)

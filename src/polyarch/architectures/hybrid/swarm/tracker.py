@@ -78,6 +78,8 @@ class Tracker(Http):
         there = [other for other, (until, _) in swarm.items() if until > self.now]
         seeds = sum(swarm[other][1] for other in there)
         swarm[peer] = self.now + 2.5 * self.interval, complete
+        if complete:  # seeds have nothing to exchange
+            there = [other for other in there if not swarm[other][1]]
         some = tuple(self.random.sample(there, min(wanted, len(there))))
         return Announced(some, seeds, self.hashes.get(file, b""))
 
