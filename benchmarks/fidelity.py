@@ -1,7 +1,7 @@
 """How far simulated figures are from live ones, for arrangements that were never measured.
 
 One arrangement of each family is calibrated (``polyarch calibrate``).  Others, with more or fewer servers or
-of another architecture, are then simulated with its costs, and run live twice.  The last columns tell what
+in another region, are then simulated with its costs, and run live twice.  The last columns tell what
 the two live runs differ by, and which error the prediction stated.
 
     python benchmarks/fidelity.py --json out/benchmarks/fidelity.json
@@ -20,15 +20,16 @@ from typing import Any
 
 import polyarch as pa
 from common import arguments, emit, environment
+from polyarch.report.figures import number
 
 OWN = f"{sys.executable} {Path(__file__).parents[1] / 'tests/own_systems/server.py'} 0.0.0.0"
 ASKED = {"ask": "GET /ask/users:81/"}
 FAMILIES: dict[tuple[str, str | None], list[tuple[str, dict[str, Any]]]] = {
     ("raft", "kv"): [("raft", {"servers": 3}), ("raft", {"servers": 7})],
-    ("chain", "kv"): [("chain", {"servers": 5})],
-    ("sharded", "kv"): [("sharded", {"shards": 2})],
+    ("chain", "kv"): [("chain", {"servers": 2}), ("chain", {"servers": 5})],
+    ("sharded", "kv"): [("sharded", {"shards": 2}), ("sharded", {"shards": 6})],
     ("replicated", "shop"): [("replicated", {"servers": 2})],
-    ("microservices", "shop"): [("microservices", {"per_process": 2})],
+    ("microservices", "shop"): [("microservices", {"instances": 2})],
     ("Procfile", None): [("Procfile", {"replicas": 2}), ("Procfile", {"place": "users=frankfurt"})],
 }
 """What is calibrated, and which other arrangements are predicted from that."""
@@ -56,7 +57,7 @@ def main() -> None:
     parser.add_argument("--only", help="those of which costs are measured, separated by commas")
     parser.add_argument("--busy", action="store_true", help="measure although other programs run")
     options = parser.parse_args()
-    seconds = 1.0 if options.quick else 2.0
+    seconds = 1.0 if options.quick else 4.0
     found: list[dict[str, Any]] = []
     chosen = [one for one in FAMILIES if not options.only or one[0] in options.only.split(",")]
     with tempfile.TemporaryDirectory() as folder:
@@ -88,8 +89,8 @@ def main() -> None:
     }
     rows = [
         [
-            one["arrangement"], one["learned_from"], one["figure"], f"{one['simulated']:,.3g}",
-            f"{one['live']:,.3g}", f"{one['error']:+.0%}", f"{one['live_runs_differ_by']:.0%}",
+            one["arrangement"], one["learned_from"], one["figure"], number(one["simulated"]),
+            number(one["live"]), f"{one['error']:+.0%}", f"{one['live_runs_differ_by']:.0%}",
             "not known" if one["stated"] is None else f"{one['stated']:.0%}",
         ]
         for one in found

@@ -192,7 +192,15 @@ def compile_with(compiler: list[str]) -> None:
     """Compile all units, and put them beside the source."""
     options = [f"-X{word}" for word in ("annotation_typing=False", "nonecheck=True", "infer_types=True")]
     # Fused multiply-adds round differently from Python, which would change latencies and with them traces.
-    flags = ["-O2", "-ffp-contract=off", "-fPIC", "-shared", "-g0", "-DNDEBUG", f"-I{sysconfig.get_path('include')}"]
+    flags = [
+        "-O2",
+        "-ffp-contract=off",
+        "-fPIC",
+        "-shared",
+        "-g0",
+        "-DNDEBUG",
+        f"-I{sysconfig.get_path('include')}",
+    ]
     if sys.platform == "darwin":
         flags += ["-undefined", "dynamic_lookup"]
     made = stamp()

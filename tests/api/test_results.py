@@ -27,6 +27,11 @@ def broken(tmp_path_factory: pytest.TempPathFactory) -> ResultRecord:
     return pa.check(early, seeds=50, folder=tmp_path_factory.mktemp("failing"), workers=1)
 
 
+def test_a_check_counts_the_same_with_any_number_of_workers(broken: ResultRecord, tmp_path: Path) -> None:
+    early = Path(__file__).parent.parent / "cli" / "early.py"
+    assert pa.check(early, seeds=50, folder=tmp_path, workers=4).operations == broken.operations
+
+
 def test_figures_are_attributes_dictionaries_and_columns(run: RunRecord, tmp_path: Path) -> None:
     assert isinstance(run.latency_ms, Latency)
     assert (run.operations.lost, run.exit_code) == (0, 0)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import math
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import polyarch as pa
 from polyarch.experiment import calibration, catalogue, request
@@ -14,6 +16,7 @@ from polyarch.experiment.load import Load
 from polyarch.experiment.profile import Checked, Profile
 from polyarch.experiment.record import environment
 from polyarch.experiment.request import BadUse, Conditions
+from polyarch.measure.fitting import least_squares
 from polyarch.runtimes.sim.calibrated import Costs, Machine
 
 SLOW = Machine(
@@ -53,15 +56,26 @@ def test_costs_that_a_system_really_has_are_found_again() -> None:
     loads.append(Load(duration=0.2, clients=32, account=0))
     real = list(calibration._simulated(question, SLOW, loads))
     machine = Machine(cores=2, latency=20e-6, flush=0.002, roles={})
-    for _ in range(calibration.TURNS):
-        machine = calibration._better(
-            machine, list(zip(real, calibration._simulated(question, machine, loads)))
-        )
+    machine = calibration.learn(question, machine, loads, real)
     for role, costs in SLOW.roles.items():
         assert machine.roles[role].event + machine.roles[role].wake == pytest.approx(
             costs.event + costs.wake, rel=0.15
         )
         assert machine.roles[role].event == pytest.approx(costs.event, rel=0.25)
+
+
+def test_a_curved_function_is_fitted_in_a_few_steps() -> None:
+    found = least_squares(lambda x: [math.exp(x[0]) - 2, x[0] + x[1]], 2, steps=4)
+    assert found == pytest.approx([math.log(2), -math.log(2)], abs=0.01)
+
+
+def test_flushes_compete_with_messages_for_the_cores() -> None:
+    question = request.question("raft", "kv", Conditions(on="local"), {})
+    idle, busy = (
+        calibration._simulated(question, replace(SLOW, flush_work=work), [Load(duration=0.3, clients=8)])[0]
+        for work in (0.0, SLOW.flush)
+    )
+    assert busy.throughput < 0.8 * idle.throughput
 
 
 def test_requests_that_come_together_need_one_wake_up(saved: Path) -> None:
@@ -72,8 +86,8 @@ def test_requests_that_come_together_need_one_wake_up(saved: Path) -> None:
 
 def test_a_prediction_says_how_far_it_may_be_off(saved: Path) -> None:
     run = pa.run("raft", "kv", servers=3, rate=50, duration=1, profile=saved)
-    assert run.predicted.errors == {"p50": 0.2, "capacity": 0.12}, "at least what live runs differ by"
-    assert "± 20 %" in run.text()
+    assert run.predicted.errors == {"p50": 0.23, "capacity": 0.12}, "with what live runs differ by"
+    assert "± 23 %" in run.text()
     assert "p99 is not predicted" in run.text()
     assert run.restart_s == {"server": 0.7}
 
@@ -126,7 +140,8 @@ def test_nothing_is_measured_beside_other_programs(monkeypatch: pytest.MonkeyPat
 @pytest.mark.local
 def test_a_live_run_tells_what_a_system_costs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(calibration, "SECONDS", 0.3)
-    monkeypatch.setattr(calibration, "TURNS", 2)
+    monkeypatch.setattr(calibration, "TURNS", 1)
+    monkeypatch.setattr(calibration, "ROUNDS", 1)
     found = pa.calibrate("single_server", "kv", busy=True)
     assert found.machine.roles["server"].event > 0
     assert found.machine.restarts["server"] > 0

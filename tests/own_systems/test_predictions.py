@@ -122,6 +122,7 @@ def test_calls_are_told_apart_by_time() -> None:
 def test_a_live_run_tells_what_requests_cost(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(calibration, "SECONDS", 0.3)
     monkeypatch.setattr(calibration, "TURNS", 2)
+    monkeypatch.setattr(calibration, "ROUNDS", 1)
     monkeypatch.setattr(own_costs, "_ALONE", 0.2)
     found = pa.calibrate(project / "Procfile", ask="GET /ask/users:81/", busy=True)
     (learned,) = found.requests

@@ -398,7 +398,7 @@ def calibrate(
 ) -> Profile:
     """Measure a system's costs live on this machine: a profile with which simulations predict live runs.
 
-    It takes about 20 s, and should run alone on the machine: ``busy`` allows other programs.
+    It takes about a minute, and should run alone on the machine: ``busy`` allows other programs.
     ``Profile.save`` writes the profile; ``run``, ``compare`` and ``scale`` accept it as ``profile``.
     """
     with one_line():

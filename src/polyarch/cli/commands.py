@@ -198,7 +198,7 @@ def calibrate_(
 ) -> int:
     """Measure what a system costs on this machine, so that simulations predict live runs.
 
-    It runs live for some 20 s.  Then ``--profile FILE`` makes simulations cost the same, and they say by how
+    It runs live for a minute.  Then ``--profile FILE`` makes simulations cost the same, and they say by how
     much they may be off: ``polyarch compare kv raft,chain --on sim --profile raft-kv.profile.json``.
     """
     chosen = request.architecture(architecture, job)

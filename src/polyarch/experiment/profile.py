@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
 
 import msgspec
@@ -26,6 +27,8 @@ class Checked(Record, frozen=True, kw_only=True):
     load: str
     simulated: float
     live: float
+    spread: float = 0.0
+    """The median relative difference between two live rounds."""
 
     @property
     def error(self) -> float:
@@ -56,11 +59,13 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
 
     @property
     def errors(self) -> dict[str, float]:
-        """The maximum error of a prediction: the largest one observed, but at least the difference between
-        live runs."""
+        """By figure, the stated error of a prediction.  It has two independent parts: the largest error that
+        the model was seen to make, and the difference between live runs."""
         worst: dict[str, float] = {}
-        for one in self.checked:
-            worst[one.figure] = max(worst.get(one.figure, LIVE), abs(one.error))
+        for figure in dict.fromkeys(one.figure for one in self.checked):
+            seen = [one for one in self.checked if one.figure == figure]
+            noise = max(LIVE, *(one.spread for one in seen))
+            worst[figure] = math.hypot(max(abs(one.error) for one in seen), noise)
         return {figure: round(error, 2) for figure, error in worst.items()}
 
     def prediction(self, system: System) -> Prediction:

@@ -8,11 +8,12 @@ so a busy system needs less time for each.  The computing time of components is 
 from __future__ import annotations
 
 import heapq
+from collections.abc import Callable
 from typing import Any
 
 from polyarch.core.records import Record
 from polyarch.runtimes.base import Use
-from polyarch.runtimes.sim.agenda import ns
+from polyarch.runtimes.sim.agenda import Agenda, ns
 from polyarch.runtimes.sim.nodes import SimProcess
 
 
@@ -45,6 +46,8 @@ class Machine(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Seconds for sending a message to another process of the same machine, and waking it."""
     flush: float
     """Seconds for flushing its disk."""
+    flush_work: float = 0.0
+    """The part of that time in which a core is busy."""
     roles: dict[str, Costs]
     restarts: dict[str, float] = {}
     """By role, seconds for restarting a killed process."""
@@ -61,10 +64,14 @@ class Machine(Record, frozen=True, kw_only=True, omit_defaults=True):
 class CalibratedProcess(SimProcess):
     """A process with measured costs."""
 
-    __slots__ = ("events", "parallel", "switch_ns", "wake_ns", "wakes", "work")
+    __slots__ = ("events", "machine", "parallel", "switch_ns", "wake_ns", "wakes", "work")
 
-    def __init__(self, *arguments: Any, costs: Costs, component: bool, **settings: Any) -> None:
-        super().__init__(*arguments, **{**settings, "cost_ns": ns(costs.event)})
+    def __init__(
+        self, agenda: Agenda, name: str, role: str, *, machine: Machine, component: bool, **settings: Any
+    ) -> None:
+        costs = machine.costs(role)
+        super().__init__(agenda, name, role, **{**settings, "cost_ns": ns(costs.event)})
+        self.machine = machine
         self.answer_ns = self.cost_ns
         self.wake_ns = ns(costs.wake)
         self.switch_ns = ns(costs.switch)
@@ -104,6 +111,21 @@ class CalibratedProcess(SimProcess):
             self.turn = end
         self.busy_ns += duration
         return end
+
+    def flush(self, env: Any, written: Callable[[], None]) -> None:
+        """A second thread flushes, which needs a core too; its result is an event for the first."""
+        if self.parallel:
+            return super().flush(env, written)
+        agenda, machine = self.agenda, self.machine
+
+        def write() -> None:
+            computed = SimProcess.occupy(self, ns(machine.flush_work))
+            agenda.at(computed + max(0, self.flush_ns - ns(machine.flush_work)), env, report)
+
+        def report() -> None:
+            agenda.at(self.occupy(self.cost_ns), env, written)
+
+        agenda.at(max(agenda.now, self.turn), env, write)
 
     def forget(self) -> None:
         """The process has died: cancel the work for its pending events."""

@@ -25,7 +25,7 @@ class SimDisk(Journal):
             done(None)
 
         env = self._env
-        env.kernel.at(env.kernel.now + env.process.flush_ns, env, written)
+        env.process.flush(env, written)
 
     def crash(self, env: Any, kept: float = 0.0) -> None:
         """Lose unsynced data, except for the fraction ``kept`` of the oldest, which has already reached the

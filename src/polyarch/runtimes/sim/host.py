@@ -133,6 +133,10 @@ class Host:
             self.busy_ns += duration
         return end
 
+    def flush(self, env: Any, written: Callable[[], None]) -> None:
+        """Flush the disk, then call ``written`` if the node of ``env`` still runs."""
+        self.agenda.at(self.agenda.now + self.flush_ns, env, written)
+
     def reach(self, target: Host) -> int:
         """Begin to send to another process; returns when the last message to it arrives."""
         before, self.latest_target = self.latest_target, target

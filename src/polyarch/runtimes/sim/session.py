@@ -221,8 +221,7 @@ class SimSession(Session):
             cores = largest if together else role.cores
             if machine is not None:
                 component = role.component is not None
-                costs = machine.costs(role.name)
-                where["make"] = partial(CalibratedProcess, costs=costs, component=component)
+                where["make"] = partial(CalibratedProcess, machine=machine, component=component)
             rates = Rates() if together else Rates(role.up, role.down)
             added = kernel.add_process(
                 process.name, process.nodes, role=role.name, cores=cores, cost=role.cost, rates=rates, **where
@@ -239,8 +238,8 @@ class SimSession(Session):
             if machine is None or host is None:
                 kernel.add_process(f"client{suffix}", those, cost=0.0)
                 continue
-            make = partial(CalibratedProcess, costs=machine.costs("client"), component=False)
-            kernel.add_process(f"client{suffix}", those, make=make).join(host)
+            make = partial(CalibratedProcess, machine=machine, component=False)
+            kernel.add_process(f"client{suffix}", those, role="client", make=make).join(host)
         if regions:
             first, *others = placement.clients
             kernel.processes["client"].region = regions.index(first.region)
