@@ -19,15 +19,7 @@ The same experiments for each overlay of the catalogue that is there (`chord`, `
 
 Times are processor times of one core.  Upkeep runs during all of it; the record has all parameters.
 
-A million peers took, on 24 December 2026 (AMD EPYC, busy with other programs; Python 3.11, compiled kernel):
-
-    overlay   built  memory  a lookup  answered  after a fifth has crashed  60 s later
-    kademlia   29 s  3.0 GB    2.2 ms     100 %                      100 %     99.99 %
-    flooding   25 s  2.6 GB    181 ms      99 %                       93 %        99 %
-    chord     118 s  2.3 GB  (only building was measured)
-
-with 10,000 lookups, or 100 by flooding.  All answers were right.  Kademlia's lookups met 6.6 dead peers each,
-as nothing had been refreshed.
+docs/speed.md has the figures for a million peers.
 
     python benchmarks/overlays.py [--json FILE|-] [--quick] [--overlays chord,…] [--sizes 100,1000,…]
                                   [--lookups N] [--refresh N]
