@@ -170,5 +170,7 @@ services:
 volumes: {static: }
 """).services
     static = str(project.folder / "static")
-    assert Volume(source=static, target="/app/static") in web.volumes
-    assert Volume(source=static, target="/usr/share/nginx/html", read_only=True) in nginx.volumes
+    assert Volume(source=static, name="static", target="/app/static") in web.volumes
+    assert (
+        Volume(source=static, name="static", target="/usr/share/nginx/html", read_only=True) in nginx.volumes
+    )
