@@ -261,7 +261,8 @@ def test_root_runs_a_copy_where_nobody_can_reach_neither_the_wheel_nor_the_tempo
     can_run = postgresql._can_run
 
     async def only_a_copy(janitor: Janitor, programs: Path, log: Path) -> bool:
-        return programs.is_relative_to("/tmp") and await can_run(janitor, programs, log)
+        copied = programs.is_relative_to("/tmp") and not programs.is_relative_to(sys.prefix)
+        return copied and await can_run(janitor, programs, log)
 
     async def test() -> None:
         async with await Janitor.start() as janitor:
