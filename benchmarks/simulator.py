@@ -22,16 +22,20 @@ for the answer.  All are printed; choose what you would write.  SimPy's Chord wo
 the very routing tables that chord.py has built, with the very function that chooses the next hop, and must
 count the same hops.  SimPy checks no arguments, knows no timeouts and no crashes, and hashes no trace.
 
-Everybody runs in a process of its own, with the garbage collector frozen and off, as our kernel does by
-itself.  Times are processor times: neighbours on the machine disturb them less.
+Each contestant is a process, with the garbage collector frozen and off, as our kernel does by itself.  Times
+are processor times.  Even these can double from one second to the next on a virtual machine, so contestants
+that are compared take short turns on the same core, and a run is the sum of ten turns.
 
     python benchmarks/simulator.py [--json FILE|-] [--runs N] [--quick] [--targets] [--baseline FOLDER]
+                                   [--only WORD]
 """
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import gc
+import itertools
 import json
 import os
 import subprocess
@@ -62,6 +66,7 @@ LINK = 0.0005
 """Seconds that a message takes."""
 BITS = 32
 IN_FLIGHT = 1_000
+TURNS = 10
 
 
 @dataclass(frozen=True)
@@ -104,6 +109,8 @@ TARGETS = (
 BYTES_PER_NODE = 1_000
 
 Result = dict[str, float]
+Turns = Iterator[Result]
+"""A contestant: first what building it took, then for each turn the work ``done`` and its ``seconds``."""
 
 
 # --- pairs ---------------------------------------------------------------------------------------------
@@ -136,7 +143,7 @@ def pairs(
     detailed: bool = False,
     observed: bool = False,
     random: bool = False,
-) -> Result:
+) -> Turns:
     """Our pairs.  ``random``: latencies uniform within 20 % of the mean."""
     network = Network(latency=Uniform(0.8 * LINK, 1.2 * LINK) if random else Constant(LINK))
     kernel = Kernel(1, trace=trace, detailed=detailed, network=network)
@@ -149,11 +156,12 @@ def pairs(
     kernel.boot()
     built = time.process_time() - begun
     kernel.run(2.5 * LINK)
-    before = kernel.events
-    seconds = timed(lambda: kernel.run(max(2, events // count) * LINK))
-    if kernel.bugs:
-        raise kernel.bugs[0][2]
-    return {"events_per_s": (kernel.events - before) / seconds, "build_s": built}
+    yield {"build_s": built}
+    while not kernel.bugs:
+        before = kernel.events
+        seconds = timed(kernel.run, max(2, events // count) * LINK)
+        yield {"done": kernel.events - before, "seconds": seconds}
+    raise kernel.bugs[0][2]
 
 
 Process = Generator[simpy.Event, Any, Any]
@@ -247,15 +255,17 @@ SIMPY_PAIRS = {
 }
 
 
-def simpy_pairs(count: int, events: int, *, form: str) -> Result:
+def simpy_pairs(count: int, events: int, *, form: str) -> Turns:
     env = simpy.Environment()
     delivered = [0]
     for _ in range(count):
         env.process(SIMPY_PAIRS[form](env, delivered))
     env.run(2.5 * LINK)
-    delivered[0] = 0
-    seconds = timed(lambda: env.run(env.now + max(2, events // count) * LINK))
-    return {"events_per_s": delivered[0] / seconds}
+    yield {}
+    while True:
+        delivered[0] = 0
+        seconds = timed(env.run, env.now + max(2, events // count) * LINK)
+        yield {"done": delivered[0], "seconds": seconds}
 
 
 # --- Chord ---------------------------------------------------------------------------------------------
@@ -264,14 +274,10 @@ def simpy_pairs(count: int, events: int, *, form: str) -> Result:
 class Driver(Node):
     """Starts lookups, each at a random peer, and another one when it is answered."""
 
-    lookups: tuple[tuple[str, int], ...]
+    hops = done = 0
 
-    async def start(self) -> None:
-        self.hops = self.done = 0
-        self.left = iter(self.lookups)
-
-    async def client(self) -> None:
-        for address, key in self.left:
+    async def client(self, left: Iterator[tuple[str, int]]) -> None:
+        for address, key in left:
             found = await self.at(address, Chord, timeout=60.0).find_successor(key)
             self.hops += found.hops
             self.done += 1
@@ -289,55 +295,55 @@ def converged(count: int) -> tuple[Kernel, tuple[str, ...]]:
     return kernel, addresses
 
 
-def questions(addresses: tuple[str, ...], lookups: int) -> tuple[tuple[str, int], ...]:
-    """Where each lookup starts, and what it asks for."""
+def questions(addresses: tuple[str, ...], lookups: int) -> Iterator[Iterator[tuple[str, int]]]:
+    """For each turn: where each lookup starts, and what it asks for."""
     random = Random(2)
-    return tuple((random.choice(addresses), random.below(1 << BITS)) for _ in range(lookups))
+    while True:
+        yield iter([(random.choice(addresses), random.below(1 << BITS)) for _ in range(lookups)])
 
 
-def chord(count: int, lookups: int) -> Result:
+def chord(count: int, lookups: int) -> Turns:
     gc.collect()
     empty = resident()
     begun = time.process_time()
     kernel, addresses = converged(count)
     built = time.process_time() - begun
     size = resident() - empty
-    kernel.add_process("driver", [("driver", Driver(lookups=questions(addresses, lookups)))])
+    kernel.add_process("driver", [("driver", Driver())])
     kernel.boot("driver")
     driver = kernel.directory["driver"].node
-    for _ in range(IN_FLIGHT):
-        driver.spawn(driver.client())
-    seconds = timed(kernel.run)
-    if kernel.bugs or driver.done != lookups:
-        raise RuntimeError(f"{driver.done} of {lookups} lookups, {kernel.bugs[:1]}")
-    messages = 2 * (driver.hops + lookups)
-    return {
-        "events_per_s": messages / seconds,
-        "hops": driver.hops / lookups,
-        "bytes_per_node": size / count,
-        "build_s": built,
-    }
+    yield {"bytes_per_node": size / count, "build_s": built}
+    for left in questions(addresses, lookups):
+        driver.hops = driver.done = 0
+        for _ in range(IN_FLIGHT):
+            driver.spawn(driver.client(left))
+        seconds = timed(kernel.run)
+        if kernel.bugs or driver.done != lookups:
+            raise RuntimeError(f"{driver.done} of {lookups} lookups, {kernel.bugs[:1]}")
+        yield {"done": 2 * (driver.hops + lookups), "seconds": seconds}
 
 
-def simpy_chord(count: int, lookups: int, *, form: str) -> Result:
+def simpy_chord(count: int, lookups: int, *, form: str) -> Turns:
     kernel, addresses = converged(count)
     nodes: dict[str, Chord] = {a: e.node for a, e in kernel.directory.items()}
-    left = iter(questions(addresses, lookups))
     del kernel
     env = simpy.Environment()
     hops = 0
     find = (mailbox_lookup if form == "mailboxes" else process_lookup)(env, nodes)
 
-    def client() -> Process:
+    def client(left: Iterator[tuple[str, int]]) -> Process:
         nonlocal hops
         for address, key in left:
             found = yield find(address, key, 0)
             hops += found.hops
 
-    for _ in range(IN_FLIGHT):
-        env.process(client())
-    seconds = timed(env.run)
-    return {"events_per_s": 2 * (hops + lookups) / seconds, "hops": hops / lookups}
+    yield {}
+    for left in questions(addresses, lookups):
+        hops = 0
+        for _ in range(IN_FLIGHT):
+            env.process(client(left))
+        seconds = timed(env.run)
+        yield {"done": 2 * (hops + lookups), "seconds": seconds}
 
 
 Find = Callable[[str, int, int], simpy.Event]
@@ -394,32 +400,32 @@ def process_lookup(env: simpy.Environment, nodes: dict[str, Chord]) -> Find:
 # --- check ---------------------------------------------------------------------------------------------
 
 
-def check(schedules: int) -> Result:
+def check(schedules: int) -> Turns:
     """Random schedules, one after another, as a worker of `polyarch check raft kv` performs them."""
     kind = catalogue.architecture("raft")
     job = catalogue.offered(kind)[0]
     setting = Setting(kind(), job(**job.small))
-    events = 0
+    seeds = itertools.count()
 
-    def perform_all() -> None:
-        nonlocal events
-        for seed in range(schedules):
-            events += perform(draw(setting, seed), made=(setting.architecture, setting.job)).events
+    def perform_some() -> None:
+        for seed in itertools.islice(seeds, schedules):
+            perform(draw(setting, seed), made=(setting.architecture, setting.job))
+        gc.collect()
 
-    seconds = timed(perform_all)
-    return {"events_per_s": events / seconds, "seeds_per_s": schedules / seconds}
+    yield {}
+    while True:
+        yield {"done": schedules, "seconds": timed(perform_some)}
 
 
 # --- measuring -----------------------------------------------------------------------------------------
 
 
-def timed(work: Callable[[], object]) -> float:
+def timed(work: Callable[..., object], *given: Any) -> float:
     """Seconds that it takes, with the garbage collector frozen and off."""
-    gc.collect()
     gc.freeze()
     gc.disable()
     begun = time.process_time()
-    work()
+    work(*given)
     return time.process_time() - begun
 
 
@@ -427,7 +433,7 @@ def resident() -> int:
     return int(psutil.Process().memory_info().rss)
 
 
-WORK: dict[str, Callable[..., Result]] = {
+WORK: dict[str, Callable[..., Turns]] = {
     "pairs": pairs,
     "simpy_pairs": simpy_pairs,
     "chord": chord,
@@ -436,72 +442,102 @@ WORK: dict[str, Callable[..., Result]] = {
 }
 
 
-def alone(work: str, *counts: int, **rest: Any) -> Result:
-    """Run a contestant in a process of its own."""
-    file = Path(os.environ.get("BASELINE") or Path(__file__).parent.parent, "benchmarks", "simulator.py")
-    command = [sys.executable, str(file), "--contestant", json.dumps([work, counts, rest])]
-    result: Result = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
-    return result
+Work = tuple[str, list[int], dict[str, Any]]
+"""A name in WORK, and its arguments."""
 
 
-def on_kernel(kernel: str, run: Callable[[], Result], baseline: str = "") -> Result:
-    """Run a contestant on the ``python`` or the ``compiled`` kernel, of this or of another checkout."""
-    source = str(Path(baseline or Path(__file__).parent.parent, "src").absolute())
-    os.environ.update(POLYARCH_KERNEL=kernel, BASELINE=baseline, PYTHONPATH=source)
-    return run()
-
-
-def contestants(quick: bool) -> Iterator[tuple[str, Callable[[], Result]]]:
-    """Everything that is measured: its name, and how."""
-    events, lookups = (100_000, 2_000) if quick else (1_000_000, 20_000)
-    few = max(events // 4, 100_000)
+def contests() -> Iterator[dict[str, Work]]:
+    """The contestants that are compared with each other, by name, with the work of one turn."""
     for count in (1_000, 100_000):
-        yield f"pairs {count:,}", lambda n=count: alone("pairs", n, events)
-        yield SLOWER.format(f"{count:,}"), lambda n=count: alone("pairs", n, events, random=True)
+        name, size = f"pairs {count:,}", [count, 100_000]
+        contest: dict[str, Work] = {
+            name: ("pairs", size, {}),
+            SLOWER.format(f"{count:,}"): ("pairs", size, {"random": True}),
+        }
+        if count == 1_000:
+            contest["no trace hash"] = ("pairs", size, {"trace": False})
+            contest["detailed"] = ("pairs", size, {"detailed": True})
+            contest["detailed, observed"] = ("pairs", size, {"detailed": True, "observed": True})
         for form in SIMPY_PAIRS:
-            name = f"pairs {count:,}, SimPy {form}"
-            yield name, lambda n=count, f=form: alone("simpy_pairs", n, few, form=f)
+            contest[f"{name}, SimPy {form}"] = ("simpy_pairs", [count, 25_000], {"form": form})
+        yield contest
     for count in (10_000, 100_000):
-        yield f"Chord {count:,}", lambda n=count: alone("chord", n, lookups)
-        for form in ("mailboxes", "processes"):
-            name = f"Chord {count:,}, SimPy {form}"
-            yield name, lambda n=count, f=form: alone("simpy_chord", n, lookups, form=f)
-    yield "no trace hash", lambda: alone("pairs", 1_000, events, trace=False)
-    yield "detailed", lambda: alone("pairs", 1_000, few, detailed=True)
-    yield "detailed, observed", lambda: alone("pairs", 1_000, few, detailed=True, observed=True)
-    yield "check raft kv", lambda: alone("check", 10 if quick else 100)
+        name, size = f"Chord {count:,}", [count, 4_000]
+        peers = {f"{name}, SimPy {f}": ("simpy_chord", size, {"form": f}) for f in ("mailboxes", "processes")}
+        yield {name: ("chord", size, {}), **peers}
+    yield {"check raft kv": ("check", [5], {})}
+
+
+def take_turns(work: Work) -> None:
+    """Be a contestant: take a turn for each line of input."""
+    name, counts, rest = work
+    for result in WORK[name](*counts, **rest):
+        if hasattr(os, "sched_setaffinity"):
+            os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
+        print(json.dumps(result), flush=True)
+        if not sys.stdin.readline():
+            os._exit(0)  # freeing 100,000 nodes takes seconds
+
+
+def compete(contest: dict[str, tuple[Work, str, Path]], runs: int, turns: int) -> dict[str, list[Result]]:
+    """The runs of each contestant, given by its work, its kernel, and the checkout that it imports."""
+
+    def answer(name: str) -> Result:
+        if not (line := processes[name].stdout.readline()):
+            sys.exit(f"{name} has failed")
+        return dict(json.loads(line))
+
+    with contextlib.ExitStack() as stack:
+        processes: dict[str, Any] = {}
+        for name, (work, kernel, checkout) in contest.items():
+            command = [sys.executable, __file__, "--contestant", json.dumps(work)]
+            variables = {**os.environ, "POLYARCH_KERNEL": kernel, "PYTHONPATH": str(checkout / "src")}
+            process = subprocess.Popen(command, env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            processes[name] = stack.enter_context(process)
+        built = {name: answer(name) for name in contest}
+        results = {name: [{**built[name], "done": 0, "seconds": 0} for _ in range(runs)] for name in contest}
+        for run, _, name in itertools.product(range(runs), range(turns), contest):
+            os.write(processes[name].stdin.fileno(), b"\n")
+            for key, amount in answer(name).items():
+                results[name][run][key] += amount
+    return results
 
 
 def main() -> int:
     parser = arguments(__doc__.splitlines()[0], runs=5)
     parser.add_argument("--contestant", help=argparse.SUPPRESS)
     parser.add_argument("--targets", action="store_true", help="only what has a target")
-    parser.add_argument("--baseline", metavar="FOLDER", default="", help="another checkout to compare with")
+    parser.add_argument("--only", metavar="WORD", default="", help="only contestants with it in their names")
+    parser.add_argument("--baseline", metavar="FOLDER", type=Path, help="another checkout to compare with")
     options = parser.parse_args()
     if options.contestant:
-        work, counts, rest = json.loads(options.contestant)
-        print(json.dumps(WORK[work](*counts, **rest)))
-        return 0
+        take_turns(json.loads(options.contestant))
 
-    runs = 1 if options.quick else options.runs
-    kernels = {"python": ("python", ""), "baseline": ("python", options.baseline)}
+    here = Path(__file__).parent.parent
+    kernels = {"python": ("python", here)}
+    if options.baseline:
+        if not (options.baseline / "src" / "polyarch").is_dir():
+            parser.error(f"{options.baseline} is not a checkout; make one: git worktree add FOLDER COMMIT")
+        kernels["baseline"] = ("python", options.baseline)
     if is_current():
-        kernels["compiled"] = ("compiled", "")
+        kernels["compiled"] = ("compiled", here)
     else:
         print("No compiled kernel: run make fast for its targets", file=sys.stderr)
-    if not options.baseline:
-        del kernels["baseline"]
     wanted = {target.work for target in TARGETS} | {target.against for target in TARGETS}
+    runs, turns = (1, 1) if options.quick else (options.runs, TURNS)
     results: dict[str, list[Result]] = {}
-    for _ in range(runs):  # interleaved, so that a noisy minute falls on all of them
-        for name, run in contestants(options.quick):
-            if name not in wanted and options.targets:
+    for contest in contests():
+        chosen = {}
+        for name, work in contest.items():
+            if options.only not in name or (options.targets and name not in wanted):
                 continue
-            for kernel, (choice, folder) in kernels.items():
-                if "SimPy" not in name:
-                    results.setdefault(f"{name}, {kernel}", []).append(on_kernel(choice, run, folder))
-                elif kernel == "python":
-                    results.setdefault(name, []).append(on_kernel(choice, run))
+            if "SimPy" in name:
+                chosen[name] = (work, *kernels["python"])
+            else:
+                chosen |= {f"{name}, {label}": (work, *kernel) for label, kernel in kernels.items()}
+        results |= compete(chosen, runs, turns)
+    if not results:
+        parser.error(f"no contestant has {options.only!r} in its name; try pairs, Chord, detailed or check")
     return report(options, runs, results)
 
 
@@ -519,7 +555,7 @@ def report(options: argparse.Namespace, runs: int, results: dict[str, list[Resul
             verdicts.append({"name": name, "holds": holds, "detail": detail})
 
     def speeds(name: str) -> list[float]:
-        return [result.get("seeds_per_s", result["events_per_s"]) for result in results[name]]
+        return [result["done"] / result["seconds"] for result in results[name]]
 
     for target in TARGETS:
         mine, other = f"{target.work}, {target.kernel}", target.against
@@ -537,12 +573,12 @@ def report(options: argparse.Namespace, runs: int, results: dict[str, list[Resul
             size = spread([result["bytes_per_node"] for result in results[name]])
             holds = size.median <= BYTES_PER_NODE
             figure(f"{name}: bytes per node", size, 0, f"at most {BYTES_PER_NODE:,}", holds)
-    for name, measured in results.items():
-        if "seeds_per_s" in measured[0]:
+    for name in results:
+        if name.startswith("check"):
             figure(f"{name}: schedules per second", spread(speeds(name)))
         else:
             figure(f"{name}: thousand events per second", spread([v / 1e3 for v in speeds(name)]), 0)
-    hops = {name: [r["hops"] for r in results[name]] for name in results if "Chord" in name}
+    hops = {name: [r["done"] for r in results[name]] for name in results if "Chord" in name}
     for size_ in ("10,000", "100,000"):
         if len({tuple(hops[name]) for name in hops if f"Chord {size_}," in name}) > 1:
             raise RuntimeError(f"Chord {size_}: not all have counted the same hops: {hops}")
