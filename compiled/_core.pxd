@@ -1,5 +1,5 @@
 from cpython.object cimport PyObject
-from polyarch._fast cimport PyObject_Vectorcall, fits, round, step
+from polyarch._fast cimport PyObject_Vectorcall, SplitMix, awaiting, fits, round, step
 cimport cython
 
 cdef unsigned long long _MASK, _GAMMA
@@ -7,13 +7,9 @@ cdef unsigned long long _MASK, _GAMMA
 cdef unsigned long long _mix(unsigned long long z)
 
 
-cdef class Random:
-    cdef unsigned long long _state
-
-    cpdef unsigned long long bits64(self)
-    cpdef double random(self)
+cdef class Random(SplitMix):
     cpdef bint chance(self, double probability)
-    @cython.locals(mask="unsigned long long", state="unsigned long long", z="unsigned long long")
+    @cython.locals(mask="unsigned long long", z="unsigned long long")
     cpdef below(self, n)
 
 
@@ -23,7 +19,7 @@ cpdef long long timeout_ns(seconds) except? -1
 cdef class Method:
     cdef public object check, check_result, doc, function, invoke, name, parameters
     cdef public bint is_async, is_oneway, bulk, foreign
-    cdef public dict siblings
+    cdef public object owner
     cdef public long long code, timeout_ns
     cdef public object shape, result_shape
 
@@ -58,6 +54,32 @@ cdef class Suspension:
     pass
 
 
+cdef class _Self(Suspension):
+    pass
+
+
+cdef class _Joined(Suspension):
+    cdef Task task
+
+
+cdef class Disk:
+    pass
+
+
+cdef class Journal(Disk):
+    cdef public dict _state
+    cdef public list _journal, _waiting
+    cdef public bint _flushing
+
+
+cdef class _Sync(Suspension):
+    cdef Journal disk
+
+
+cdef class _Nothing:
+    pass
+
+
 cdef class Task:
     cdef public Env env
     cdef public object coroutine
@@ -71,7 +93,6 @@ cdef class Task:
     cpdef resume(self, value=*)
     cpdef throw(self, BaseException error)
     cpdef follow(self, waiting)
-    cpdef _wait(self, waiting)
     cpdef finish(self, value)
     cpdef fail(self, error)
     cpdef _tell(self)

@@ -38,7 +38,58 @@ cpdef Py_ssize_t frame_size(
 
 
 cdef class Call:
-    cdef tuple message
+    cdef object message
+
+
+cdef Call awaiting(message)
+
+
+cdef class SplitMix:
+    cdef unsigned long long _state
+
+    cpdef unsigned long long bits64(self)
+    cpdef double random(self)
+
+
+cdef extern from *:
+    """
+    /* Hints to the processor's cache.  They change nothing but speed. */
+    static inline void fetch(void *address, int lines)
+    {
+        for (int i = 0; i < lines; i++)
+            __builtin_prefetch((char *)address + 48 * i);  /* objects do not begin where lines do */
+    }
+
+    static int fetch_one(PyObject *thing, void *unused)
+    {
+        fetch(thing, 2);
+        return 0;
+    }
+
+    static inline void fetch_referents(void *thing)
+    {
+        if (PyType_IS_GC(Py_TYPE((PyObject *)thing)))
+            Py_TYPE((PyObject *)thing)->tp_traverse(thing, fetch_one, NULL);
+    }
+
+    static inline void fetch_attributes(void *thing)
+    {
+    #if PY_VERSION_HEX < 0x030D0000  /* later, they are inside the object */
+        if (Py_TYPE((PyObject *)thing)->tp_flags & Py_TPFLAGS_MANAGED_DICT)
+            fetch(((void **)thing)[PY_VERSION_HEX < 0x030C0000 ? -4 : -3], 3);
+    #endif
+    }
+
+    #define tuple_items(tuple) ((void **)((PyTupleObject *)(tuple))->ob_item)
+    """
+    void fetch(void *address, int lines)
+    void fetch_referents(void *thing)
+    void fetch_attributes(void *thing)
+    void **items "tuple_items"(void *tuple)
+
+ctypedef void (*Foresee)(void *event, int stage) noexcept
+
+cdef void foresee_with(Foresee function) noexcept
 
 
 cdef struct Entry:
@@ -55,8 +106,9 @@ cdef class Queue:
     cdef public long long now, events
     cdef Bucket soon
     cdef Py_ssize_t taken
-    cdef Bucket later[64]
-    cdef unsigned long long filled
+    cdef public bint large
+    cdef Bucket later[11 * 64]
+    cdef unsigned long long filled[11]
     cdef long long base
     cdef list urgent
     cdef public object wrap
@@ -66,7 +118,6 @@ cdef class Queue:
     cpdef clear(self)
     cdef forget(self)
     cpdef proceed(self, int most)
-    cdef int put(self, Entry entry) except -1
     cdef bint advance(self) except -1
 
 

@@ -1,6 +1,7 @@
 """What the compiled kernel has in C where the Python kernel has Python, by the same names: the queue of
 events and the trace (``runtimes/sim/agenda.py``), calls (``core/messages.py``), sizes of frames
-(``runtimes/sim/sending.py``); and tests of types, which there are generated code (``core/shapes.py``)."""
+(``runtimes/sim/sending.py``), random words (``core/randomness.py``); and tests of types, which there are
+generated code (``core/shapes.py``)."""
 
 cimport cython
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
@@ -25,7 +26,6 @@ cdef extern from "Python.h":
 cdef extern from *:
     int clz "__builtin_clzll"(unsigned long long) nogil
     int ctz "__builtin_ctzll"(unsigned long long) nogil
-    void prefetch "__builtin_prefetch"(void *) nogil
 
 
 cdef extern from *:
@@ -74,7 +74,9 @@ cdef extern from *:
 
 
 cdef enum:
-    FEW = 128  # events that are sorted one by one
+    FEW = 48  # events that are sorted one by one
+    LEVELS = 11  # digits of a time, of 6 bits each
+    AHEAD = 3  # events between two stages of prefetching
 
 
 cdef inline Py_ssize_t of_number(long long number) noexcept:
@@ -138,6 +140,8 @@ cdef inline bint part_fits(shape, value) except -1:
     return Py_TYPE(value) == <void *>shape or (type(shape) is tuple and fits(shape, value))
 
 
+@cython.boundscheck(False)
+@cython.wraparound(False)
 cpdef bint fits(shape, value) except -1:
     """Whether a value has a shape.  Nothing fits None."""
     if type(shape) is not tuple:
@@ -169,10 +173,27 @@ cpdef bint fits(shape, value) except -1:
     return type(value) is str and value in whole[2]
 
 
+cdef class SplitMix:
+    def __init__(self, state):
+        self._state = state
+
+    cpdef unsigned long long bits64(self):
+        """A uniform integer of 64 bits."""
+        self._state += 0x9E3779B97F4A7C15ULL
+        cdef unsigned long long z = self._state
+        z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ULL
+        z = (z ^ (z >> 27)) * 0x94D049BB133111EBULL
+        return z ^ (z >> 31)
+
+    cpdef double random(self):
+        """Uniform in [0, 1)."""
+        return <double>(self.bits64() >> 11) / 9007199254740992.0
+
+
 @cython.no_gc
 @cython.freelist(64)
 cdef class Call:
-    """What awaiting a remote call awaits: it yields the message, and returns what it is resumed with."""
+    """An awaitable that yields a remote call or a suspension, and returns what it is resumed with."""
 
     def __await__(self):
         return self
@@ -186,6 +207,12 @@ cdef class Call:
             raise StopIteration
         return message
 
+    def send(self, value):
+        """Used in place of ``resume_call`` by Python 3.12 and later, and under a debugger."""
+        if self.message is None:
+            raise StopIteration(value)
+        return next(self)
+
     def throw(self, error, *_):
         raise error
 
@@ -193,10 +220,15 @@ cdef class Call:
         pass
 
 
-def call(reference, method, arguments):
+cdef Call awaiting(message):
     cdef Call it = Call.__new__(Call)
-    it.message = (reference, method, arguments)
+    it.message = message
     return it
+
+
+def call(reference, method, tuple arguments):
+    PyObject_GC_UnTrack(<void *>arguments)  # now, while its neighbours in the collector's list are cached
+    return awaiting((reference, method, arguments))
 
 
 cdef int resume_call(PyObject *self, PyObject *value, PyObject **result) noexcept:
@@ -237,63 +269,66 @@ cdef inline void rise(Bucket *bucket, Py_ssize_t least) noexcept:
     bucket.entries[at] = entry
 
 
-cdef void *TASK = NULL
+cdef Foresee foresee = NULL
 
 
-cdef inline void fetch_fields(void **thing) noexcept:
-    """Ask for what the first fields of a task or a node's environment name."""
-    cdef int i
-    for i in range(3, 8):
-        prefetch(thing[i])
-        prefetch(<char *>thing[i] + 64)
+cdef void foresee_with(Foresee function) noexcept:
+    """Name the function that knows what events refer to (``_sim.pxd``)."""
+    global foresee
+    foresee = function
 
 
 cdef inline void look_ahead(Bucket *soon, Py_ssize_t at) noexcept:
     """With 100,000 nodes most of the time goes into waiting for memory, unless it is asked for in advance: an
-    event, then the task and the node in it, then what these name.  ``event[4]`` is the first thing after the
-    handler, which is a task in messages; ``event[2]`` the length, which is 8 in requests."""
-    cdef void **event
-    cdef int i
-    if 0 <= at + 16 < soon.length:
-        event = <void **>soon.entries[at + 16].event
-        prefetch(event)
-        prefetch(event + 8)
-    if 0 <= at + 12 < soon.length:
-        event = <void **>soon.entries[at + 12].event
-        for i in range(3, 3 + min(<long>event[2], 8)):
-            prefetch(event[i])
-            prefetch(<char *>event[i] + 64)
-    if 0 <= at + 8 < soon.length:
-        event = <void **>soon.entries[at + 8].event
-        if event[2] > <void *>3 and (<void **>event[4])[1] == TASK:
-            fetch_fields(<void **>event[4])
-            if event[2] == <void *>8:
-                fetch_fields(<void **>event[6])
-    if 0 <= at + 4 < soon.length:
-        event = <void **>soon.entries[at + 4].event
-        if event[2] > <void *>3 and (<void **>event[4])[1] == TASK:
-            fetch_fields(<void **>(<void **>event[4])[3])
+    event, then its items, then what these refer to."""
+    cdef int stage
+    cdef Py_ssize_t i, item
+    cdef void *event
+    for stage in range(6):
+        i = at + AHEAD * (6 - stage)
+        if 0 <= i < soon.length:
+            event = soon.entries[i].event
+            if stage == 0:
+                fetch(<char *>event - 16, 3)
+            elif stage == 1:
+                for item in range(1, len(<tuple>event)):
+                    fetch(<char *>items(event)[item] - 16, 4 if item == 1 or item == 3 else 2)
+            elif foresee != NULL:
+                foresee(event, stage - 2)
+
+
+cdef inline int put(Queue queue, Entry entry) except -1:
+    cdef long long time = max(entry.time, queue.base)
+    cdef int level = (63 - clz(time ^ queue.base | 1)) // 6
+    cdef int digit = time >> 6 * level & 63
+    queue.filled[level] |= 1ULL << digit
+    return append(&queue.later[64 * level + digit], entry)
+
+
+cdef inline int earliest(Queue queue) noexcept:
+    """The number of the bucket with the earliest events; -1 if all are empty."""
+    cdef int level
+    for level in range(LEVELS):
+        if queue.filled[level]:
+            return 64 * level + ctz(queue.filled[level])
+    return -1
 
 
 cdef class Queue:
     """``soon`` has the next events in order.  The others are in a radix heap (Ahuja, Mehlhorn, Orlin and
     Tarjan: "Faster algorithms for the shortest path problem", JACM 1990), which uses that time never runs
-    back: ``later[i]`` has the times whose highest bit that differs from ``base`` is bit i - 1.  Events of one
-    time are in one place, in the order in which they came, so two events need not be compared for that."""
+    back: the bucket of a time is given by the place and the value of its highest digit, in base 64, that
+    differs from ``base``.  Events of one time are in one place, in the order in which they came, so two
+    events need not be compared for that."""
 
     def __init__(self):
-        global TASK
-        from polyarch.core.tasks import Task
-
-        if TASK == NULL:
-            use_huge_pages()
-        TASK = <void *>Task
+        use_huge_pages()
         self.urgent = []
 
     def __dealloc__(self):
         self.forget()
         PyMem_Free(self.soon.entries)
-        for i in range(64):
+        for i in range(64 * LEVELS):
             PyMem_Free(self.later[i].entries)
 
     cpdef schedule(self, long long time, tuple event):
@@ -305,57 +340,54 @@ cdef class Queue:
         Py_INCREF(event)
         PyObject_GC_UnTrack(<void *>event)
         if self.taken == at or time > soon.entries[at - 1].time:
-            self.put(entry)
+            put(self, entry)
             return
         if at - self.taken > FEW and time < soon.entries[at - FEW].time:  # too far from the end
             while at > self.taken and soon.entries[at - 1].time > time:
                 at -= 1
             for i in range(at, soon.length):
-                self.put(soon.entries[i])
+                put(self, soon.entries[i])
             soon.length = at
         append(soon, entry)
         rise(soon, self.taken)
 
-    cdef int put(self, Entry entry) except -1:
-        cdef int i = 64 - clz(entry.time ^ self.base) if entry.time > self.base else 0
-        self.filled |= 1ULL << i
-        return append(&self.later[i], entry)
-
     cdef bint advance(self) except -1:
         """Find the next events, if there are any."""
         cdef Bucket *bucket
-        cdef Bucket empty
         cdef long long least, most
         cdef Py_ssize_t at
         cdef int i
         self.taken = self.soon.length = 0
-        while self.filled and self.soon.length < FEW:
-            i = ctz(self.filled)
+        while self.soon.length < (512 if self.large else 1):  # prefetching needs a long view
+            i = earliest(self)
+            if i < 0:
+                break
             bucket = &self.later[i]
-            if bucket.length > FEW:
-                if self.soon.length:
-                    break
+            if bucket.length <= FEW:
+                for at in range(bucket.length):
+                    append(&self.soon, bucket.entries[at])
+                    rise(&self.soon, 0)
+            elif self.soon.length:
+                break  # ``base`` must not pass the current time
+            else:
                 least = most = bucket.entries[0].time
                 for at in range(1, bucket.length):
                     least = min(least, bucket.entries[at].time)
                     most = max(most, bucket.entries[at].time)
-                if least < most:
+                if least < most and i >= 64:
                     self.base = least
-                    self.filled &= ~(1ULL << i)
                     for at in range(bucket.length):
-                        self.put(bucket.entries[at])
-                    bucket.length = 0
-                    continue
-                empty, self.soon = self.soon, bucket[0]
-                bucket[0] = empty
-            else:
-                for at in range(bucket.length):
-                    append(&self.soon, bucket.entries[at])
-                    rise(&self.soon, 0)
-                bucket.length = 0
-            self.filled &= ~(1ULL << i)
-        for at in range(-16, 0):
-            look_ahead(&self.soon, at)
+                        put(self, bucket.entries[at])
+                else:
+                    self.soon, bucket[0] = bucket[0], self.soon
+            self.filled[i >> 6] &= ~(1ULL << (i & 63))
+            bucket.length = 0
+            if bucket.room > 4096:  # otherwise each bucket would come to have room for all events
+                PyMem_Free(bucket.entries)
+                bucket.entries, bucket.room = NULL, 0
+        if self.large:
+            for at in range(-6 * AHEAD, 0):
+                look_ahead(&self.soon, at)
         return self.soon.length > 0
 
     @property
@@ -364,9 +396,9 @@ cdef class Queue:
         cdef long long time
         if self.taken < self.soon.length:
             return self.soon.entries[self.taken].time
-        if not self.filled:
+        if earliest(self) < 0:
             return self.now
-        bucket = &self.later[ctz(self.filled)]
+        bucket = &self.later[earliest(self)]
         time = bucket.entries[0].time
         for at in range(1, bucket.length):
             time = min(time, bucket.entries[at].time)
@@ -382,6 +414,7 @@ cdef class Queue:
         self.base = self.now
 
     cdef forget(self):
+        self.large = False
         while self.taken < self.soon.length or self.advance():
             self.taken += 1
             Py_DECREF(self.soon.entries[self.taken - 1].event)
@@ -396,7 +429,8 @@ cdef class Queue:
                     event = self.urgent.pop()
                 elif self.taken < self.soon.length or self.advance():
                     entry = &self.soon.entries[self.taken]
-                    look_ahead(&self.soon, self.taken)
+                    if self.large:
+                        look_ahead(&self.soon, self.taken)
                     self.taken += 1
                     self.now = entry.time
                     event = <object>entry.event

@@ -1,8 +1,12 @@
 cimport cython
 from polyarch._core cimport (
-    Env, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke, timeout_ns,
+    Env, Journal, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke, timeout_ns,
 )
-from polyarch._fast cimport Queue, Trace, frame_size, round, step
+from polyarch._fast cimport Py_TYPE, Queue, Trace, frame_size, round, step
+from polyarch._fast cimport fetch, fetch_attributes, fetch_referents, foresee_with, items
+
+cdef extern from "stdbool.h":
+    ctypedef bint flag "bool"  # one byte
 
 
 cpdef long long ns(double seconds) except? -1
@@ -20,20 +24,31 @@ cdef class Until(Suspension):
     cdef public long long time
 
 
+cdef class Spec:
+    cdef readonly dict values
+    cdef readonly str role, site
+    cdef readonly long long region, zone, cores, cost_ns, answer_ns, flush_ns
+    cdef readonly bint beside, alone, page_cache
+    cdef readonly double offset, drift
+
+
+cdef class Usage:
+    cdef public list free
+    cdef public dict spent
+    cdef public long long busy_ns, turn, thread, link_free
+    cdef public object sharing, uplink, downlink
+
+
 cdef class Host:
     cdef public Host latest_target  # first what each message needs: it shares a cache line with the header
     cdef public long long latest_arrival
+    cdef public Spec spec
+    cdef Usage _usage
     cdef public Agenda agenda
-    cdef public str name, role
-    cdef dict __dict__
-    cdef public long long answer_ns, thread, turn, cost_ns, busy_ns
-    cdef public list free
+    cdef public str name
     cdef dict _arrivals
-    cdef public object uplink, downlink
-    cdef public bint alone, beside
-    cdef public Host site
-    cdef public double offset, drift
 
+    cpdef Usage usage(self)
     cpdef long long occupy(self, long long duration, bint idle=*)
     cdef long long reach(self, Host target) except -1
 
@@ -46,33 +61,40 @@ cdef class Links(Agenda):
     cdef public long long messages, bytes
     cdef public dict by_method
     cdef public list caused
-    cdef public bint disturbable
+    cdef public bint disturbable, muting
     cdef Random _chance
     cdef object _sample
     cdef bint _fifo, _calm
-    cdef double _least, _width
+    cdef double _least, _width, _mean
     cdef dict _disturbed
 
     cpdef long long delay(self, Host source, Host target)
     cpdef tuple carry(self, Host source, Host target, long long size, long long operation, method, bint bulk)
     cpdef tuple travel(self, Host source, Host target, long long sent)
     cpdef bint mutes(self, Host source, Host target)
+    cdef tuple _combine(self, Host source, Host target)
     cdef tuple _disturbance(self, Host source, Host target)
 
 
 cdef class SimProcess(Host):
-    cdef public bint paused, up
+    cdef public flag paused, up, restarted
     cdef object _envs
+
+
+cdef class SimDisk(Journal):
+    cdef public object _env
+    cdef public dict _durable
 
 
 cdef class SimEnv(Env):
     cdef public object node
     cdef public SimProcess process
-    cdef public object _disk, declared
+    cdef public SimDisk _disk
+    cdef public object declared
     cdef public Random _random
     cdef public list inbox
     cdef public Nodes kernel
-    cdef public dict methods
+    cdef public dict serving
 
     cdef _settle(self, Task task, bint ok, value)
     cpdef give(
@@ -82,7 +104,7 @@ cdef class SimEnv(Env):
 
 cdef class Nodes(Links):
     cdef public bint detailed
-    cdef public dict directory, processes, serving, rejected
+    cdef public dict directory, processes, backlogs, rejected
     cdef public set silent
     cdef public list bugs
     cdef public object pools
@@ -108,6 +130,44 @@ cdef class PlainEnv(SimEnv):
 
 cdef class LinkEnv(SimEnv):
     pass
+
+
+cdef inline void foresee(void *upcoming, int stage) noexcept:
+    """Ask for the memory that a message will need.  Each stage follows pointers that the one before fetched.
+    Only addresses are handled, because counting a reference would wait for the object."""
+    cdef void **event = items(upcoming)
+    cdef Py_ssize_t length = len(<tuple>upcoming)
+    if length < 4 or Py_TYPE(<object>event[1]) != <void *>Task:
+        return
+    cdef void *caller = event[1]
+    cdef void *home = <void *>(<Task>caller).env
+    cdef void *peer
+    if length == 8:  # a request: event[3] is the environment of its target, event[5] has its arguments
+        if stage == 0:
+            fetch(home, 2)
+            fetch(<char *><void *>(<SimEnv>event[3]).node - 32, 2)  # its attributes hang before its header
+            fetch(<void *>(<SimEnv>event[3]).process, 2)
+            fetch_referents(event[5])
+        elif stage == 1:
+            fetch(<void *>(<SimEnv>home).process, 1)
+            fetch_attributes(<void *>(<SimEnv>event[3]).node)
+        elif stage == 2:
+            fetch_referents(<void *>(<SimEnv>event[3]).node)
+    elif stage == 0:
+        fetch(home, 2)
+        fetch(<void *>(<Task>caller).coroutine, 5)
+        fetch(<void *>(<Task>caller).caller, 2)
+        fetch(<void *>(<Task>caller).guard, 1)
+    elif stage == 1:
+        fetch(<void *>(<SimEnv>home).process, 2)
+        fetch(<void *>(<SimEnv>home).serving, 1)
+        fetch_referents(<void *>(<Task>caller).coroutine)
+    else:  # a caller often calls the same peer again
+        peer = <void *>(<SimEnv>home).process.latest_target
+        if stage == 2:
+            fetch(peer, 3)
+        elif peer != <void *>None:
+            fetch(<void *>(<SimProcess>peer)._envs, 2)
 
 
 cdef long long _size(

@@ -26,9 +26,9 @@ HERE = Path(__file__).parent
 
 LOCALS = {
     "Links.delay": "delay=int arrival=int last=int",
-    "PlainEnv.call": "target=SimEnv deadline=int",
+    "PlainEnv.call": "target=SimEnv deadline=int token=int",
     "PlainEnv.send": "target=SimEnv reference=Reference method=Method",
-    "PlainEnv.give": "back=SimEnv",
+    "PlainEnv.give": "back=SimEnv arrival=int",
     "LinkEnv.call": "target=SimEnv token=int deadline=int depth=int operation=int size=int time=int "
     "arrivals=tuple",
     "LinkEnv.send": "target=SimEnv reference=Reference method=Method depth=int operation=int size=int "
@@ -36,10 +36,19 @@ LOCALS = {
     "LinkEnv.give": "back=SimEnv operation=int size=int time=int arrivals=tuple",
     "SimEnv.answer": "method=Method",
     "SimEnv._settle": "bucket=dict",
-    "SimProcess.unsynced": "env=SimEnv",
+    "unsynced": "process=SimProcess env=SimEnv",
     "Kernel.boot": "process=SimProcess env=SimEnv",
     "Until.suspend": "task=Task kernel=Nodes",
-    "on_deadline": "event=tuple caller=Task method=Method",
+    "Kernel.crash": "process=SimProcess env=SimEnv fresh=SimEnv task=Task",
+    "Links.travel": "loss=cython.double duplicate=cython.double reorder=cython.double extra=int arrival=int",
+    "Links.carry": "sent=int",
+    "Nodes.guard": "bucket=dict",
+    "Host.occupy": "end=int",
+    "SimEnv.sleep": "seconds=cython.double delay=int",
+    "SimEnv.start_timer": "delay=int",
+    "Env.spawn": "task=Task",
+    "settle": "me=Task child=Task",
+    "apply": "state=dict",
     "on_timer": "event=tuple env=SimEnv timer=Timer",
     "on_wake": "event=tuple env=SimEnv task=Task",
     "on_function": "event=tuple env=SimEnv",
@@ -115,6 +124,8 @@ class Typed(ast.NodeTransformer):
             return None
         self.generic_visit(node)
         node.decorator_list = [d for d in node.decorator_list if ast.unparse(d) != "abc.abstractmethod"]
+        if ast.unparse(node.body[-1]) == "return (yield self)":  # an object costs less than a generator
+            node.body[-1] = ast.Return(expression("awaiting(self)"))
         local = LOCALS.get(self.within + node.name, "")
         if "address(ended)" in ast.unparse(node):
             local += " ended=cython.bint"
@@ -161,7 +172,8 @@ def joined(unit: str) -> str:
     typed = Typed(types, UNITS[unit])
     trees = [ast.parse((SOURCE / f"{module.replace('.', '/')}.py").read_text()) for module in UNITS[unit]]
     first = "import cython\nfrom polyarch._fast import call\n"
-    return "\n\n".join([first, *(ast.unparse(typed.visit(tree)) for tree in trees)])
+    last = "foresee_with(foresee)" if unit == "_sim" else ""
+    return "\n\n".join([first, *(ast.unparse(typed.visit(tree)) for tree in trees), last])
 
 
 def find_compiler() -> list[str]:
@@ -196,6 +208,7 @@ def compile_with(compiler: list[str]) -> None:
         "-O2",
         "-ffp-contract=off",
         "-fPIC",
+        "-fno-plt",
         "-shared",
         "-g0",
         "-DNDEBUG",

@@ -34,7 +34,9 @@ def declared() -> dict[str, set[str]]:
     for unit in compiled.UNITS:
         text = (TYPES / f"{unit}.pxd").read_text()
         for name, base, body in re.findall(r"^cdef class (\w+)\(?(\w*)\)?:\n((?:    .*\n|\n)*)", text, re.M):
-            names = re.findall(r"^    cdef (?:public )?(?:(?:unsigned )?long long|\w+) (.*)", body, re.M)
+            names = re.findall(
+                r"^    cdef (?:public |readonly )?(?:(?:unsigned )?long long|\w+) (.*)", body, re.M
+            )
             found[name] = {*re.findall(r"\w+", " ".join(names)), *found.get(base, ())}
     return found
 
@@ -43,13 +45,6 @@ def assigned(node: ast.ClassDef) -> set[str]:
     """What a class assigns to ``self``."""
     stored = [n for n in ast.walk(node) if isinstance(n, ast.Attribute) and isinstance(n.ctx, ast.Store)]
     return {n.attr for n in stored if ast.unparse(n.value) == "self"}
-
-
-def defaults(node: ast.ClassDef) -> set[str]:
-    """The attributes that have a value in the class itself."""
-    given = [part for part in node.body if isinstance(part, ast.Assign | ast.AnnAssign) and part.value]
-    names = [n for part in given for n in ast.walk(part) if isinstance(n, ast.Name)]
-    return {name.id for name in names if isinstance(name.ctx, ast.Store)}
 
 
 def test_every_attribute_has_a_type() -> None:
@@ -61,8 +56,6 @@ def test_every_attribute_has_a_type() -> None:
             if isinstance(node, ast.ClassDef) and node.name in types and node.name not in in_c:
                 seen.add(node.name)
                 unknown = assigned(node) - types[node.name]
-                if "__dict__" in types[node.name]:  # it holds the rare exceptions to defaults of the class
-                    unknown -= defaults(node)
                 assert not unknown, f"compiled/*.pxd does not declare {unknown} of {node.name} in {module}"
     assert seen == types.keys()
 
@@ -132,6 +125,7 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
     from polyarch import _fast
 
     def happened(queue: Any) -> list[tuple[int, ...]]:
+        queue.large = seed % 2 == 1
         random, log, numbers = Random(seed), [], itertools.count()
 
         def schedule(most: int) -> None:
@@ -145,7 +139,7 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
             if random.chance(0.01):
                 queue.hasten((happen, 1 << 20))
 
-        for _ in range(random.choice((1, 40, 400))):
+        for _ in range(random.choice((1, 40, 400, 6_000))):
             schedule(1_000_000)
         while queue.proceed(100):
             if queue.now > 10**9 and not random.below(10):  # as when a simulation is closed, and goes on
@@ -155,6 +149,27 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
         return log
 
     assert happened(_fast.Queue()) == happened(in_python("runtimes.sim.agenda").Queue())
+
+
+@compiled_kernel
+def test_a_debugger_does_not_change_a_trace() -> None:
+    """While it traces, Python 3.11 resumes awaitables as later versions always do."""
+    script = HASHES.format(names=("raft",))
+    traced = script.replace("for name in", "import sys; sys.settrace(lambda *_: None)\nfor name in")
+    plain, debugged = (subprocess.check_output([sys.executable, "-c", text]) for text in (script, traced))
+    assert plain == debugged
+
+
+@pytest.mark.parametrize("seed", [0, 1, 2**64 - 1])
+def test_words_that_are_computed_in_advance_are_those_of_splitmix(seed: int) -> None:
+    module = in_python("core.randomness")
+    batched, in_use = module.Random(seed), Random(seed)
+    state = batched._state
+    for _ in range(200):
+        state = (state + 0x9E3779B97F4A7C15) % 2**64
+        assert batched.bits64() == in_use.bits64() == module._mix(state)
+        assert batched._state == state
+        assert batched.fork("a").random() == in_use.fork("a").random()
 
 
 values = st.recursive(

@@ -21,7 +21,7 @@ SUFFIX = EXTENSION_SUFFIXES[0]
 
 UNITS = {
     "_fast": (),
-    "_core": ("core.randomness", "core.messages", "core.tasks", "core.env", "core.journal"),
+    "_core": ("core.randomness", "core.messages", "core.tasks", "core.disk", "core.env", "core.journal"),
     "_sim": (
         "runtimes.sim.events",
         "runtimes.sim.agenda",

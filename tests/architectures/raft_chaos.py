@@ -84,7 +84,7 @@ class World:
         """Let a clock run faster or slower from now on, without a jump."""
         process = self.session.kernel.processes[name]
         now = self.session.kernel.now * 1e-9
-        offset = now * (process.drift - drift) + process.offset
+        offset = now * (process.spec.drift - drift) + process.spec.offset
         await self.x.control.skew(name, offset=offset, drift=drift)
 
     def others(self, *names: str) -> list[str]:

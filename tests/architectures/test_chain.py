@@ -144,7 +144,7 @@ def test_a_server_that_is_about_to_be_removed_gets_no_new_lease() -> None:
 
     async def experiment(x: Experimenter) -> Any:
         await x.client.put("a", "old")
-        session.kernel.processes["master-0"].flush_ns = 200_000_000
+        session.kernel.processes["master-0"].change(flush_ns=200_000_000)
         master = session.kernel.directory["master-0"].node
         rule = await x.control.disturb([TAIL], ["master-0"], loss=1.0)
         while not master.changing:

@@ -165,7 +165,7 @@ def test_a_ballot_is_on_disk_before_anybody_hears_of_it() -> None:
             def look() -> set[str]:
                 return {found.partition(":")[0] for found in architecture.invariants(nodes_of(session), seen)}
 
-            session.kernel.processes["server-0"].flush_ns = 200_000_000
+            session.kernel.processes["server-0"].change(flush_ns=200_000_000)
             for i, (early, late) in enumerate([((), ("server-2",)), (("server-1",), ())]):
                 node = nodes_of(session)["server-0"]
                 for lost in early:

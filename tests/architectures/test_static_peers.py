@@ -91,7 +91,7 @@ def test_every_peer_knows_all_others_and_says_nothing_unasked() -> None:
 
 def test_peers_of_one_role_are_spread_over_all_regions() -> None:
     session = SimSession(StaticPeers(nodes=20), network=Network(latency=Regional()))
-    regions = [session.kernel.processes[f"peer-{i}"].region for i in range(20)]
+    regions = [session.kernel.processes[f"peer-{i}"].spec.region for i in range(20)]
     assert regions == [*range(10), *range(10)]
 
 

@@ -61,7 +61,7 @@ def test_a_slow_machine_is_as_fast_as_before_when_all_is_healed() -> None:
 
     def watch(session: SimSession) -> None:
         machine = session.kernel.processes["server-0"]
-        session.kernel.observer = lambda *_: speeds.append((machine.flush_ns, machine.cost_ns))
+        session.kernel.observer = lambda *_: speeds.append((machine.spec.flush_ns, machine.spec.cost_ns))
 
     assert perform(draw(setting, 0), watch=watch).violations == []
     assert speeds[0] == speeds[-1] != (100_000_000, 100_000_000) in speeds

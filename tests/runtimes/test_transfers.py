@@ -122,6 +122,9 @@ class _Host:
     def __init__(self, up: Any, down: Any) -> None:
         self.uplink, self.downlink = up, down
 
+    def usage(self) -> _Host:
+        return self
+
 
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("oscillating", [False, True])

@@ -27,9 +27,9 @@ log to (``int``)."""
 def apply(state: State, changes: Sequence[Change]) -> None:
     """Apply changes in order."""
     for name, change in changes:
-        if isinstance(change, bytes):
+        if type(change) is bytes:
             state[name] = change
-        elif isinstance(change, list):
+        elif type(change) is list:
             state.setdefault(name, []).extend(change)
         else:
             del state.setdefault(name, [])[change:]
@@ -52,30 +52,24 @@ class Journal(Disk):
         """Make changes durable, then call ``done``, with a failure if they may not be durable."""
 
     def put(self, name: str, value: Any) -> None:
-        self._change(name, encode(value))
+        self._state[name] = data = encode(value)
+        self._journal.append((name, data))
 
     def append(self, name: str, *values: Any) -> None:
-        self._change(name, [encode(value) for value in values])
+        entries = [*map(encode, values)]
+        self._state.setdefault(name, []).extend(entries)
+        self._journal.append((name, entries))
 
     def truncate(self, name: str, length: int) -> None:
-        self._change(name, length)
-
-    def _change(self, name: str, change: Any) -> None:
-        apply(self._state, ((name, change),))
-        self._journal.append((name, change))
+        del self._state.setdefault(name, [])[length:]
+        self._journal.append((name, length))
 
     def get(self, name: str, of: type[T], default: T) -> T:
         data = self._state.get(name)
         return default if data is None else msgspec.msgpack.decode(data, type=of)
 
     def entries(self, name: str, of: type[T]) -> list[T]:
-        decoder = msgspec.msgpack.Decoder(of)
-        return [decoder.decode(data) for data in self._state.get(name, ())]
-
-    @property
-    def unsynced(self) -> bool:
-        """Whether there are writes that a crash would lose."""
-        return bool(self._journal)
+        return [*map(msgspec.msgpack.Decoder(of).decode, self._state.get(name, ()))]
 
     def sync(self) -> Suspension:
         return _Sync(self)

@@ -126,23 +126,15 @@ class Method:
         "is_async",
         "is_oneway",
         "name",
+        "owner",
         "parameters",
         "result_shape",
         "shape",
-        "siblings",
         "timeout_ns",
     )
 
-    def __init__(
-        self,
-        owner: type,
-        name: str,
-        mark: _Mark,
-        function: Callable[..., Any],
-        siblings: dict[str, Method],
-    ) -> None:
-        self.siblings = siblings
-        """All messages of the class, by name; a node with this same dict has this same method."""
+    def __init__(self, owner: type, name: str, mark: _Mark, function: Callable[..., Any]) -> None:
+        self.owner = owner
         self.name = name
         self.function = function
         self.is_oneway = mark.kind == "oneway"
@@ -199,7 +191,7 @@ class Schema:
             mark = mark_of(owner, name)
             if mark is not None and name not in getattr(owner, "withheld", ()):
                 function = inspect.getattr_static(owner, name)
-                self.methods[name] = Method(owner, name, mark, function, self.methods)
+                self.methods[name] = Method(owner, name, mark, function)
         stubs = {name: _stub(method) for name, method in self.methods.items()}
         body = {"__slots__": (), **stubs, "_schema": self}
         self.reference = type(f"{self.name}Reference", (Reference,), body)
@@ -338,8 +330,13 @@ def _stub(method: Method) -> Callable[..., Any]:
     if method.is_oneway:
         exec(f"{head}    reference._env.send(reference, METHOD, ({names}))\n", scope)
         return typing.cast("Callable[..., Any]", scope[method.name])
-    exec(f"{head}    return call(reference, METHOD, ({names}))\n", scope)
-    stub = scope[method.name]
+    # CPython resumes a generator faster than an awaitable written in C, except in version 3.11.
+    if inspect.isgeneratorfunction(call) or sys.version_info >= (3, 12):
+        exec(f"{head}    return (yield reference, METHOD, ({names}))\n", scope)
+        stub = types.coroutine(scope[method.name])
+    else:
+        exec(f"{head}    return call(reference, METHOD, ({names}))\n", scope)
+        stub = scope[method.name]
     stub.__doc__ = method.doc
     return typing.cast("Callable[..., Any]", stub)
 

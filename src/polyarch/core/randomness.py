@@ -10,8 +10,10 @@ fixed.
 from __future__ import annotations
 
 import math
+import sys
+from array import array
 from collections.abc import MutableSequence, Sequence
-from typing import TypeVar
+from typing import Any, TypeVar
 from zlib import crc32
 
 T = TypeVar("T")
@@ -26,35 +28,67 @@ def _mix(z: int) -> int:
     return z ^ (z >> 31)
 
 
-class Random:
+class SplitMix:
+    """The generator.  Each word depends only on a counter, so a busy stream computes many at once, in the
+    lanes of one long integer: in Python that is several times as fast."""
+
+    __slots__ = ("_ahead", "_counter", "_singles")
+
+    _LANES = 64  # of 128 bits, which leaves room for a product; the lowest has the last word
+    _ONES = sum(1 << 128 * lane for lane in range(_LANES))
+    _STEPS = sum(step * _GAMMA << 128 * lane for lane, step in enumerate(range(_LANES, 0, -1)))
+    _MASKS = _MASK * _ONES
+
+    def __init__(self, state: int) -> None:
+        self._counter = state
+        self._ahead: Any = ()
+        """Words that were computed in advance, the next one last."""
+        self._singles = 16
+        """Words that are still computed one by one, so that quiet nodes need no memory for more."""
+
+    @property
+    def _state(self) -> int:
+        return (self._counter - len(self._ahead) * _GAMMA) & _MASK
+
+    def bits64(self) -> int:
+        """A uniform integer of 64 bits."""
+        return self._ahead.pop() if self._ahead else self._compute()  # type: ignore[no-any-return]
+
+    def random(self) -> float:
+        """Uniform in [0, 1)."""
+        return 2.0**-53 * ((self._ahead.pop() if self._ahead else self._compute()) >> 11)
+
+    def _compute(self) -> int:
+        if self._singles:
+            self._singles -= 1
+            self._counter = (self._counter + _GAMMA) & _MASK
+            return _mix(self._counter)
+        masks = self._MASKS
+        z = (self._counter * self._ONES + self._STEPS) & masks
+        self._counter = z & _MASK
+        z = ((z ^ (z >> 30)) & masks) * 0xBF58476D1CE4E5B9 & masks
+        z = ((z ^ (z >> 27)) & masks) * 0x94D049BB133111EB & masks
+        self._ahead = words = array("Q", (z ^ (z >> 31)).to_bytes(16 * self._LANES, "little"))[::2]
+        if sys.byteorder == "big":
+            words.byteswap()
+        return words.pop()
+
+
+class Random(SplitMix):
     """A deterministic stream of draws from one seed."""
 
-    __slots__ = ("_state",)
+    __slots__ = ()
 
     def __init__(self, seed: int) -> None:
-        self._state = _mix((seed + _GAMMA) & _MASK)
+        SplitMix.__init__(self, _mix((seed + _GAMMA) & _MASK))
 
     def fork(self, label: str) -> Random:
         """An independent stream for ``label``; does not advance this one."""
         return Random(_mix(self._state ^ (crc32(label.encode()) * 0x100000001 & _MASK)))
 
-    def bits64(self) -> int:
-        """A uniform integer of 64 bits."""
-        self._state = state = (self._state + _GAMMA) & _MASK
-        return _mix(state)
-
     def bytes(self, size: int) -> bytes:
         """``size`` uniform bytes."""
         return b"".join(self.bits64().to_bytes(8, "big") for _ in range(-(-size // 8)))[:size]
-
-    def random(self) -> float:
-        """Uniform in [0, 1)."""
-        self._state = z = (
-            self._state + _GAMMA
-        ) & _MASK  # bits64 inlined, because simulations call this often
-        z = ((z ^ (z >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
-        z = ((z ^ (z >> 27)) * 0x94D049BB133111EB) & _MASK
-        return ((z ^ (z >> 31)) >> 11) * 2.0**-53
 
     def below(self, n: int) -> int:
         """A uniform integer in [0, n), for n >= 1 of any size."""
@@ -63,14 +97,9 @@ class Random:
         bits = n.bit_length()
         if bits <= 64:  # the usual case, inlined
             mask = (1 << bits) - 1
-            state = self._state
             while True:
-                state = z = (state + _GAMMA) & _MASK
-                z = ((z ^ (z >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
-                z = ((z ^ (z >> 27)) * 0x94D049BB133111EB) & _MASK
-                z = (z ^ (z >> 31)) & mask
+                z = self.bits64() & mask
                 if z < n:
-                    self._state = state
                     return z
         while True:  # rejection: exactly uniform
             word = 0

@@ -13,7 +13,8 @@ resumes a task, which runs on that event's stack up to its next await.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
+from collections.abc import Awaitable, Callable, Generator, Sequence
+from types import CoroutineType
 from typing import Any, Generic, TypeVar
 
 from polyarch.core.errors import Broken, Failure, Timeout, in_words
@@ -87,7 +88,7 @@ class Task:
                 reference, method, arguments = waiting
                 env.call(self, reference, method, arguments)
             else:
-                self._wait(waiting)
+                self.follow(waiting)
 
     def throw(self, error: BaseException) -> None:
         """Raise ``error`` in the coroutine, at its await."""
@@ -106,12 +107,6 @@ class Task:
 
     def follow(self, waiting: Any) -> None:
         """Wait for the object that the coroutine yielded."""
-        if type(waiting) is tuple:
-            self.env.call(self, *waiting)
-        else:
-            self._wait(waiting)
-
-    def _wait(self, waiting: Any) -> None:
         while type(waiting) is _Self:  # in a loop: a thousand awaits may return without waiting
             try:
                 waiting = self.coroutine.send(self)
@@ -120,7 +115,8 @@ class Task:
             except Exception as error:
                 return self.fail(error)
         if type(waiting) is tuple:
-            self.env.call(self, *waiting)
+            reference, method, arguments = waiting
+            self.env.call(self, reference, method, arguments)
         elif isinstance(waiting, Suspension):
             waiting.suspend(self)
         else:
@@ -262,8 +258,7 @@ class Future(Suspension, Generic[T]):
             self._waiting.append(wake)
 
     def __await__(self) -> Generator[Any, Any, T]:
-        value: T = yield self
-        return value
+        return (yield self)  # type: ignore[no-any-return]
 
     async def within(self, seconds: float) -> T:
         """The value, or ``Timeout`` after ``seconds``."""
@@ -326,9 +321,8 @@ async def _children(awaitables: Sequence[Awaitable[Any]]) -> tuple[Task, list[Ta
     if len(awaitables) == 1 and not inspect.isawaitable(awaitables[0]):
         raise TypeError("calls are given one by one, as in pa.gather(*calls)")
     me = await running_task()
-    return me, [
-        Task(me.env, a if isinstance(a, Coroutine) else _run(a), me.operation, me.depth) for a in awaitables
-    ]
+    coroutines = [a if type(a) is CoroutineType else _run(a) for a in awaitables]
+    return me, [Task(me.env, coroutine, me.operation, me.depth) for coroutine in coroutines]
 
 
 async def settle(*awaitables: Awaitable[T]) -> list[T | Failure]:
@@ -387,7 +381,7 @@ async def first(count: int, *awaitables: Awaitable[T]) -> list[T]:
         if enough.done:
             return
         if isinstance(child.error, Failure):
-            failures.append(child.error)
+            failures.append(child.error.with_traceback(None))  # as in ``settle``
             if len(children) - len(failures) < count:
                 enough.fail(child.error)
         else:

@@ -25,6 +25,7 @@ from polyarch.runtimes.base import EXPERIMENTER, Experimenter, describe_bug, giv
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.network import Network
+from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
@@ -34,7 +35,7 @@ _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
 )
 _STEP = 0.1  # seconds between two checks of the invariants
-_GLANCE = 0.002  # seconds between two checks of the condition that a fault waits for
+_GLANCE = ns(0.002)  # between two checks of the condition that a fault waits for
 _WAIT = 1.0  # maximum seconds that a fault waits for its condition
 
 
@@ -187,7 +188,7 @@ class _Performance:
         self.has_invariants = kind.invariants is not Architecture.invariants
         self.processes = [session.kernel.processes[p.name] for p in session.system.processes()]
         self._running: tuple[int, dict[str, Any]] = (-1, {})
-        self._awaited: list[tuple[Callable[[], bool], int, Future[Any]]] = []
+        self._awaited: list[tuple[Callable[[], object], int, Future[Any]]] = []
         """The conditions that faults wait for, with their time limits."""
 
     async def experiment(self, x: Experimenter) -> Any:
@@ -200,14 +201,14 @@ class _Performance:
         end = begin + schedule.duration
         faults = [x.spawn(self._do(i, fault, begin, end)) for i, fault in enumerate(schedule.faults)]
         scripts = [x.spawn(_ask(x, f"script-{i}" if i else "script", i)) for i in sorted(plan.visits)]
-        while x.now < end and not self.violations:
-            await x.sleep(max(1e-6, min(_STEP, end - x.now)))  # at least one tick of the clock
+        while (left := end - x.now) > 0.0 and not self.violations:
+            await x.sleep(_STEP if left > _STEP else max(1e-6, left))  # at least one tick of the clock
             self.look()
         if self.violations:
             return None
         await settle(*faults)
         await control.heal()
-        for process in self.session.system.processes():
+        for process in self.processes:
             await control.resume(process.name)
             await control.restart(process.name)
             await control.skew(process.name)
@@ -266,7 +267,7 @@ class _Performance:
         until = min(end, x.now + _WAIT)
         when, _, lag = fault.text.rpartition("+")
         if when.startswith(ONCE_UNSYNCED):
-            await self._once(lambda: bool(self._unsynced()), until)
+            await self._once(self._unsynced, until)
         else:
             not_these = [None, leader(self.nodes()) if when.startswith(ONCE_ANOTHER_LEADS) else None]
             await self._once(lambda: leader(self.nodes()) not in not_these, until)
@@ -275,7 +276,7 @@ class _Performance:
         length = None if fault.end is None else start + fault.end - fault.start
         return msgspec.structs.replace(fault, start=start, end=length, text="")
 
-    async def _once(self, so: Callable[[], bool], until: float) -> None:
+    async def _once(self, so: Callable[[], object], until: float) -> None:
         """Wait until a condition holds, up to a time limit."""
         if not so():
             self._awaited.append((so, ns(until), found := self.x.future()))
@@ -286,22 +287,23 @@ class _Performance:
     def _glance(self, event: tuple[Any, ...]) -> None:
         """Check the conditions that faults wait for.  This is an event of the kernel, and is scheduled only
         after another event."""
-        kernel, step = self.session.kernel, ns(_GLANCE)
+        kernel = self.session.kernel
+        now = kernel.now
         for wait in self._awaited[:]:
             so, last, found = wait
-            if kernel.now >= last or so():
+            if now >= last or so():
                 self._awaited.remove(wait)
                 found.set(None)
         if self._awaited:
-            steps = max(1, -(-(kernel.next - kernel.now) // step))
-            kernel.schedule(kernel.now + step * steps, event)
+            steps = -((now - kernel.next) // _GLANCE) or 1
+            kernel.schedule(now + _GLANCE * steps, event)
 
     async def _drift(self, fault: Fault, begin: float, end: float) -> None:
         """Make clocks run faster or slower for a while; they are corrected when the load is over, not
         before."""
         x, kernel = self.x, self.session.kernel
         for name in fault.sources:
-            clock, now = kernel.processes[name], kernel.now * 1e-9
+            clock, now = kernel.processes[name].spec, kernel.now * 1e-9
             offset = now * (clock.drift - fault.amount) + clock.offset
             await x.control.skew(name, offset=offset, drift=fault.amount)
         await self._over(fault, begin, end)
@@ -312,12 +314,12 @@ class _Performance:
         """Make flushes, or messages, slow on a machine."""
         what = "flush_ns" if fault.kind == "slow_disk" else "cost_ns"
         machines = [self.session.kernel.processes[name] for name in fault.sources]
-        usual = [getattr(machine, what) for machine in machines]
+        usual = [getattr(machine.spec, what) for machine in machines]
         for machine in machines:
-            setattr(machine, what, ns(fault.amount))
+            machine.change(**{what: ns(fault.amount)})
         await self._over(fault, begin, end)
         for machine, before in zip(machines, usual):
-            setattr(machine, what, before)
+            machine.change(**{what: before})
 
     async def _over(self, fault: Fault, begin: float, end: float) -> None:
         until = end if fault.end is None else min(end, begin + fault.end)
@@ -331,8 +333,8 @@ class _Performance:
             self._home(self.architecture.leader(self.nodes()))
             or names[(self.schedule.seed + len(fault.text)) % len(names)]
         )
-        unsynced = self._unsynced() or names
-        loses = unsynced[(self.schedule.seed + self.session.kernel.now) % len(unsynced)]
+        exposed = self._unsynced() or names
+        loses = exposed[(self.schedule.seed + self.session.kernel.now) % len(exposed)]
         meant = {UNSYNCED: [loses], LEADER: [chosen], OTHERS: [name for name in names if name != chosen]}
         sources = tuple(dict.fromkeys(name for s in fault.sources for name in meant.get(s, [s])))
         targets = tuple(t for t in fault.targets if t not in sources)
@@ -344,7 +346,7 @@ class _Performance:
 
     def _unsynced(self) -> list[str]:
         """The processes that would lose data in a crash; if one of them leads, only that one."""
-        names = [process.name for process in self.processes if process.unsynced]
+        names = unsynced(self.processes)
         if names and type(self.architecture).leader is not Architecture.leader:
             leads = self._home(self.architecture.leader(self.nodes()))
             return [leads] if leads in names else []

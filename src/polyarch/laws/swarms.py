@@ -147,7 +147,9 @@ async def utilisation(x: Experimenter, session: Any) -> dict[str, float]:
     shares = []
     for _ in range(40):
         await x.sleep(1.0)
-        links = [env.process.uplink for a, env in session.kernel.directory.items() if a.startswith("peer-")]
+        links = [
+            env.process.usage().uplink for a, env in session.kernel.directory.items() if a.startswith("peer-")
+        ]
         shares.append(sum(t.rate for link in links for t in link.transfers) * 1e9 / len(links) / MB)
     return {"utilisation": fmean(shares)}
 

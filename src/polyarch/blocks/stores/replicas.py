@@ -111,9 +111,9 @@ class StateMachine:
             return None  # the client no longer waits for it
         if command.sequence not in session.results:
             session.results[command.sequence] = self.execute(command)
-            for sequence in range(session.oldest, command.oldest):
-                session.results.pop(sequence, None)
-            session.oldest = max(session.oldest, command.oldest)
+            while session.oldest < command.oldest:
+                session.results.pop(session.oldest, None)
+                session.oldest += 1
         return session.results[command.sequence]
 
     def answer(self, command: Command | None, waiting: Future[Any] | None) -> None:
@@ -225,13 +225,14 @@ class LeaderClient(KeyValue):
         """Send to the presumed leader until it answers or the time limit is reached. Giving up is a Timeout
         if any attempt may have had an effect, otherwise a refusal. ``whom``: the attribute with the presumed
         address, for clients that send different requests to different servers."""
-        give_up = self.now + self.patience
+        now = self.now
+        give_up = now + self.patience
         doubt: Timeout | None = None
         pauses = backoff()
         while True:
             server, hint = getattr(self, whom), ""
             try:
-                return await send(self.at(server, Replica, timeout=min(self.attempt, give_up - self.now)))
+                return await send(self.at(server, Replica, timeout=min(self.attempt, give_up - now)))
             except NotLeader as refusal:
                 failure: Refused | Timeout = refusal
                 hint = refusal.detail
@@ -241,11 +242,12 @@ class LeaderClient(KeyValue):
                 raise doubt or refusal from None
             except Timeout as timeout:
                 failure = doubt = timeout
+            failure.__traceback__ = None  # it refers to this frame, and simulations do not collect cycles
             if server == getattr(self, whom):  # no other request has replaced it
                 setattr(self, whom, hint or self.random.choice(self.servers))
             if hint in ("", server):
                 await self.sleep(next(pauses))
-            if self.now >= give_up:
+            if (now := self.now) >= give_up:
                 raise doubt or failure
 
 

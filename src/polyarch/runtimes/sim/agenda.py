@@ -9,8 +9,8 @@ from __future__ import annotations
 import contextlib
 import gc
 import heapq
+import struct
 import sys
-from array import array
 from collections.abc import Callable, Iterator
 from typing import Any
 from zlib import crc32
@@ -46,9 +46,11 @@ class Queue:
         self.now = 0
         self.events = 0
         """Number of processed events."""
+        self.large = False
+        """Whether the simulation exceeds the processor's cache; the compiled queue then prefetches."""
         self._times: list[int] = []
-        self._at: dict[int, tuple[Any, ...] | list[tuple[Any, ...]]] = {}
-        """The event or events at each time."""
+        self._at: dict[int, Any] = {}
+        """The event, or the list of events, at each time."""
         self._present: list[tuple[Any, ...]] = []
         """The remaining events of the current time, last first."""
         self.wrap: Callable[[tuple[Any, ...]], tuple[Any, ...]] | None = None
@@ -63,7 +65,7 @@ class Queue:
         if known is None:
             at[time] = event
             heapq.heappush(self._times, time)
-        elif isinstance(known, list):
+        elif type(known) is list:
             known.append(event)
         else:
             at[time] = [known, event]
@@ -89,7 +91,7 @@ class Queue:
                 elif times:
                     self.now = now = pop(times)
                     due = take(now)
-                    if isinstance(due, list):
+                    if type(due) is list:
                         due.reverse()  # taken from the end, so that each one is freed after it was processed
                         present += due
                         event = next_present()
@@ -118,9 +120,7 @@ class Trace(list[int]):
 
     def hashed(self, more: bytes = b"") -> int:
         """The fingerprint of all entries so far, and of ``more``."""
-        packed = array("q", self)  # in bulk: at a fifth of the cost of packing each event
-        if sys.byteorder == "big":
-            packed.byteswap()
+        packed = struct.Struct(f"<{len(self)}q").pack(*self)  # in bulk, which is five times as fast
         self.clear()
         self.crc = crc32(more, crc32(packed, self.crc))
         return self.crc

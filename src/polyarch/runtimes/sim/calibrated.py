@@ -14,6 +14,7 @@ from typing import Any
 from polyarch.core.records import Record
 from polyarch.runtimes.base import Use
 from polyarch.runtimes.sim.agenda import Agenda, ns
+from polyarch.runtimes.sim.host import Spec
 from polyarch.runtimes.sim.nodes import SimProcess
 
 
@@ -66,13 +67,11 @@ class CalibratedProcess(SimProcess):
 
     __slots__ = ("events", "machine", "parallel", "switch_ns", "wake_ns", "wakes", "work")
 
-    def __init__(
-        self, agenda: Agenda, name: str, role: str, *, machine: Machine, component: bool, **settings: Any
-    ) -> None:
-        costs = machine.costs(role)
-        super().__init__(agenda, name, role, **{**settings, "cost_ns": ns(costs.event)})
+    def __init__(self, agenda: Agenda, name: str, spec: Spec, *, machine: Machine, component: bool) -> None:
+        super().__init__(agenda, name, spec)
+        costs = machine.costs(self.role)
+        self.change(cost_ns=ns(costs.event), answer_ns=ns(costs.event))
         self.machine = machine
-        self.answer_ns = self.cost_ns
         self.wake_ns = ns(costs.wake)
         self.switch_ns = ns(costs.switch)
         self.work = costs.work
@@ -85,10 +84,11 @@ class CalibratedProcess(SimProcess):
         duration = round(duration * self.work)
         if self.parallel:
             return super().occupy(duration, idle=idle)
-        now, cores, busy, gap = self.agenda.now, self.when_free(), self.thread, 0
+        usage = self.usage()
+        now, cores, busy, gap = self.agenda.now, usage.free, usage.thread, 0
         self.events += 1
-        if now > self.turn:
-            self.turn = busy  # all of these events had arrived before the previous turn ended
+        if now > usage.turn:
+            usage.turn = busy  # all of these events had arrived before the previous turn ended
         if busy <= now:
             self.wakes += 1
             duration += self.wake_ns
@@ -97,19 +97,19 @@ class CalibratedProcess(SimProcess):
             busy += gap
             self.spend("blocked", gap)
         if idle:
-            self.thread = max(now, busy) + duration
+            usage.thread = max(now, busy) + duration
             self.spend("blocked", duration)
-            return self.thread
+            return usage.thread
         if busy > now and busy in cores:  # it continues on the same core
-            self.thread = end = busy + duration
+            usage.thread = end = busy + duration
             cores[cores.index(busy)] = end
             heapq.heapify(cores)
         else:
-            self.thread = end = max(now, cores[0], busy) + duration
+            usage.thread = end = max(now, cores[0], busy) + duration
             heapq.heapreplace(cores, end - gap)  # other processes compute in the meantime
         if busy <= now:
-            self.turn = end
-        self.busy_ns += duration
+            usage.turn = end
+        usage.busy_ns += duration
         return end
 
     def flush(self, env: Any, written: Callable[[], None]) -> None:
@@ -120,22 +120,17 @@ class CalibratedProcess(SimProcess):
 
         def write() -> None:
             computed = SimProcess.occupy(self, ns(machine.flush_work))
-            agenda.at(computed + max(0, self.flush_ns - ns(machine.flush_work)), env, report)
+            agenda.at(computed + max(0, self.spec.flush_ns - ns(machine.flush_work)), env, report)
 
         def report() -> None:
-            agenda.at(self.occupy(self.cost_ns), env, written)
+            agenda.at(self.occupy(self.spec.cost_ns), env, written)
 
-        agenda.at(max(agenda.now, self.turn), env, write)
-
-    def forget(self) -> None:
-        """The process has died: cancel the work for its pending events."""
-        super().forget()
-        self.turn = self.thread = 0
+        agenda.at(max(agenda.now, self.usage().turn), env, write)
 
     def used(self) -> dict[str, Use]:
         """Includes the busy time of its single thread."""
         parts = super().used()
         if self.parallel:
             return parts
-        waited = (self.spent or {}).get("blocked", 0) * 1e-9
+        waited = self.usage().spent.get("blocked", 0) * 1e-9
         return {**parts, "thread": Use(parts["cores"].seconds + waited)}

@@ -19,8 +19,8 @@ def on_timer(event: tuple[Any, ...]) -> None:
     if timer.cancelled:
         return
     if env.up:
-        if env.process.answer_ns:
-            env.process.occupy(env.process.answer_ns)
+        if env.process.spec.answer_ns:
+            env.process.occupy(env.process.spec.answer_ns)
         env.fire(timer)
     else:
         env.kernel.held(env, event)
@@ -43,8 +43,8 @@ def on_wake(event: tuple[Any, ...]) -> None:
     """A sleep ends."""
     env, task = event[1], event[2]
     if env.up:
-        if env.process.answer_ns:
-            env.process.occupy(env.process.answer_ns)
+        if env.process.spec.answer_ns:
+            env.process.occupy(env.process.spec.answer_ns)
         task.resume(None)
     else:
         env.kernel.held(env, event)
@@ -63,8 +63,8 @@ def on_arrival(event: tuple[Any, ...]) -> None:
     """A request arrives at a host, where it waits for a core and occupies it."""
     env = event[3]
     process = env.process
-    if process.cost_ns and env.up and env.inbox is None and event[1].env.process is not process:
-        env.kernel.schedule(process.occupy(process.cost_ns), (on_request, *event[1:]))
+    if process.spec.cost_ns and env.up and env.inbox is None and event[1].env.process is not process:
+        env.kernel.schedule(process.occupy(process.spec.cost_ns), (on_request, *event[1:]))
     else:
         on_request(event)
 
@@ -85,7 +85,7 @@ def on_request(event: tuple[Any, ...]) -> None:
         trace += (kernel.now, env.number, method.code)
     env.current = task = None
     try:
-        if method.siblings is not env.methods:
+        if method.owner is not type(env.node):
             method = kernel.same_message(env, method)
         if kernel.detailed:
             env.current = task = Task(env, None, caller.operation, depth)
@@ -103,7 +103,9 @@ def on_request(event: tuple[Any, ...]) -> None:
                 task.caller = caller
                 task.caller_token = token
                 task.guard = (kernel.guard(caller, token, deadline, method), deadline, method)
-                kernel.serving[task] = None
+                if env.serving is None:
+                    env.serving = {}
+                env.serving[task] = None
                 if type(waiting) is tuple:
                     reference, method, arguments = waiting
                     env.call(task, reference, method, arguments)
@@ -130,7 +132,7 @@ def on_request(event: tuple[Any, ...]) -> None:
 def on_answer_arrival(event: tuple[Any, ...]) -> None:
     """An answer arrives at a host where answers take processor time: it waits for a core and occupies it."""
     env = event[1].env
-    env.kernel.schedule(env.process.occupy(env.process.answer_ns), (on_deep_answer, *event[1:]))
+    env.kernel.schedule(env.process.occupy(env.process.spec.answer_ns), (on_deep_answer, *event[1:]))
 
 
 def on_deep_answer(event: tuple[Any, ...]) -> None:
@@ -172,8 +174,8 @@ def on_answer(event: tuple[Any, ...]) -> None:
 
 
 def on_failure(event: tuple[Any, ...]) -> None:
-    """A failure arrives at the caller."""
-    caller, token, failure = event[1], event[2], event[3]
+    """A call fails.  The cause is a failure that arrives, or the method whose deadline has passed."""
+    caller, token, cause = event[1], event[2], event[3]
     if caller.token != token or caller.done:
         return
     env = caller.env
@@ -184,14 +186,15 @@ def on_failure(event: tuple[Any, ...]) -> None:
     if trace is not None:
         trace += (env.kernel.now, env.number, -token)
     caller.token = token + 1
-    caller.throw(failure_from_wire(failure.code, failure.detail, failure.definite))  # nodes share nothing
+    if event[0] is on_deadline:
+        caller.throw(Timeout(f"{cause.name} was not answered in time"))
+    else:
+        caller.throw(failure_from_wire(cause.code, cause.detail, cause.definite))  # nodes share nothing
 
 
 def on_deadline(event: tuple[Any, ...]) -> None:
     """A call's deadline is reached without an answer."""
-    caller, token, method = event[1], event[2], event[3]
-    if caller.token == token and not caller.done:
-        on_failure((on_failure, caller, token, Timeout(f"{method.name} was not answered in time")))
+    on_failure(event)
 
 
 def is_request(event: tuple[Any, ...]) -> bool:
@@ -203,8 +206,8 @@ def on_oneway_arrival(event: tuple[Any, ...]) -> None:
     """A one-way message arrives at a host, where it waits for a core and occupies it."""
     env = event[1]
     process = env.process
-    if process.cost_ns and env.up and env.inbox is None:
-        env.kernel.schedule(process.occupy(process.cost_ns), (on_oneway, *event[1:]))
+    if process.spec.cost_ns and env.up and env.inbox is None:
+        env.kernel.schedule(process.occupy(process.spec.cost_ns), (on_oneway, *event[1:]))
     else:
         on_oneway(event)
 
@@ -223,7 +226,7 @@ def on_oneway(event: tuple[Any, ...]) -> None:
     if trace is not None:
         trace += (kernel.now, env.number, method.code)
     try:
-        if method.siblings is not env.methods:
+        if method.owner is not type(env.node):
             method = kernel.same_message(env, method)
         arguments = method.check(arguments)
     except Refused as error:

@@ -2,140 +2,141 @@
 
 from __future__ import annotations
 
+import functools
 import heapq
 from collections.abc import Callable
 from typing import Any
 
-from polyarch.runtimes.base import EXPERIMENTER, Use
+from polyarch.runtimes.base import Use
 from polyarch.runtimes.sim.agenda import Agenda
 from polyarch.runtimes.sim.transfers import Link
 
 
-class Host:
-    """The machine of one simulated process, with ``cores``."""
+class Spec:
+    """The properties of a host.  Equal hosts share one, so it is never modified: see ``Host.change``."""
 
-    __slots__ = (
-        "__dict__",
-        "_arrivals",
-        "agenda",
-        "alone",
-        "answer_ns",
-        "beside",
-        "busy_ns",
-        "cost_ns",
-        "downlink",
-        "drift",
-        "free",
-        "latest_arrival",
-        "latest_target",
-        "name",
-        "offset",
-        "role",
-        "site",
-        "thread",
-        "turn",
-        "uplink",
-    )
-
-    # Class attributes: they are the same for nearly all hosts, and this saves memory in each of a million.
-    region = zone = 0
-    cores = 1
-    flush_ns = 1_000_000
-    """Duration of a disk flush."""
-    link_free = 0
-    """When the outgoing link will have sent all small messages."""
-    spent: dict[str, int] | None = None
-    """Busy time in ns of parts other than cores, in the few processes that have such parts."""
-    sharing: Sharing | None = None
-    """The scheduling of threads on the cores, if there are any threads."""
-
-    def __init__(
-        self,
-        agenda: Agenda,
-        name: str,
-        role: str,
-        *,
-        cores: int,
-        cost_ns: int,
-        flush_ns: int,
-        region: int,
-        zone: int,
-        up: float | None = None,
-        down: float | None = None,
-    ) -> None:
-        """``cost_ns``: core time for each message handled here; ``flush_ns``: duration of a disk flush;
-        ``up``, ``down``: outgoing and incoming bandwidth in bytes per second; None: unlimited."""
-        self.agenda = agenda
-        self.name = name
-        self.role = role
-        if region or zone:
-            self.region, self.zone = region, zone
-        if cores != self.cores:
-            self.cores = cores
-        if flush_ns != self.flush_ns:
-            self.flush_ns = flush_ns
-        self.cost_ns = cost_ns
-        self.answer_ns = 0
-        """Core time for each answer and timer, if it was measured."""
-        self.free: list[int] | None = None
-        """When each core becomes free, as a heap; None: all have always been free."""
-        self.busy_ns = 0
-        self.alone = True
+    def __init__(self, **values: Any) -> None:
+        self.values = dict(values)
+        self.role: str = values.pop("role", "")
+        self.region: int = values.pop("region", 0)
+        self.zone: int = values.pop("zone", 0)
+        self.site: str = values.pop("site", "")
+        """Processes that name the same site exchange messages without latency, and these are not counted."""
+        self.beside: bool = values.pop("beside", False)
+        """Whether it is not part of the system: its messages are neither disturbed nor counted."""
+        self.cores: int = values.pop("cores", 1)
+        self.alone: bool = values.pop("alone", True)
         """Whether no other process shares its cores."""
+        self.cost_ns: int = values.pop("cost_ns", 0)
+        """Core time for each message that is handled here."""
+        self.answer_ns: int = values.pop("answer_ns", 0)
+        """Core time for each answer and timer, if it was measured."""
+        self.flush_ns: int = values.pop("flush_ns", 0)
+        """Duration of a disk flush."""
+        self.page_cache: bool = values.pop("page_cache", False)
+        """Whether writes reach the kernel immediately, so that only a power failure loses unsynced ones."""
+        self.offset: float = values.pop("offset", 0.0)
+        """Seconds by which its clock is ahead of virtual time."""
+        self.drift: float = values.pop("drift", 1.0)
+        """Seconds that its clock counts per second of virtual time."""
+        if values:
+            raise TypeError(f"a host has no {', '.join(values)}")
+
+
+shared_spec = functools.lru_cache(1024)(Spec)
+
+
+class Usage:
+    """How busy the cores and links of a host are."""
+
+    __slots__ = ("busy_ns", "downlink", "free", "link_free", "sharing", "spent", "thread", "turn", "uplink")
+
+    def __init__(self, cores: int) -> None:
+        self.free = [0] * cores
+        """When each core becomes free, as a heap."""
+        self.busy_ns = 0
+        self.spent: dict[str, int] = {}
+        """Busy time in ns of parts other than cores."""
+        self.sharing: Sharing | None = None
+        """The scheduling of threads on the cores, if there are any threads."""
         self.turn = self.thread = 0
         """With measured costs: when the thread will have handled the events that it found at its last poll,
         and the time for events that have arrived since.  Messages are sent at the end of such a turn."""
-        self.beside = name == EXPERIMENTER
-        """Whether it is not part of the system: its messages are neither disturbed nor counted."""
-        self.site: Host = self
-        """Processes of the same site exchange messages without latency, and these are not counted."""
+        self.uplink: Link | None = None
+        self.downlink: Link | None = None
+        """None: its bandwidth is unlimited."""
+        self.link_free = 0
+        """When the outgoing link will have sent all small messages."""
+
+
+class Host:
+    """The machine of one simulated process.  There may be a million, so it holds little itself."""
+
+    __slots__ = ("_arrivals", "_usage", "agenda", "latest_arrival", "latest_target", "name", "spec")
+
+    def __init__(self, agenda: Agenda, name: str, spec: Spec) -> None:
+        self.agenda = agenda
+        self.name = name
+        self.spec = spec
+        self._usage: Usage | None = None
         self.latest_target: Host | None = None
         self.latest_arrival = 0
         """When the last message arrives, and at which host: links preserve the order."""
         self._arrivals: dict[Host, int] | None = None
         """The same for previous targets."""
-        self.uplink = None if up is None else Link(up)
-        self.downlink = None if down is None else Link(down)
-        self.offset = 0.0
-        """Seconds by which its clock is ahead of virtual time."""
-        self.drift = 1.0
-        """Seconds that its clock counts per second of virtual time."""
+
+    @property
+    def role(self) -> str:
+        return self.spec.role or self.name
+
+    @property
+    def busy_ns(self) -> int:
+        """The time for which its cores have been occupied."""
+        return 0 if self._usage is None else self._usage.busy_ns
+
+    def usage(self) -> Usage:
+        """Its usage, which is created on demand: most peers of an overlay never have any."""
+        if self._usage is None:
+            self._usage = Usage(self.spec.cores)
+        return self._usage
+
+    def change(self, **values: Any) -> None:
+        """Change fields of its ``Spec``, without affecting other hosts."""
+        self.spec = shared_spec(**(self.spec.values | values))
 
     def join(self, machine: Host) -> None:
         """Share the cores of another process's machine."""
-        if machine.sharing is None:
-            machine.sharing = Sharing(self.agenda, machine.cores)
-        self.cores, self.free, self.sharing = machine.cores, machine.when_free(), machine.sharing
-        self.alone = machine.alone = False
+        self.change(cores=machine.spec.cores, alone=False)
+        machine.change(alone=False)
+        own, shared = self.usage(), machine.usage()
+        if shared.sharing is None:
+            shared.sharing = Sharing(self.agenda, machine.spec.cores)
+        own.free, own.sharing = shared.free, shared.sharing
 
     def forget(self) -> None:
         """The process has died: cancel its remaining computations."""
-        if self.alone:
-            self.free = self.sharing = None
-        if self.spent is not None:
-            self.spent.pop("begun", None)  # its threads no longer exist
-
-    def when_free(self) -> list[int]:
-        """When each core becomes free, as a heap that can be modified."""
-        if self.free is None:
-            self.free = [0] * self.cores
-        return self.free
+        usage = self._usage
+        if usage is not None:
+            if self.spec.alone:
+                usage.free, usage.sharing = [0] * self.spec.cores, None
+            usage.turn = usage.thread = 0
+            usage.spent.pop("begun", None)  # its threads no longer exist
 
     def occupy(self, duration: int, *, idle: bool = False) -> int:
         """Occupy the first free core for ``duration``; returns the time at which that ends.  ``idle``: the
         core is occupied but idle, as in a blocking call."""
-        cores = self.free if self.free is not None else self.when_free()
-        end = max(self.agenda.now, cores[0]) + duration
-        heapq.heapreplace(cores, end)
+        usage = self.usage()
+        end = max(self.agenda.now, usage.free[0]) + duration
+        heapq.heapreplace(usage.free, end)
         if idle:
             self.spend("blocked", duration)
         else:
-            self.busy_ns += duration
+            usage.busy_ns += duration
         return end
 
     def flush(self, env: Any, written: Callable[[], None]) -> None:
         """Flush the disk, then call ``written`` if the node of ``env`` still runs."""
-        self.agenda.at(self.agenda.now + self.flush_ns, env, written)
+        self.agenda.at(self.agenda.now + self.spec.flush_ns, env, written)
 
     def reach(self, target: Host) -> int:
         """Begin to send to another process; returns when the last message to it arrives."""
@@ -146,7 +147,7 @@ class Host:
         if arrivals is None:
             arrivals = self._arrivals = {}
         size = len(arrivals)
-        if size >= 8 and not size & (size - 1):  # messages that have arrived no longer affect the order
+        if size >= 16 and not size & (size - 1):  # messages that have arrived no longer affect the order
             now = self.agenda.now
             arrivals = self._arrivals = {t: arrival for t, arrival in arrivals.items() if arrival > now}
         arrivals[before] = self.latest_arrival
@@ -154,24 +155,24 @@ class Host:
 
     def spend(self, part: str, duration: int) -> None:
         """Add to the busy time of a part other than a core, in ns."""
-        if self.spent is None:
-            self.spent = {}
-        self.spent[part] = self.spent.get(part, 0) + duration
+        spent = self.usage().spent
+        spent[part] = spent.get(part, 0) + duration
 
     def used(self) -> dict[str, Use]:
         """How long its parts have been busy until now."""
-        now, spent = self.agenda.now, self.spent or {}
+        usage = self._usage or Usage(self.spec.cores)
+        now, spent = self.agenda.now, usage.spent
         blocked = spent.get("blocked", 0)
         # Occupied time is counted in advance, so a part of it is still in the future.
         own = self.busy_ns + blocked
-        if self.alone:
-            own -= sum(max(0, free - now) for free in self.free or ())
+        if self.spec.alone:
+            own -= sum(max(0, free - now) for free in usage.free)
         computed = own * self.busy_ns / (self.busy_ns + blocked) if blocked else own
-        if self.sharing is not None and self.alone:
-            computed -= self.sharing.left()
-        parts = {"cores": Use(computed * 1e-9, self.cores)}
+        if usage.sharing is not None and self.spec.alone:
+            computed -= usage.sharing.left()
+        parts = {"cores": Use(computed * 1e-9, self.spec.cores)}
         if blocked:
-            parts["thread"] = Use(own * 1e-9, self.cores)
+            parts["thread"] = Use(own * 1e-9, self.spec.cores)
         if spent.get("begun") and "ended" not in spent:
             parts["threads"] = Use(spent.get("threads", 0) * 1e-9, spent["begun"])
         if "writer" in spent:
@@ -180,10 +181,11 @@ class Host:
 
     def share(self, duration: int, done: Callable[[], None]) -> None:
         """Let a thread compute on shared cores, then call ``done``."""
-        if self.sharing is None:
-            self.sharing = Sharing(self.agenda, self.cores)
-        self.busy_ns += duration
-        self.sharing.enter(duration, done)
+        usage = self.usage()
+        if usage.sharing is None:
+            usage.sharing = Sharing(self.agenda, self.spec.cores)
+        usage.busy_ns += duration
+        usage.sharing.enter(duration, done)
 
 
 class Sharing:

@@ -14,12 +14,14 @@ from typing import Any
 
 from polyarch.core import Broken, Failure, Node, Task
 from polyarch.core.node import bind
-from polyarch.runtimes.base import Rates, rates_of
+from polyarch.runtimes.base import EXPERIMENTER, Rates, rates_of
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.events import is_request
+from polyarch.runtimes.sim.host import shared_spec
 from polyarch.runtimes.sim.network import Network
 from polyarch.runtimes.sim.nodes import Nodes, SimEnv, SimProcess
 from polyarch.runtimes.sim.sending import LinkEnv, PlainEnv
+from polyarch.runtimes.sim.transfers import Link
 
 
 class Kernel(Nodes):
@@ -70,18 +72,20 @@ class Kernel(Nodes):
         creates the process."""
         cost_ns = self.handler_cost_ns if cost is None else ns(cost)
         link = rates_of(self.network.bandwidth, role or name, rates)
-        process = make(
-            self,
-            name,
-            role or name,
+        spec = shared_spec(
+            role=role,
             cores=cores,
             cost_ns=cost_ns,
             flush_ns=self.disk_sync_ns,
             region=region,
             zone=zone,
-            up=link.up,
-            down=link.down,
+            beside=name == EXPERIMENTER,
         )
+        process = make(self, name, spec)
+        if link.up is not None:
+            process.usage().uplink = Link(link.up)
+        if link.down is not None:
+            process.usage().downlink = Link(link.down)
         if name in self.processes:
             raise ValueError(f"two processes are called {name!r}")
         self.processes[name] = process
@@ -99,6 +103,7 @@ class Kernel(Nodes):
         """Start processes (by default all): create their nodes, then run every ``start``."""
         processes = [self.processes[name] for name in names or self.processes]
         self.lives += 1
+        self.large = len(self.directory) > 5_000
         for process in processes:
             process.up = True
             for env in process.envs:
@@ -136,18 +141,18 @@ class Kernel(Nodes):
         process = self.processes[name]
         if not process.up:
             return
-        waiting = [*(process.backlog or ()), *(event for env in process.envs for event in env.inbox or ())]
+        waiting = self.backlogs.pop(name, [])
         self.lives += 1
         process.up = process.paused = False
-        process.backlog = None
         if silent:
             self.silent.add(name)
         dead, process.envs = process.envs, ()
         for env in dead:
             env.up = False
+            waiting += env.inbox or ()
             fresh = self._env(self, process, env.address, env.declared, env.number)
             if env._disk is not None:
-                if process.page_cache and not power:
+                if process.spec.page_cache and not power:
                     env._disk.outlive(fresh)
                 else:
                     env._disk.crash(fresh, kept)
@@ -155,15 +160,14 @@ class Kernel(Nodes):
             fresh._random = env._random
             process.envs += (fresh,)
             self.directory[env.address] = fresh
-            for task in [t for t in self.serving if t.env is env]:
-                del self.serving[task]
+            for task in env.serving or ():
                 bucket, deadline, method = task.guard
                 if silent:
                     continue
                 broken = Broken(f"{env.address} died while it handled {method.name}")
                 bucket.pop(task.caller, None)
                 fresh.give(task.caller, task.caller_token, deadline, task.depth, False, broken, method)
-            env.node = None
+            env.node = env.serving = None
         for event in waiting:
             if is_request(event):
                 event[0](event)
@@ -188,7 +192,7 @@ class Kernel(Nodes):
         process = self.processes[name]
         if process.up and not process.paused:
             process.paused = True
-            process.backlog = []
+            self.backlogs[name] = []
             for env in process.envs:
                 env.up = False
 
@@ -199,6 +203,5 @@ class Kernel(Nodes):
             process.paused = False
             for env in process.envs:
                 env.up = True
-            backlog, process.backlog = process.backlog or [], None
-            for event in backlog:
+            for event in self.backlogs.pop(name):
                 self.schedule(self.now, event)

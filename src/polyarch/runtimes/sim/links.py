@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import log
 
 from polyarch.core.randomness import Random
 from polyarch.runtimes.base import PACKET, Rule
 from polyarch.runtimes.sim.agenda import Agenda, ns
 from polyarch.runtimes.sim.host import Host
-from polyarch.runtimes.sim.network import Network, Uniform
+from polyarch.runtimes.sim.network import Exponential, Network, Uniform
 from polyarch.runtimes.sim.transfers import Transfers
 
-_Disturbance = tuple[float, float, float, int, tuple[float, ...]] | None
+_Disturbance = tuple[float, float, float, int, tuple[float, ...]] | tuple[()]
 """The probabilities of loss, duplication and reordering of a message, its delay in ns, and the additional
-probabilities of losing an answer."""
+probabilities of losing an answer.  Empty if all are zero."""
 
 _MOST_WAYS = 10_000  # for which disturbances are cached
 
@@ -30,6 +31,8 @@ class Links(Agenda):
         """Large messages in transit, if links have limited bandwidth."""
         self.rules: list[Rule] = []
         """The active disturbances of the network (``disturb``)."""
+        self.muting = False
+        """Whether one of them loses answers only."""
         self._disturbed: dict[tuple[Host, Host], _Disturbance] = {}
         """Their effect on messages from one process to another, computed on demand."""
         self.messages = 0
@@ -45,10 +48,12 @@ class Links(Agenda):
         seconds = getattr(self.network.latency, "seconds", None)
         self.constant = -1 if seconds is None else ns(seconds)
         """The latency of all links if it is constant; otherwise -1."""
-        self._least = self._width = 0.0
-        if isinstance(self.network.latency, Uniform):  # a frequent case, inlined
+        self._least = self._width = self._mean = 0.0
+        if type(self.network.latency) is Uniform:  # frequent cases, inlined
             self._least = self.network.latency.low
             self._width = self.network.latency.high - self._least
+        elif type(self.network.latency) is Exponential:
+            self._least, self._mean = self.network.latency.least, self.network.latency.mean
         self._fifo = self.constant < 0 and not getattr(self.network.latency, "steady", False)
         self._calm = not (self.network.loss or self.network.duplicate or self.network.reorder)
         if not self.disturbable and not self._calm:
@@ -59,15 +64,16 @@ class Links(Agenda):
         TCP connection: a slow one delays those behind it."""
         if self._width:
             delay: int = round((self._least + self._width * self._chance.random()) * 1e9)
+        elif self._mean:
+            delay = round((self._least - self._mean * log(1.0 - self._chance.random())) * 1e9)
         else:
             delay = self._sample(source, target, self._chance)
         if self._fifo:
             arrival = self.now + delay
             last = source.latest_arrival if target is source.latest_target else source.reach(target)
             if arrival < last:
-                arrival = last
+                arrival, delay = last, last - self.now
             source.latest_arrival = arrival
-            return arrival - self.now
         return delay
 
     def carry(
@@ -79,14 +85,18 @@ class Links(Agenda):
         if operation:
             self.caused[0] += 1
             self.caused[1] += size
-        if source.beside or target.beside:
+        if source.spec.beside or target.spec.beside:
             return (self.now + (self.delay(source, target) if self.constant < 0 else self.constant),)
         self.messages += 1
         self.bytes += size
         self.by_method[method] = self.by_method.get(method, 0) + 1
-        sent, up, down = self.now, source.uplink, target.downlink
-        if source.thread > sent:
-            sent = source.turn if source.turn >= sent else source.thread
+        sent = self.now
+        if source._usage is None and target._usage is None:
+            return self.travel(source, target, sent)
+        usage = source.usage()
+        up, down = usage.uplink, target.usage().downlink
+        if usage.thread > sent:
+            sent = usage.turn if usage.turn >= sent else usage.thread
         if up is not None or down is not None:
             if bulk or size > PACKET:
                 return None
@@ -94,18 +104,18 @@ class Links(Agenda):
                 down.small += size
             if up is not None:
                 up.small += size
-                sent = source.link_free = max(sent, source.link_free) + round(size / up.rate * 1e9)
+                sent = usage.link_free = max(sent, usage.link_free) + round(size / up.rate * 1e9)
         return self.travel(source, target, sent)
 
     def travel(self, source: Host, target: Host, sent: int) -> tuple[int, ...]:
         """Send a message at a time; returns its arrival times."""
         delay = self.constant
-        disturbance = None if self._calm and not self.rules else self._disturbance(source, target)
-        if disturbance is None:
+        disturbance = () if self._calm and not self.rules else self._disturbance(source, target)
+        if not disturbance:
             return (sent + (self.delay(source, target) if delay < 0 else delay),)
         chance = self._chance
         loss, duplicate, reorder, extra, _ = disturbance
-        if loss and (loss >= 1 or chance.chance(loss)):
+        if loss and (loss >= 1.0 or chance.random() < loss):
             return ()
         if reorder and chance.chance(reorder):
             # Delayed by up to four times the latency, outside the order of its link.
@@ -119,7 +129,7 @@ class Links(Agenda):
     def mutes(self, source: Host, target: Host) -> bool:
         """Whether an answer is lost because of a rule for answers only."""
         disturbance = self._disturbance(source, target)
-        if disturbance is not None:
+        if disturbance:
             for probability in disturbance[4]:
                 if self._chance.chance(probability):
                     return True
@@ -128,23 +138,31 @@ class Links(Agenda):
     def disturb(self, rules: list[Rule]) -> None:
         """Replace all disturbance rules."""
         self.rules = rules
+        self.muting = any(rule.mute for rule in rules)
         self._disturbed = {}
 
     def _disturbance(self, source: Host, target: Host) -> _Disturbance:
-        """The effect of the network and its rules on messages from one process to another; None: no
-        effect."""
+        """The effect of the network and its rules on messages from one process to another."""
         way = source, target
-        if way not in self._disturbed:
+        found = self._disturbed.get(way)
+        if found is None:
             if len(self._disturbed) == _MOST_WAYS:
                 self._disturbed = {}
-            loss, duplicate, reorder = self.network.loss, self.network.duplicate, self.network.reorder
-            beside = source.beside or target.beside
-            rules = [] if beside else [r for r in self.rules if r.applies(source.name, target.name)]
-            for rule in rules:
+            found = self._disturbed[way] = self._combine(source, target)
+        return found
+
+    def _combine(self, source: Host, target: Host) -> _Disturbance:
+        loss, duplicate, reorder = self.network.loss, self.network.duplicate, self.network.reorder
+        extra = 0
+        mutes: tuple[float, ...] = ()
+        for rule in () if source.spec.beside or target.spec.beside else self.rules:
+            if rule.applies(source.name, target.name):
                 loss = 1 - (1 - loss) * (1 - rule.loss)
                 duplicate = max(duplicate, rule.duplicate)
                 reorder = max(reorder, rule.reorder)
-            mutes = tuple(rule.mute for rule in rules if rule.mute)
-            found = loss, duplicate, reorder, sum(ns(rule.delay) for rule in rules), mutes
-            self._disturbed[way] = found if any(found) else None
-        return self._disturbed[way]
+                extra += ns(rule.delay)
+                if rule.mute:
+                    mutes += (rule.mute,)
+        return (
+            (loss, duplicate, reorder, extra, mutes) if loss or duplicate or reorder or extra or mutes else ()
+        )

@@ -13,6 +13,7 @@ from polyarch.core.placement import Place, one_way
 from polyarch.core.randomness import Random
 from polyarch.runtimes.base import Bandwidth
 from polyarch.runtimes.sim.agenda import ns
+from polyarch.runtimes.sim.host import Spec
 
 
 class Latency(Protocol):
@@ -25,9 +26,7 @@ class Endpoint(Protocol):
     """The properties of a process that a latency model may use."""
 
     name: str
-    region: int
-    zone: int
-    alone: bool
+    spec: Spec
 
 
 @dataclasses.dataclass(frozen=True)
@@ -83,10 +82,10 @@ class Regional:
         self._delays: dict[tuple[int, int, int, int], int] = {}
 
     def sample(self, source: Endpoint, target: Endpoint, random: Random) -> int:
-        way = source.region, source.zone, target.region, target.zone
+        way = source.spec.region, source.spec.zone, target.spec.region, target.spec.zone
         delay = self._delays.get(way)
         if delay is None:
-            places = (Place(self.names[end.region], end.zone) for end in (source, target))
+            places = (Place(self.names[end.region], end.zone) for end in (source.spec, target.spec))
             delay = self._delays[way] = ns(one_way(*places))
         return round(random.lognormal(delay, self.jitter)) if self.jitter else delay
 
@@ -105,7 +104,7 @@ class OneMachine:
         self.names = getattr(beyond, "names", ())
 
     def sample(self, source: Endpoint, target: Endpoint, random: Random) -> int:
-        if source.alone or target.alone:
+        if source.spec.alone or target.spec.alone:
             return self.beyond.sample(source, target, random)
         return ns(self.within)
 

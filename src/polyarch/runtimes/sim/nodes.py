@@ -16,10 +16,10 @@ from polyarch.core import Asker, Broken, Env, Failure, Node, Random, Task, Timer
 from polyarch.core.errors import INSTEAD_OF_ASYNCIO
 from polyarch.core.messages import FOREVER_NS, Method, schema_of
 from polyarch.core.tasks import Suspension
-from polyarch.runtimes.sim.agenda import ns
+from polyarch.runtimes.sim.agenda import Agenda, ns
 from polyarch.runtimes.sim.disk import SimDisk
 from polyarch.runtimes.sim.events import Until, is_request, on_deadline, on_function, on_timer
-from polyarch.runtimes.sim.host import Host
+from polyarch.runtimes.sim.host import Host, Spec
 from polyarch.runtimes.sim.links import Links
 from polyarch.runtimes.sim.network import Network
 from polyarch.runtimes.sim.threads import SimThread
@@ -35,17 +35,11 @@ class SimProcess(Host):
     """An operating-system process of the simulated system, on its own host: the unit of crashes and
     pauses."""
 
-    __slots__ = ("_envs", "paused", "up")
+    __slots__ = ("_envs", "paused", "restarted", "up")
 
-    restarted = False
-    page_cache = False
-    """Whether writes reach the kernel immediately, so that only a power failure loses unsynced ones."""
-    backlog: list[tuple[Any, ...]] | None = None
-    """Events that wait while it is paused."""
-
-    def __init__(self, *arguments: Any, **settings: Any) -> None:
-        super().__init__(*arguments, **settings)
-        self.up = self.paused = False
+    def __init__(self, agenda: Agenda, name: str, spec: Spec) -> None:
+        Host.__init__(self, agenda, name, spec)
+        self.up = self.paused = self.restarted = False
         self._envs: SimEnv | tuple[SimEnv, ...] = ()
 
     @property
@@ -57,20 +51,23 @@ class SimProcess(Host):
     def envs(self, envs: tuple[SimEnv, ...]) -> None:
         self._envs = envs[0] if len(envs) == 1 else envs
 
-    @property
-    def unsynced(self) -> bool:
-        """Whether a crash would lose written data."""
-        for env in self.envs:  # noqa: SIM110 - `check` asks every 2 ms, and a generator doubles the cost
-            if env._disk is not None and env._disk.unsynced:
-                return True
-        return False
+
+def unsynced(processes: list[SimProcess]) -> list[str]:
+    """The names of the processes that would lose written data in a crash."""
+    names = []
+    for process in processes:
+        for env in process.envs:
+            if env._disk is not None and env._disk._journal:
+                names.append(process.name)
+                break
+    return names
 
 
 class SimEnv(Env):
     """One incarnation of a simulated node."""
 
     __slots__ = (
-        "_disk", "_random", "declared", "inbox", "kernel", "methods", "node", "number", "process",
+        "_disk", "_random", "declared", "inbox", "kernel", "node", "number", "process", "serving",
     )  # fmt: skip
 
     def __init__(self, kernel: Nodes, process: SimProcess, address: str, declared: Node, number: int) -> None:
@@ -85,7 +82,8 @@ class SimEnv(Env):
         self._disk: SimDisk | None = None
         self.inbox: list[tuple[Any, ...]] | None = None
         """Messages that arrived before ``start`` returned."""
-        self.methods: dict[str, Method] = schema_of(type(declared)).methods
+        self.serving: dict[Task, None] | None = None
+        """Its suspended handlers, whose callers wait."""
         self.node: Any = None
 
     # -- the world ------------------------------------------------------------------------------------
@@ -103,7 +101,7 @@ class SimEnv(Env):
     def region_of(self, address: str) -> str:
         names = getattr(self.kernel.network.latency, "names", None)
         there = self.kernel.directory.get(address)
-        return "" if not names or there is None else str(names[there.process.region])
+        return "" if not names or there is None else str(names[there.process.spec.region])
 
     @property
     def disk(self) -> SimDisk:
@@ -116,18 +114,20 @@ class SimEnv(Env):
         return self.process.restarted
 
     def now(self) -> float:
-        return self.kernel.now * 1e-9 * self.process.drift + self.process.offset
+        clock = self.process.spec
+        return self.kernel.now * 1e-9 * clock.drift + clock.offset
 
     def unix_time(self) -> float:
         return UNIX_EPOCH + self.now()
 
     def start_timer(self, seconds: float, timer: Timer) -> None:
         kernel = self.kernel
-        delay = round(max(0.0, seconds) * 1e9 / self.process.drift)
+        delay = round(seconds * 1e9 / self.process.spec.drift) if seconds > 0.0 else 0
         kernel.schedule(kernel.now + delay, (on_timer, self, timer))
 
     def sleep(self, seconds: float) -> Suspension:
-        return Until(self.kernel.now + round(max(0.0, seconds) * 1e9 / self.process.drift))
+        delay = round(seconds * 1e9 / self.process.spec.drift) if seconds > 0.0 else 0
+        return Until(self.kernel.now + delay)
 
     def work(self, seconds: float) -> Suspension:
         return Until(self.process.occupy(ns(seconds)))
@@ -142,7 +142,7 @@ class SimEnv(Env):
         """The caller of a task."""
         if task.guard is None:
             return Asker(self.now)
-        left = (task.guard[1] - self.kernel.now) * 1e-9 * self.process.drift
+        left = (task.guard[1] - self.kernel.now) * 1e-9 * self.process.spec.drift
         return Asker(self.now, self.now() + left)
 
     async def start_process(self, role: str) -> str:
@@ -153,7 +153,7 @@ class SimEnv(Env):
         await self.kernel.pools.stop(self, address)
 
     def soon(self, function: Callable[[], None]) -> None:
-        self.kernel.at(self.kernel.now, self, function)
+        self.kernel.schedule(self.kernel.now, (on_function, self, function))
 
     def bug(self, error: BaseException) -> None:
         self.kernel.bugs.append((self.kernel.now * 1e-9, self.address, error))
@@ -186,7 +186,10 @@ class SimEnv(Env):
     def _settle(self, task: Task, ok: bool, value: Any) -> None:
         bucket, deadline, method = task.guard
         bucket.pop(task.caller, None)
-        del self.kernel.serving[task]
+        assert self.serving is not None
+        del self.serving[task]
+        if not self.serving:
+            self.serving = None
         self.give(task.caller, task.caller_token, deadline, task.depth, ok, value, method)
 
     @abc.abstractmethod
@@ -207,8 +210,8 @@ class Nodes(Links):
         self.directory: dict[str, SimEnv] = {}
         """The current incarnation of each node, by address."""
         self.processes: dict[str, SimProcess] = {}
-        self.serving: dict[Task, None] = {}
-        """Suspended handlers with waiting callers, of all nodes together because there are few at a time."""
+        self.backlogs: dict[str, list[tuple[Any, ...]]] = {}
+        """The events that wait for each paused process."""
         self.pools: Any = None
         """Starts and stops processes while the system runs (``pools.py``)."""
         self.silent: set[str] = set()
@@ -228,8 +231,7 @@ class Nodes(Links):
         bucket = self._wheel.get(slot)
         if bucket is None:
             bucket = self._wheel[slot] = {}
-            time = max(self.now, slot << _WHEEL_BITS)
-            self.at(time, None, partial(self._open_slot, slot))
+            self.schedule(max(self.now, slot << _WHEEL_BITS), (self._open_slot, slot))
         bucket[caller] = (token, deadline, method)
         return bucket
 
@@ -255,7 +257,7 @@ class Nodes(Links):
         if not source.up or self.now >= transfer.until:
             return
         arrivals = self.travel(source, target, self.now)
-        if self.rules and kind in ("answer", "failure") and self.mutes(source, target):
+        if self.muting and kind in ("answer", "failure") and self.mutes(source, target):
             arrivals = ()
         if not arrivals:
             self.schedule(self.now + _AGAIN, (on_function, None, partial(self.transferred, transfer)))
@@ -281,13 +283,13 @@ class Nodes(Links):
                 broken = Broken(f"{transfer.told[2]} died while it answered {method.name}")
                 self.fail_now(arrival[1], arrival[2], broken)
 
-    def _open_slot(self, slot: int) -> None:
-        for caller, (token, deadline, method) in self._wheel.pop(slot).items():
+    def _open_slot(self, event: tuple[Any, ...]) -> None:
+        for caller, (token, deadline, method) in self._wheel.pop(event[1]).items():
             self.expire(caller, token, deadline, method)
 
     def expire(self, caller: Task, token: int, deadline: int, method: Method) -> None:
         """The call will not be answered in time: notify the caller at its deadline."""
-        self.schedule(max(deadline, self.now), (on_deadline, caller, token, method))
+        self.schedule(deadline if deadline > self.now else self.now, (on_deadline, caller, token, method))
 
     def fail_now(self, caller: Task, token: int, failure: Failure) -> None:
         """Refuse a call immediately, before it was sent."""
@@ -300,10 +302,11 @@ class Nodes(Links):
 
     def same_message(self, env: SimEnv, method: Method) -> Method:
         """The node's own version of a message that was sent through a port or a base class."""
-        own = env.methods.get(method.name)
+        methods = schema_of(type(env.declared)).methods
+        own = methods.get(method.name)
         if own is None or own.is_oneway != method.is_oneway:
             kind = type(env.declared).__name__
-            known = ", ".join(env.methods) or "none"
+            known = ", ".join(methods) or "none"
             raise UnknownMethod(f"{kind} at {env.address} has no message {method.name!r}; it has: {known}")
         return own
 
@@ -316,8 +319,8 @@ class Nodes(Links):
         """An event for a node that does not run: stored while the node is paused, dropped if it has
         crashed."""
         process = env.process
-        if process.paused and process.backlog is not None and self.directory.get(env.address) is env:
-            process.backlog.append(event)
+        if process.paused and self.directory.get(env.address) is env:
+            self.backlogs[process.name].append(event)
 
     def undelivered(
         self, event: tuple[Any, ...], caller: Task, token: int, env: SimEnv, deadline: int, method: Method

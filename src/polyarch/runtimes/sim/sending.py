@@ -102,10 +102,12 @@ class LinkEnv(SimEnv):
         if target is None:
             kernel.fail_now(task, token, _nobody(reference._to))
             return
-        arrivals: tuple[int, ...] = (now,)
         depth = task.depth
-        arrive = on_arrival if target.process.cost_ns else on_request
-        if target.process.site is not process.site:
+        spec = target.process.spec
+        arrive = on_arrival if spec.cost_ns else on_request
+        if target.process is process or (spec.site and spec.site == process.spec.site):
+            arrivals: tuple[int, ...] = (now,)
+        else:
             if kernel.detailed:
                 operation = task.operation
                 depth += operation > 0
@@ -140,11 +142,13 @@ class LinkEnv(SimEnv):
         if target is None:
             return
         now = kernel.now
-        arrivals: tuple[int, ...] = (now,)
-        arrive = on_oneway_arrival if target.process.cost_ns else on_oneway
+        spec = target.process.spec
+        arrive = on_oneway_arrival if spec.cost_ns else on_oneway
         current = self.current
         operation, depth = (0, 0) if current is None else (current.operation, current.depth)
-        if target.process.site is not process.site:
+        if target.process is process or (spec.site and spec.site == process.spec.site):
+            arrivals: tuple[int, ...] = (now,)
+        else:
             if kernel.detailed:
                 depth += operation > 0
                 size = _size(method, arguments, ONEWAY, reference._to, self.address, operation, depth)
@@ -169,11 +173,11 @@ class LinkEnv(SimEnv):
         kernel = self.kernel
         back = caller.env
         now = kernel.now
-        arrivals: tuple[int, ...] = (now,)
-        arrive = (
-            on_answer_arrival if back.process.answer_ns else on_deep_answer if kernel.detailed else on_answer
-        )
-        if back.process.site is not self.process.site:
+        spec = back.process.spec
+        arrive = on_answer_arrival if spec.answer_ns else on_deep_answer if kernel.detailed else on_answer
+        if back.process is self.process or (spec.site and spec.site == self.process.spec.site):
+            arrivals: tuple[int, ...] = (now,)
+        else:
             if kernel.detailed:
                 operation = caller.operation
                 depth += operation > 0
@@ -194,7 +198,7 @@ class LinkEnv(SimEnv):
                 arrivals = sent
             else:
                 arrivals = kernel.travel(self.process, back.process, now)
-            if kernel.rules and kernel.mutes(self.process, back.process):
+            if kernel.muting and kernel.mutes(self.process, back.process):
                 arrivals = ()
             if kernel.observer is not None:
                 kind = "answer" if ok else "failure"

@@ -76,9 +76,9 @@ class SimControl(Control):
         self, process: str, *, power: bool = False, silent: bool = False, kept: float = 0.0
     ) -> None:
         victim, names = self.kernel.processes[self._known(process)], [process]
-        if power and not victim.alone:
-            processes = self.kernel.processes.values()
-            names = self._cut[process] = [p.name for p in processes if p.sharing is victim.sharing]
+        if power and not victim.spec.alone:
+            cores, processes = victim.usage().sharing, self.kernel.processes.values()
+            names = self._cut[process] = [p.name for p in processes if p.usage().sharing is cores]
         pools = self.kernel.pools
         for name in names:
             if name in pools.processes:
@@ -124,7 +124,7 @@ class SimControl(Control):
         if names is None:
             return None
         wanted = frozenset(names)
-        return frozenset(p.name for p in self.kernel.processes.values() if p.site.name in wanted)
+        return frozenset([n for n, p in self.kernel.processes.items() if (p.spec.site or n) in wanted])
 
     async def heal(self, rule: int | None = None) -> None:
         if rule is None:
@@ -134,8 +134,7 @@ class SimControl(Control):
         self.kernel.disturb(list(self._rules.values()))
 
     async def skew(self, process: str, *, offset: float = 0.0, drift: float = 1.0) -> None:
-        skewed = self.kernel.processes[self._known(process)]
-        skewed.offset, skewed.drift = offset, drift
+        self.kernel.processes[self._known(process)].change(offset=offset, drift=drift)
 
     async def leader(self) -> str | None:
         envs = [env for name in self._names for env in self.kernel.processes[name].envs]
@@ -226,7 +225,8 @@ class SimSession(Session):
             added = kernel.add_process(
                 process.name, process.nodes, role=role.name, cores=cores, cost=role.cost, rates=rates, **where
             )
-            added.page_cache = role.component is not None and role.component.page_cache
+            if role.component is not None and role.component.page_cache:
+                added.change(page_cache=True)
             if host is not None:
                 added.join(host)
             host = added if together else None
@@ -242,19 +242,19 @@ class SimSession(Session):
             kernel.add_process(f"client{suffix}", those, role="client", make=make).join(host)
         if regions:
             first, *others = placement.clients
-            kernel.processes["client"].region = regions.index(first.region)
-            kernel.processes["client"].zone = first.zone
+            home = kernel.processes["client"]
+            home.change(region=regions.index(first.region), zone=first.zone, site=home.name)
             for place, address in zip(others, clients_of(network, placement)[1:] if dispersed else ()):
                 kernel.add_process(
                     f"client in {place.region}", [(address, system.client)], role="client", cost=0.0,
                     region=regions.index(place.region), zone=place.zone,
-                ).site = kernel.processes["client"]  # fmt: skip
+                ).change(site=home.name)  # fmt: skip
         self.regions: dict[str, tuple[str, ...]] = {}
         """By role, the regions of its processes; empty without regions."""
         for there in kernel.processes.values() if regions else ():
             known = self.regions.get(there.role, ())
-            if regions[there.region] not in known:
-                self.regions[there.role] = (*known, regions[there.region])
+            if regions[there.spec.region] not in known:
+                self.regions[there.role] = (*known, regions[there.spec.region])
         own = None if isinstance(architecture, System) else architecture
         names = [name for role in system.roles.values() for name in role.process_names()]
         self.control = SimControl(kernel, own, names, restarts)

@@ -87,7 +87,8 @@ class Transfer:
         self.told = told
         self.until = until
         self.bucket = bucket
-        self.links: tuple[Link, Link] = (source.uplink or UNLIMITED, target.downlink or UNLIMITED)
+        up, down = source.usage().uplink, target.usage().downlink
+        self.links: tuple[Link, Link] = (up or UNLIMITED, down or UNLIMITED)
         # It makes room for the small messages that have passed since the last one began.
         self.left: float = size + max(link.small for link in self.links)
         """Bytes that remained to be sent at the time ``since``."""

@@ -118,8 +118,11 @@ class RaftStore(Guarded):
         return node.current_term
 
     def leader(self, nodes: Mapping[str, Raft]) -> str | None:
-        leaders = [(node.current_term, address) for address, node in nodes.items() if node.role == LEADER]
-        return max(leaders)[1] if leaders else None
+        latest = (-1, "")
+        for address, node in nodes.items():
+            if node.role == LEADER and (node.current_term, address) > latest:
+                latest = node.current_term, address
+        return latest[1] or None
 
     def invariants(self, nodes: Mapping[str, Raft], seen: dict[Any, Any]) -> Iterable[str]:
         return violations(nodes, seen)

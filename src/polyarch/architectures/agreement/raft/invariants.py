@@ -10,8 +10,17 @@ _BACK = 20
 """Entries before the last common one that are compared each time; older ones were compared earlier."""
 
 
-def violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> Iterator[str]:
+def violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> list[str]:
     """The violated properties. ``seen`` keeps the results of earlier checks."""
+    state = [(n.log, n.log.version, n.role, n.current_term, n.last_applied) for n in nodes.values()]
+    if state == seen.get("passed"):  # most of the time there are only heartbeats
+        return []
+    found = list(_violations(nodes, seen))
+    seen["passed"] = None if found else state
+    return found
+
+
+def _violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> Iterator[str]:
     for address, node in nodes.items():
         if node.last_applied != seen.get(("last applied", address)):
             yield from _applied(address, node, seen)
@@ -27,7 +36,7 @@ def _applied(address: str, node: Any, seen: dict[Any, Any]) -> Iterator[str]:
     """State machine safety: all servers apply the same entry at an index, so their states agree."""
     log, last = node.log, node.last_applied
     for index in range(max(seen.get(("last applied", address), 0), log.start) + 1, last + 1):
-        if index > log.last_index or seen.setdefault(("entry", index), log[index]) != log[index]:
+        if index > log.last_index or seen.setdefault(("entry", index), entry := log[index]) != entry:
             yield f"state machine safety: {address} has applied another entry {index} than others"
             break
     state = (dict(node.machine.data), node.machine.registered)

@@ -55,6 +55,8 @@ class Log:
     def __init__(self, disk: Disk, members: Members) -> None:
         """Read the log from disk; ``members``: the configuration if the disk is empty."""
         self._disk = disk
+        self.version = 0
+        """Counts changes, so that a checker can skip a log that it has seen."""
         self.snapshot = disk.get("snapshot", Snapshot, Snapshot(0, 0, members, b""))
         self._begin(disk.get("start", _Start, _Start(0, 0, members, "log-0")))
         self._take(disk.entries(self._start.name, Entry))
@@ -74,6 +76,7 @@ class Log:
                 self._configurations.append((index, entry.members))
         self._entries.extend(entries)
         self.last_index += len(entries)
+        self.version += 1
 
     # -- reading -----------------------------------------------------------------------------------------
 
@@ -122,6 +125,7 @@ class Log:
         length = index - self.start - 1
         del self._entries[length:]
         self.last_index = index - 1
+        self.version += 1
         self._disk.truncate(self._start.name, length)
         while self._configurations[-1][0] >= index:
             self._configurations.pop()

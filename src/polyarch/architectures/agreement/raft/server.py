@@ -183,7 +183,9 @@ class Server(Replica):
 
     def commit(self, index: int) -> None:
         """Everything up to ``index`` is committed: apply it to the state machine (section 5.3)."""
-        self.commit_index = max(self.commit_index, index)
+        if index <= self.commit_index:
+            return
+        self.commit_index = index
         while self.last_applied < self.commit_index:
             self.last_applied += 1
             command = self.log[self.last_applied].command
@@ -218,8 +220,8 @@ class Server(Replica):
         """The highest value that a majority of the configuration has reached."""
         members, me, followers = self.log.members, self.address, self.followers
         values = [own if m == me else of(followers[m]) for m in members]
-        values.sort(reverse=True)
-        return values[max(self.majority(members, safe) - 1, 0)]
+        values.sort()
+        return values[-(self.majority(members, safe) or 1)]
 
     def resend_from(self, follower: Follower, index: int) -> None:
         follower.attempt += 1
@@ -298,11 +300,13 @@ class Server(Replica):
             if index > log.last_index:  # 4.
                 self.log.append(*entries[index - prev_index - 1 :])
                 break
-        await self.durable()
+        if safe.sync_before_answer:
+            await self.disk.durable()
         if self.current_term != term and safe.refuse_old_terms:
             return Appended(self.current_term, False, 0)
         match = prev_index + len(entries)
-        self.commit(min(leader_commit, match))  # 5.
+        if leader_commit > self.commit_index:  # 5.
+            self.commit(min(leader_commit, match))
         return Appended(term, True, match)
 
     def first_conflict(self, prev_index: int) -> int:
@@ -415,10 +419,11 @@ class Server(Replica):
         """Send one AppendEntries RPC, and process its answer."""
         term, attempt, sent = self.current_term, follower.attempt, self.now
         self.round = round_ = self.round + 1
-        if (
-            not entries
-        ):  # a heartbeat must not overtake entries; it may also be looking for where the logs agree
-            at = max(follower.match_index + 1 if follower.matched else at, self.log.start + 1)
+        if not entries:  # a heartbeat must not overtake entries; it may also look for where the logs agree
+            if follower.matched:
+                at = follower.match_index + 1
+            if at <= self.log.start:
+                at = self.log.start + 1
         try:
             reply = await self.at(peer, timeout=self.election_timeout / 2).append_entries(
                 term, self.address, at - 1, self.log.term(at - 1), entries, self.commit_index
@@ -432,13 +437,17 @@ class Server(Replica):
         self.update_term(reply.term)
         if not self.leads(term) or reply.term != term:
             return
-        follower.round, follower.heard = max(follower.round, round_), max(follower.heard, sent)
+        if round_ > follower.round:
+            follower.round = round_
+        if sent > follower.heard:
+            follower.heard = sent
         if reply.success:
             if entries and attempt == follower.attempt:
                 follower.in_flight -= 1
             if reply.index > follower.match_index:
                 follower.match_index = reply.index
-                self.count_replicas()
+                if reply.index > self.commit_index:
+                    self.count_replicas()
             if not follower.matched:
                 follower.matched, follower.next_index = True, follower.match_index + 1
         elif attempt == follower.attempt:
