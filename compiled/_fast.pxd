@@ -62,7 +62,8 @@ cdef extern from *:
 
     static int fetch_one(PyObject *thing, void *unused)
     {
-        fetch(thing, 2);
+        __builtin_prefetch(thing);
+        __builtin_prefetch((char *)thing + 40);
         return 0;
     }
 
@@ -106,7 +107,7 @@ cdef class Queue:
     cdef public long long now, events
     cdef Bucket soon
     cdef Py_ssize_t taken
-    cdef public bint large
+    cdef public long long size
     cdef Bucket later[11 * 64]
     cdef unsigned long long filled[11]
     cdef long long base

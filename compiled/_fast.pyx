@@ -76,6 +76,8 @@ cdef extern from *:
 cdef enum:
     FEW = 48  # events that are sorted one by one
     LEVELS = 11  # digits of a time, of 6 bits each
+    MANY = 500  # nodes, from which on events and their items are prefetched
+    VERY_MANY = 5000  # and from which on all that the items refer to
     AHEAD = 3  # events between two stages of prefetching
 
 
@@ -213,12 +215,6 @@ cdef class Call:
             raise StopIteration(value)
         return next(self)
 
-    def throw(self, error, *_):
-        raise error
-
-    def close(self):
-        pass
-
 
 cdef Call awaiting(message):
     cdef Call it = Call.__new__(Call)
@@ -278,23 +274,26 @@ cdef void foresee_with(Foresee function) noexcept:
     foresee = function
 
 
-cdef inline void look_ahead(Bucket *soon, Py_ssize_t at) noexcept:
+cdef inline void look_ahead(Queue queue, Py_ssize_t at) noexcept:
     """With 100,000 nodes most of the time goes into waiting for memory, unless it is asked for in advance: an
     event, then its items, then what these refer to."""
-    cdef int stage
-    cdef Py_ssize_t i, item
-    cdef void *event
-    for stage in range(6):
-        i = at + AHEAD * (6 - stage)
-        if 0 <= i < soon.length:
-            event = soon.entries[i].event
-            if stage == 0:
-                fetch(<char *>event - 16, 3)
-            elif stage == 1:
-                for item in range(1, len(<tuple>event)):
-                    fetch(<char *>items(event)[item] - 16, 4 if item == 1 or item == 3 else 2)
-            elif foresee != NULL:
-                foresee(event, stage - 2)
+    cdef Entry *entries = queue.soon.entries
+    cdef size_t length = queue.soon.length
+    cdef int stage, stages = 4 if queue.size >= VERY_MANY else 1
+    cdef Py_ssize_t item, i = at + AHEAD * (stages + 2)
+    if <size_t>i < length:
+        fetch(<char *>entries[i].event - 16, 3)
+    i -= AHEAD
+    if <size_t>i < length:
+        for item in range(1, len(<tuple>entries[i].event)):
+            fetch(items(entries[i].event)[item], 1)
+        if len(<tuple>entries[i].event) > 3:  # a task and an environment, which are longer
+            fetch(<char *>items(entries[i].event)[1] + 48, 2)
+            fetch(<char *>items(entries[i].event)[3] + 56, 2)
+    for stage in range(stages):
+        i -= AHEAD
+        if <size_t>i < length and foresee != NULL:
+            foresee(entries[i].event, stage)
 
 
 cdef inline int put(Queue queue, Entry entry) except -1:
@@ -358,7 +357,7 @@ cdef class Queue:
         cdef Py_ssize_t at
         cdef int i
         self.taken = self.soon.length = 0
-        while self.soon.length < (512 if self.large else 1):  # prefetching needs a long view
+        while self.soon.length < (512 if self.size >= MANY else 1):  # prefetching needs a long view
             i = earliest(self)
             if i < 0:
                 break
@@ -385,9 +384,9 @@ cdef class Queue:
             if bucket.room > 4096:  # otherwise each bucket would come to have room for all events
                 PyMem_Free(bucket.entries)
                 bucket.entries, bucket.room = NULL, 0
-        if self.large:
+        if self.size >= MANY:
             for at in range(-6 * AHEAD, 0):
-                look_ahead(&self.soon, at)
+                look_ahead(self, at)
         return self.soon.length > 0
 
     @property
@@ -414,7 +413,7 @@ cdef class Queue:
         self.base = self.now
 
     cdef forget(self):
-        self.large = False
+        self.size = 0
         while self.taken < self.soon.length or self.advance():
             self.taken += 1
             Py_DECREF(self.soon.entries[self.taken - 1].event)
@@ -429,8 +428,8 @@ cdef class Queue:
                     event = self.urgent.pop()
                 elif self.taken < self.soon.length or self.advance():
                     entry = &self.soon.entries[self.taken]
-                    if self.large:
-                        look_ahead(&self.soon, self.taken)
+                    if self.size >= MANY:
+                        look_ahead(self, self.taken)
                     self.taken += 1
                     self.now = entry.time
                     event = <object>entry.event

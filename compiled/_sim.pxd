@@ -147,9 +147,10 @@ cdef inline void foresee(void *upcoming, int stage) noexcept:
             fetch(home, 2)
             fetch(<char *><void *>(<SimEnv>event[3]).node - 32, 2)  # its attributes hang before its header
             fetch(<void *>(<SimEnv>event[3]).process, 2)
-            fetch_referents(event[5])
+            fetch(<char *>event[5] - 16, 2)
         elif stage == 1:
             fetch(<void *>(<SimEnv>home).process, 1)
+            fetch_referents(event[5])
             fetch_attributes(<void *>(<SimEnv>event[3]).node)
         elif stage == 2:
             fetch_referents(<void *>(<SimEnv>event[3]).node)

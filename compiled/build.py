@@ -48,6 +48,7 @@ LOCALS = {
     "SimEnv.start_timer": "delay=int",
     "Env.spawn": "task=Task",
     "settle": "me=Task child=Task",
+    "_Sync.suspend": "task=Task",
     "apply": "state=dict",
     "on_timer": "event=tuple env=SimEnv timer=Timer",
     "on_wake": "event=tuple env=SimEnv task=Task",
@@ -126,6 +127,9 @@ class Typed(ast.NodeTransformer):
         node.decorator_list = [d for d in node.decorator_list if ast.unparse(d) != "abc.abstractmethod"]
         if ast.unparse(node.body[-1]) == "return (yield self)":  # an object costs less than a generator
             node.body[-1] = ast.Return(expression("awaiting(self)"))
+        if node.name.startswith("on_"):  # handlers know the layout of their events
+            unchecked = ("boundscheck", "wraparound", "always_allow_keywords")
+            node.decorator_list += [expression(f"cython.{check}(False)") for check in unchecked]
         local = LOCALS.get(self.within + node.name, "")
         if "address(ended)" in ast.unparse(node):
             local += " ended=cython.bint"

@@ -125,7 +125,7 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
     from polyarch import _fast
 
     def happened(queue: Any) -> list[tuple[int, ...]]:
-        queue.large = seed % 2 == 1
+        queue.size = 100_000 * (seed % 2)
         random, log, numbers = Random(seed), [], itertools.count()
 
         def schedule(most: int) -> None:

@@ -52,7 +52,7 @@ class SplitMix:
 
     def bits64(self) -> int:
         """A uniform integer of 64 bits."""
-        return self._ahead.pop() if self._ahead else self._compute()  # type: ignore[no-any-return]
+        return self._ahead.pop() if self._ahead else self._compute()
 
     def random(self) -> float:
         """Uniform in [0, 1)."""

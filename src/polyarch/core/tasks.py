@@ -381,7 +381,7 @@ async def first(count: int, *awaitables: Awaitable[T]) -> list[T]:
         if enough.done:
             return
         if isinstance(child.error, Failure):
-            failures.append(child.error.with_traceback(None))  # as in ``settle``
+            failures.append(child.error)
             if len(children) - len(failures) < count:
                 enough.fail(child.error)
         else:

@@ -34,7 +34,7 @@ from polyarch.experiment.shrink import ShrinkingStopped, shrink
 from polyarch.runtimes.base import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector, ns
 
-_RUNS = 20  # after which a process collects garbage
+_RUNS = 5  # after which a process collects garbage, while it is still in the processor's cache
 
 
 class FoundViolation(Record):

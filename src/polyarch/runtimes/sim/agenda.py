@@ -46,8 +46,8 @@ class Queue:
         self.now = 0
         self.events = 0
         """Number of processed events."""
-        self.large = False
-        """Whether the simulation exceeds the processor's cache; the compiled queue then prefetches."""
+        self.size = 0
+        """Number of nodes.  If they exceed the processor's cache, the compiled queue prefetches them."""
         self._times: list[int] = []
         self._at: dict[int, Any] = {}
         """The event, or the list of events, at each time."""

@@ -103,7 +103,7 @@ class Kernel(Nodes):
         """Start processes (by default all): create their nodes, then run every ``start``."""
         processes = [self.processes[name] for name in names or self.processes]
         self.lives += 1
-        self.large = len(self.directory) > 5_000
+        self.size = len(self.directory)
         for process in processes:
             process.up = True
             for env in process.envs:

@@ -14,7 +14,7 @@ from typing import Any
 
 from polyarch.core import Asker, Broken, Env, Failure, Node, Random, Task, Timer, UnknownMethod, Unreachable
 from polyarch.core.errors import INSTEAD_OF_ASYNCIO
-from polyarch.core.messages import FOREVER_NS, Method, schema_of
+from polyarch.core.messages import FOREVER_NS, Method
 from polyarch.core.tasks import Suspension
 from polyarch.runtimes.sim.agenda import Agenda, ns
 from polyarch.runtimes.sim.disk import SimDisk
@@ -302,7 +302,7 @@ class Nodes(Links):
 
     def same_message(self, env: SimEnv, method: Method) -> Method:
         """The node's own version of a message that was sent through a port or a base class."""
-        methods = schema_of(type(env.declared)).methods
+        methods = env.declared._schema.methods
         own = methods.get(method.name)
         if own is None or own.is_oneway != method.is_oneway:
             kind = type(env.declared).__name__

@@ -28,7 +28,10 @@ def _violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> Iterator[str]
         if node.role == "leader":
             yield from _leader(address, node, nodes, seen)
     for (a, left), (b, right) in pairwise(nodes.items()):
-        if not _match(left.log, right.log):
+        logs = left.log, left.log.version, right.log, right.log.version
+        if logs == seen.get(("matched", a)) or _match(left.log, right.log):
+            seen["matched", a] = logs
+        else:
             yield f"log matching: {a} and {b} agree on an entry and not on those before it"
 
 

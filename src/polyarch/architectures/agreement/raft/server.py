@@ -133,7 +133,7 @@ class Server(Replica):
             tuple[int, Future[None]]
         ] = []  # waiting reads, each with the latest round at its arrival
         self.read_round = 0  # the last round that was started for reads
-        self.restart_election_timer()
+        self.restart_election_timer(self.now)
         self.watch_election_timer()
 
     # -- persistent state --------------------------------------------------------------------------------
@@ -178,7 +178,7 @@ class Server(Replica):
         if self.role != FOLLOWER:
             self.step_down()
         self.leader, self.heard = leader, self.now
-        self.restart_election_timer()
+        self.restart_election_timer(self.heard)
         return True
 
     def commit(self, index: int) -> None:
@@ -193,9 +193,9 @@ class Server(Replica):
         if self.last_applied - self.log.snapshot.index >= self.snapshot_every:
             self.compact()
 
-    def restart_election_timer(self) -> None:
-        share = 1 + self.election_spread * self.random.random()
-        self.election_at = self.now + self.election_timeout * share
+    def restart_election_timer(self, now: float) -> None:
+        share = 1.0 + self.election_spread * self.random.random()
+        self.election_at = now + self.election_timeout * share
 
     def follows_a_leader(self) -> bool:
         """Whether a leader was heard so recently that no election is needed (thesis, 4.2.3)."""
@@ -267,7 +267,7 @@ class Server(Replica):
             if granted:
                 self.voted_for = candidate
                 self.write_ballot()
-                self.restart_election_timer()
+                self.restart_election_timer(self.now)
             await self.durable()
         return Vote(self.current_term, granted)
 
@@ -325,7 +325,7 @@ class Server(Replica):
         """Become a candidate if no leader was heard and no vote was granted in time."""
         now = self.now
         if now >= self.election_at:
-            self.restart_election_timer()
+            self.restart_election_timer(now)
             if self.role != LEADER and self.may_stand():
                 self.spawn(self.elect())
         # Messages from now on can move the election no nearer than one election timeout from now.
@@ -383,7 +383,8 @@ class Server(Replica):
         """Send heartbeats. A leader that cannot reach a majority steps down (thesis, section 6.2)."""
         if not self.leads(term):
             return
-        if self.reached_by_majority(lambda f: f.heard, self.now) < self.now - 3 * self.election_timeout:
+        now = self.now
+        if self.reached_by_majority(lambda f: f.heard, now) < now - 3 * self.election_timeout:
             return self.step_down()
         for peer, follower in self.followers.items():
             self.spawn(self.send(peer, follower, follower.next_index, ()))
@@ -400,7 +401,7 @@ class Server(Replica):
 
     def send_entries(self, peer: str, follower: Follower) -> None:
         attempt, last = follower.attempt, self.log.last_index
-        if self.role != LEADER or follower.next_index > last:
+        if follower.next_index > last or self.role != LEADER:
             return
         if follower.next_index <= self.log.start:
             if not follower.installing:
