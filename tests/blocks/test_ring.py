@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from polyarch.blocks.overlays.overlay import Peer, successor_finder
 from polyarch.blocks.overlays.ring import between, distance, identifier, successor_index, within
 from polyarch.core import Random
 from polyarch.jobs.workload.popularity import Popularity
@@ -59,3 +60,10 @@ def test_popularity_follows_zipf() -> None:
     for rank in (0, 1, 9):
         assert drawn.count(rank) / 20_000 == pytest.approx(1 / (rank + 1) / harmonic, rel=0.1)
     assert {Popularity(3).draw(random) for _ in range(100)} == {0, 1, 2}
+
+
+@given(st.sets(st.integers(0, 63), min_size=1), st.sampled_from((1, 1 << 100)))
+def test_the_table_of_a_ring_finds_the_same_successors_as_a_search(places: set[int], scale: int) -> None:
+    ids = [place * scale for place in sorted(places)]
+    find = successor_finder([Peer(id, "") for id in ids])
+    assert all(find(key * scale) == successor_index(ids, key * scale) for key in range(64))

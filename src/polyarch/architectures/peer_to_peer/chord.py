@@ -34,10 +34,10 @@ from polyarch.blocks.overlays.overlay import (
     NotAMember,
     Peer,
     figures,
-    identifiers,
     ring_of,
+    successor_finder,
 )
-from polyarch.blocks.overlays.ring import between, identifier, successor_index, within
+from polyarch.blocks.overlays.ring import between, identifier, within
 from polyarch.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -364,20 +364,17 @@ class Chord(Joining):
 
     def converge(self) -> None:
         """Start in the state that stabilisation leads to: the definitions of table I, from the whole ring."""
-        ring, ids = self.ring, identifiers(self.ring)
-        n, at = len(ring), successor_index(ids, self.me.id)
+        ring, successor_of = self.ring, successor_finder(self.ring)
+        n, at = len(ring), successor_of(self.me.id)
         self.me = me = ring[at]
         self.predecessor = ring[at - 1] if n > 1 else None
         behind = ring[at + 1 : at + 1 + self.length]
         self.successors = (behind + ring[: self.length - len(behind)])[: max(1, n - 1)]
         self.neighbours_changed()
-        fingers: list[Peer] = []
-        for i in range(self.bits):
-            start = (me.id + (1 << self.bits >> i + 1)) & ((1 << self.bits) - 1)
-            if within(start, me.id, self.successors[0].id):
-                break
-            fingers.append(ring[successor_index(ids, start)])
-        self.fingers = tuple(fingers)
+        mask = (1 << self.bits) - 1
+        arc = (self.successors[0].id - me.id) & mask or mask  # fingers within it would be the successor
+        far = reversed(range(arc.bit_length(), self.bits))
+        self.fingers = tuple([ring[successor_of((me.id + (1 << i)) & mask)] for i in far])
 
     def known(self) -> dict[Peer, None]:
         """All other nodes that this one knows."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 import abc
 from array import array
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Any, ClassVar
 
@@ -71,6 +71,27 @@ def identifiers(ring: Sequence[Peer]) -> Sequence[int]:
             ids = array("Q", ids)
         _packed = ring, ids
     return ids
+
+
+_searched: tuple[Sequence[Peer], Callable[[int], int]] | None = None
+
+
+def successor_finder(ring: Sequence[Peer]) -> Callable[[int], int]:
+    """A function from a key to the index of its successor.  Identifiers are evenly spread, so a table of
+    their leading bits leaves one or two to compare.  The function for the latest ring is kept."""
+    global _searched
+    if _searched is None or _searched[0] is not ring:
+        ids, n = identifiers(ring), len(ring)
+        last = ids[-1]
+        shift = max(0, last.bit_length() - n.bit_length() + 1)
+        starts = array("I", (bisect_left(ids, prefix << shift) for prefix in range((last >> shift) + 2)))
+
+        def find(key: int) -> int:
+            prefix = key >> shift
+            return 0 if key > last else bisect_left(ids, key, starts[prefix], starts[prefix + 1])
+
+        _searched = ring, find
+    return _searched[1]
 
 
 _id = attrgetter("id")
