@@ -59,7 +59,7 @@ INSTALLED_ZIG := $(VENV)/.installed-zig
 INSTALLED_CLUSTER := $(VENV)/.installed-cluster
 
 BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
-ON_EACH_KERNEL := tests/conformance tests/runtimes/test_determinism.py
+ON_EACH_KERNEL := tests/conformance tests/runtimes/test_determinism.py tests/runtimes/test_calls_as_tasks.py
 
 .PHONY: install demo test fast wheel test-fast systems cluster-test browser-test pictures seeds web programs docs answers lint bench lock clean
 .DELETE_ON_ERROR:

@@ -24,7 +24,8 @@ count the same hops.  SimPy checks no arguments, knows no timeouts and no crashe
 
 Each contestant is a process, with the garbage collector frozen and off, as our kernel does by itself.  Times
 are processor times.  Even these can double from one second to the next on a virtual machine, so contestants
-that are compared take short turns on the same core, and a run is the sum of ten turns.
+that are compared take short turns on the same core, and a run is the sum of ten turns.  All runs of a
+contestant share one process, so its memory is measured once.
 
     python benchmarks/simulator.py [--json FILE|-] [--runs N] [--quick] [--targets] [--baseline FOLDER]
                                    [--only WORD]
@@ -312,12 +313,16 @@ def chord(count: int, lookups: int) -> Turns:
     kernel.add_process("driver", [("driver", Driver())])
     kernel.boot("driver")
     driver = kernel.directory["driver"].node
+
+    def look_up(left: Iterator[tuple[str, int]]) -> None:
+        for _ in range(IN_FLIGHT):
+            driver.spawn(driver.client(left))
+        kernel.run()
+
     yield {"bytes_per_node": size / count, "build_s": built}
     for left in questions(addresses, lookups):
         driver.hops = driver.done = 0
-        for _ in range(IN_FLIGHT):
-            driver.spawn(driver.client(left))
-        seconds = timed(kernel.run)
+        seconds = timed(look_up, left)
         if kernel.bugs or driver.done != lookups:
             raise RuntimeError(f"{driver.done} of {lookups} lookups, {kernel.bugs[:1]}")
         yield {"done": 2 * (driver.hops + lookups), "seconds": seconds}

@@ -76,8 +76,8 @@ cdef extern from *:
 cdef enum:
     FEW = 48  # events that are sorted one by one
     LEVELS = 11  # digits of a time, of 6 bits each
-    MANY = 500  # nodes, from which on events and their items are prefetched
-    VERY_MANY = 5000  # and from which on all that the items refer to
+    MANY = 500  # with this many nodes, events and their items are prefetched
+    VERY_MANY = 5000  # with this many, also what the items refer to
     AHEAD = 3  # events between two stages of prefetching
 
 
@@ -215,6 +215,12 @@ cdef class Call:
             raise StopIteration(value)
         return next(self)
 
+    def throw(self, error, *_):
+        raise error
+
+    def close(self):
+        pass
+
 
 cdef Call awaiting(message):
     cdef Call it = Call.__new__(Call)
@@ -298,8 +304,8 @@ cdef inline void look_ahead(Queue queue, Py_ssize_t at) noexcept:
 
 cdef inline int put(Queue queue, Entry entry) except -1:
     cdef long long time = max(entry.time, queue.base)
-    cdef int level = (63 - clz(time ^ queue.base | 1)) // 6
-    cdef int digit = time >> 6 * level & 63
+    cdef int level = (63 - clz((time ^ queue.base) | 1)) // 6
+    cdef int digit = (time >> (6 * level)) & 63
     queue.filled[level] |= 1ULL << digit
     return append(&queue.later[64 * level + digit], entry)
 
@@ -373,7 +379,7 @@ cdef class Queue:
                 for at in range(1, bucket.length):
                     least = min(least, bucket.entries[at].time)
                     most = max(most, bucket.entries[at].time)
-                if least < most and i >= 64:
+                if least < most and i >= 64:  # the lowest level cannot be split
                     self.base = least
                     for at in range(bucket.length):
                         put(self, bucket.entries[at])
@@ -385,7 +391,7 @@ cdef class Queue:
                 PyMem_Free(bucket.entries)
                 bucket.entries, bucket.room = NULL, 0
         if self.size >= MANY:
-            for at in range(-6 * AHEAD, 0):
+            for at in range(-6 * AHEAD, 0):  # fill all six stages
                 look_ahead(self, at)
         return self.soon.length > 0
 

@@ -142,7 +142,7 @@ cdef inline void foresee(void *upcoming, int stage) noexcept:
     cdef void *caller = event[1]
     cdef void *home = <void *>(<Task>caller).env
     cdef void *peer
-    if length == 8:  # a request: event[3] is the environment of its target, event[5] has its arguments
+    if length == 8 and Py_TYPE(<object>event[4]) == <void *>Method:  # a request: see ``on_request``
         if stage == 0:
             fetch(home, 2)
             fetch(<char *><void *>(<SimEnv>event[3]).node - 32, 2)  # its attributes hang before its header

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import copy
 import functools
 import importlib.util
 import itertools
@@ -167,6 +168,7 @@ def test_words_that_are_computed_in_advance_are_those_of_splitmix(seed: int) -> 
     state = batched._state
     for _ in range(200):
         state = (state + 0x9E3779B97F4A7C15) % 2**64
+        assert copy.copy(batched).bits64() == copy.copy(in_use).bits64()
         assert batched.bits64() == in_use.bits64() == module._mix(state)
         assert batched._state == state
         assert batched.fork("a").random() == in_use.fork("a").random()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import abc
+import inspect
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -15,6 +16,11 @@ from polyarch.core.tasks import Suspension, Task, Timer
 from polyarch.core.threads import Thread
 
 __all__ = ["Env"]
+
+
+def _is_coroutine(result: Any) -> bool:
+    """Whether it does nothing until it is run: a coroutine, or a remote call, which may be a generator."""
+    return isinstance(result, Coroutine) or (inspect.isgenerator(result) and inspect.isawaitable(result))
 
 
 class Env(abc.ABC):
@@ -146,7 +152,7 @@ class Env(abc.ABC):
 
         async def handle() -> None:
             result = function(*arguments)
-            if isinstance(result, Coroutine):
+            if _is_coroutine(result):
                 await result
 
         Task(self, handle(), operation, depth).resume()
@@ -161,5 +167,5 @@ class Env(abc.ABC):
                 if not isinstance(error, Failure):
                     self.bug(error)
                 return
-            if result is not None and isinstance(result, Coroutine):
+            if result is not None and _is_coroutine(result):
                 Task(self, result).resume()

@@ -86,6 +86,11 @@ class Random(SplitMix):
         """An independent stream for ``label``; does not advance this one."""
         return Random(_mix(self._state ^ (crc32(label.encode()) * 0x100000001 & _MASK)))
 
+    def __copy__(self) -> Random:
+        twin = Random(0)
+        SplitMix.__init__(twin, self._state)  # without sharing the words that were computed in advance
+        return twin
+
     def bytes(self, size: int) -> bytes:
         """``size`` uniform bytes."""
         return b"".join(self.bits64().to_bytes(8, "big") for _ in range(-(-size // 8)))[:size]
@@ -95,7 +100,7 @@ class Random(SplitMix):
         if n <= 0:
             raise ValueError(f"below({n}): n must be at least 1")
         bits = n.bit_length()
-        if bits <= 64:  # the usual case, inlined
+        if bits <= 64:  # the usual case: one word
             mask = (1 << bits) - 1
             while True:
                 z = self.bits64() & mask

@@ -77,7 +77,8 @@ class SimControl(Control):
     ) -> None:
         victim, names = self.kernel.processes[self._known(process)], [process]
         if power and not victim.spec.alone:
-            cores, processes = victim.usage().sharing, self.kernel.processes.values()
+            cores = victim.usage().sharing
+            processes = (p for p in self.kernel.processes.values() if not p.spec.alone)
             names = self._cut[process] = [p.name for p in processes if p.usage().sharing is cores]
         pools = self.kernel.pools
         for name in names:
