@@ -48,7 +48,6 @@ LOCALS = {
     "SimEnv.start_timer": "delay=int",
     "Env.spawn": "task=Task",
     "settle": "me=Task child=Task",
-    "_Sync.suspend": "task=Task",
     "apply": "state=dict",
     "on_timer": "event=tuple env=SimEnv timer=Timer",
     "on_wake": "event=tuple env=SimEnv task=Task",

@@ -167,7 +167,7 @@ def test_between_regions_clients_stand_in_all_of_them_and_a_single_server_in_one
     trial.load(Load(duration=1.0, rate=50.0, arrivals="steady"))
     took = {round((done.end - done.start) * 1e3, 3) for done in trial.history()}
     trial.close()
-    ends = [SimpleNamespace(name="", region=region, zone=0) for region in range(10)]
+    ends = [SimpleNamespace(spec=SimpleNamespace(name="", region=region, zone=0)) for region in range(10)]
     ways = (((end, ends[0]), (ends[0], end)) for end in ends)
     assert took == {round(1e-6 * sum(regional.sample(*way, Random(0)) for way in both), 3) for both in ways}
     cut = run(dataclasses.replace(question, faults=["partition:client|server-0@0-1"]))
