@@ -49,6 +49,7 @@ LOCALS = {
     "Env.spawn": "task=Task",
     "settle": "me=Task child=Task",
     "apply": "state=dict",
+    "on_deadline": "event=tuple caller=Task method=Method",
     "on_timer": "event=tuple env=SimEnv timer=Timer",
     "on_wake": "event=tuple env=SimEnv task=Task",
     "on_function": "event=tuple env=SimEnv",

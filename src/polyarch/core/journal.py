@@ -52,17 +52,17 @@ class Journal(Disk):
         """Make changes durable, then call ``done``, with a failure if they may not be durable."""
 
     def put(self, name: str, value: Any) -> None:
-        self._state[name] = data = encode(value)
-        self._journal.append((name, data))
+        self._change(name, encode(value))
 
     def append(self, name: str, *values: Any) -> None:
-        entries = [*map(encode, values)]
-        self._state.setdefault(name, []).extend(entries)
-        self._journal.append((name, entries))
+        self._change(name, [encode(value) for value in values])
 
     def truncate(self, name: str, length: int) -> None:
-        del self._state.setdefault(name, [])[length:]
-        self._journal.append((name, length))
+        self._change(name, length)
+
+    def _change(self, name: str, change: Any) -> None:
+        apply(self._state, ((name, change),))
+        self._journal.append((name, change))
 
     def get(self, name: str, of: type[T], default: T) -> T:
         data = self._state.get(name)

@@ -330,7 +330,7 @@ def _stub(method: Method) -> Callable[..., Any]:
     if method.is_oneway:
         exec(f"{head}    reference._env.send(reference, METHOD, ({names}))\n", scope)
         return typing.cast("Callable[..., Any]", scope[method.name])
-    # CPython resumes a generator faster than an awaitable written in C, except in version 3.11.
+    # Only Python 3.11 can end an awaitable written in C without raising StopIteration.
     if inspect.isgeneratorfunction(call) or sys.version_info >= (3, 12):
         exec(f"{head}    return (yield reference, METHOD, ({names}))\n", scope)
         stub = types.coroutine(scope[method.name])

@@ -30,7 +30,7 @@ def _mix(z: int) -> int:
 
 class SplitMix:
     """The generator.  Each word depends only on a counter, so a busy stream computes many at once, in the
-    lanes of one long integer: in Python that is several times as fast."""
+    lanes of one long integer: in Python that is faster."""
 
     __slots__ = ("_ahead", "_counter", "_singles")
 

@@ -120,7 +120,7 @@ class Trace(list[int]):
 
     def hashed(self, more: bytes = b"") -> int:
         """The fingerprint of all entries so far, and of ``more``."""
-        packed = struct.Struct(f"<{len(self)}q").pack(*self)  # in bulk, which is five times as fast
+        packed = struct.Struct(f"<{len(self)}q").pack(*self)  # in bulk, not event by event
         self.clear()
         self.crc = crc32(more, crc32(packed, self.crc))
         return self.crc

@@ -174,8 +174,8 @@ def on_answer(event: tuple[Any, ...]) -> None:
 
 
 def on_failure(event: tuple[Any, ...]) -> None:
-    """A call fails.  The cause is a failure that arrives, or the method whose deadline has passed."""
-    caller, token, cause = event[1], event[2], event[3]
+    """A failure arrives at the caller."""
+    caller, token, failure = event[1], event[2], event[3]
     if caller.token != token or caller.done:
         return
     env = caller.env
@@ -186,15 +186,14 @@ def on_failure(event: tuple[Any, ...]) -> None:
     if trace is not None:
         trace += (env.kernel.now, env.number, -token)
     caller.token = token + 1
-    if event[0] is on_deadline:
-        caller.throw(Timeout(f"{cause.name} was not answered in time"))
-    else:
-        caller.throw(failure_from_wire(cause.code, cause.detail, cause.definite))  # nodes share nothing
+    caller.throw(failure_from_wire(failure.code, failure.detail, failure.definite))  # nodes share nothing
 
 
 def on_deadline(event: tuple[Any, ...]) -> None:
     """A call's deadline is reached without an answer."""
-    on_failure(event)
+    caller, token, method = event[1], event[2], event[3]
+    if caller.token == token and not caller.done:
+        on_failure((on_failure, caller, token, Timeout(f"{method.name} was not answered in time")))
 
 
 def is_request(event: tuple[Any, ...]) -> bool:

@@ -10,14 +10,15 @@ _BACK = 20
 """Entries before the last common one that are compared each time; older ones were compared earlier."""
 
 
-def violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> list[str]:
+def violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> Iterator[str]:
     """The violated properties. ``seen`` keeps the results of earlier checks."""
     state = [(n.log, n.log.version, n.role, n.current_term, n.last_applied) for n in nodes.values()]
     if state == seen.get("passed"):  # most of the time there are only heartbeats
-        return []
-    found = list(_violations(nodes, seen))
-    seen["passed"] = None if found else state
-    return found
+        return
+    seen["passed"] = state
+    for violation in _violations(nodes, seen):
+        seen["passed"] = None
+        yield violation
 
 
 def _violations(nodes: Mapping[str, Any], seen: dict[Any, Any]) -> Iterator[str]:

@@ -300,8 +300,7 @@ class Server(Replica):
             if index > log.last_index:  # 4.
                 self.log.append(*entries[index - prev_index - 1 :])
                 break
-        if safe.sync_before_answer:
-            await self.disk.durable()
+        await self.durable()
         if self.current_term != term and safe.refuse_old_terms:
             return Appended(self.current_term, False, 0)
         match = prev_index + len(entries)

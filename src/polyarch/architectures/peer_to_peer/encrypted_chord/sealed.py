@@ -21,7 +21,8 @@ node's disk, so that it is still a member after a crash.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+import inspect
+from collections.abc import Callable, Sequence
 from typing import Any, ClassVar
 
 from msgspec import MsgspecError
@@ -304,7 +305,7 @@ class Sealed(Node):
             if method.is_oneway:
                 raise UnknownMethod(f"{name} is a one-way message, not a call")
             result = method.invoke(self, arguments)
-            if isinstance(result, Coroutine):
+            if inspect.isawaitable(result):
                 result = await result
             return encode((True, method.check_result(result)))
         except Failure as failure:
@@ -319,7 +320,7 @@ class Sealed(Node):
         method = self.method(name)
         if method.is_oneway:
             result = method.invoke(self, arguments)
-            if isinstance(result, Coroutine):
+            if inspect.isawaitable(result):
                 await result
 
     def opened(self, kind: bytes, envelope: Envelope) -> tuple[Inbound, bytes]:
