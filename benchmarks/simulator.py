@@ -370,7 +370,9 @@ def mailbox_lookup(env: simpy.Environment, nodes: dict[str, Chord]) -> Find:
 
     def handle(node: Chord, key: int, hops: int, answer: simpy.Event) -> Process:
         n = node.successors[0]
-        if within(key, node.me.id, n.id):
+        if not hops and node.predecessor and within(key, node.predecessor.id, node.me.id):
+            found = Found(node.me, 0, 0)
+        elif within(key, node.me.id, n.id):
             found = Found(n, hops, 0)
         else:
             n = node.closest_preceding_node(key)
@@ -391,7 +393,9 @@ def process_lookup(env: simpy.Environment, nodes: dict[str, Chord]) -> Find:
         yield env.timeout(LINK)
         node = nodes[address]
         n = node.successors[0]
-        if within(key, node.me.id, n.id):
+        if not hops and node.predecessor and within(key, node.predecessor.id, node.me.id):
+            found = Found(node.me, 0, 0)
+        elif within(key, node.me.id, n.id):
             found = Found(n, hops, 0)
         else:
             n = node.closest_preceding_node(key)
