@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
-from polyarch.architectures.agreement.raft.invariants import violations
+from polyarch.architectures.agreement.raft.invariants import Invariants
 from polyarch.architectures.agreement.raft.membership import Membership
 from polyarch.architectures.agreement.raft.safeguards import Safeguards
 from polyarch.architectures.agreement.raft.server import LEADER, Status
@@ -125,4 +125,7 @@ class RaftStore(Guarded):
         return latest[1] or None
 
     def invariants(self, nodes: Mapping[str, Raft], seen: dict[Any, Any]) -> Iterable[str]:
-        return violations(nodes, seen)
+        if Invariants not in seen:
+            seen[Invariants] = Invariants()
+        invariants: Invariants = seen[Invariants]
+        return invariants.violations(nodes)

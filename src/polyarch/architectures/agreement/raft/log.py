@@ -67,25 +67,28 @@ class Log:
     def _begin(self, start: _Start) -> None:
         self._start = start
         self.start = self.last_index = start.index
-        self._entries: list[Entry] = []
+        self.entries: list[Entry] = []
         self._configurations = [(start.index, start.members)]
+        self.members = start.members
+        """The latest configuration."""
 
     def _take(self, entries: Sequence[Entry]) -> None:
-        for index, entry in enumerate(entries, self.last_index + 1):
+        for entry in entries:
+            self.last_index += 1
             if entry.members is not None:
-                self._configurations.append((index, entry.members))
-        self._entries.extend(entries)
-        self.last_index += len(entries)
+                self.members = entry.members
+                self._configurations.append((self.last_index, entry.members))
+        self.entries += entries
         self.version += 1
 
     # -- reading -----------------------------------------------------------------------------------------
 
     @property
     def last_term(self) -> int:
-        return self._entries[-1].term if self._entries else self._start.term
+        return self.entries[-1].term if self.entries else self._start.term
 
     def __getitem__(self, index: int) -> Entry:
-        return self._entries[index - self.start - 1]
+        return self.entries[index - self.start - 1]
 
     def term(self, index: int) -> int:
         """The term of an entry, or of the last one before the log begins."""
@@ -93,17 +96,12 @@ class Log:
             if index < self.start:
                 raise IndexError(f"entry {index} has been discarded")
             return self._start.term
-        return self._entries[index - self.start - 1].term
+        return self.entries[index - self.start - 1].term
 
     def part(self, first: int, most: int) -> tuple[Entry, ...]:
         """At most ``most`` entries from ``first`` on."""
         at = first - self.start - 1
-        return tuple(self._entries[at : at + most])
-
-    @property
-    def members(self) -> Members:
-        """The latest configuration."""
-        return self._configurations[-1][1]
+        return tuple(self.entries[at : at + most])
 
     @property
     def members_since(self) -> int:
@@ -123,12 +121,13 @@ class Log:
     def truncate(self, index: int) -> None:
         """Delete the entry at ``index`` and all that follow it."""
         length = index - self.start - 1
-        del self._entries[length:]
+        del self.entries[length:]
         self.last_index = index - 1
         self.version += 1
         self._disk.truncate(self._start.name, length)
         while self._configurations[-1][0] >= index:
             self._configurations.pop()
+        self.members = self._configurations[-1][1]
 
     def compact(self, snapshot: Snapshot, keep: int = 0) -> None:
         """Discard the entries that the snapshot includes, except for the last ``keep``, which followers that

@@ -7,13 +7,13 @@ is Ongaro's "Consensus: bridging theory and practice", 2014.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable
 from typing import Any, Literal
 
 from polyarch.architectures.agreement.raft.log import Entry, Log, Snapshot
 from polyarch.architectures.agreement.raft.safeguards import Safeguards
 from polyarch.blocks.stores.replicas import Command, NotLeader, Replica, Result, StateMachine
-from polyarch.core import Failure, Future, Record, Refused, Timeout, TooLarge, first, rpc
+from polyarch.core import Failure, Future, Record, Refused, Timeout, TooLarge, first, gather, rpc
 from polyarch.jobs.kv import Value
 
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
@@ -29,7 +29,8 @@ class Ballot(Record, array_like=True):
 class Follower:
     """A leader's knowledge of another server (figure 2, volatile state on leaders)."""
 
-    def __init__(self, next_index: int, now: float) -> None:
+    def __init__(self, server: Server, next_index: int, now: float) -> None:
+        self.server = server
         self.next_index = next_index
         """The next entry to send."""
         self.match_index = 0
@@ -124,14 +125,13 @@ class Server(Replica):
         self.incoming: tuple[int, bytes] = (0, b"")  # the index of a snapshot, and the part received so far
         # Volatile state on leaders.
         self.followers: dict[str, Follower] = {}
+        self.voters: list[Follower] = []  # the followers that are in the configuration
         self.learners: dict[str, None] = {}  # future members, not yet in the configuration
         self.own_match = 0  # the last index of its own log that is on disk
         self.flushing = False
         self.round = 0  # counts all AppendEntries RPCs
         self.waiting: dict[int, Future[Any]] = {}  # futures of clients' answers, by index
-        self.readers: list[
-            tuple[int, Future[None]]
-        ] = []  # waiting reads, each with the latest round at its arrival
+        self.readers: list[tuple[int, Future[None]]] = []  # reads, with the latest round at their arrival
         self.read_round = 0  # the last round that was started for reads
         self.restart_election_timer(self.now)
         self.watch_election_timer()
@@ -142,10 +142,9 @@ class Server(Replica):
         vote = self.voted_for if self.safeguards.vote_on_disk else None
         self.disk.put("ballot", Ballot(self.current_term, vote))
 
-    async def durable(self) -> None:
+    def durable(self) -> Awaitable[object]:
         """Wait until everything written so far is on disk."""
-        if self.safeguards.sync_before_answer:
-            await self.disk.durable()
+        return self.disk.durable() if self.safeguards.sync_before_answer else gather()
 
     def restore(self, snapshot: Snapshot) -> None:
         if snapshot.index:
@@ -172,8 +171,9 @@ class Server(Replica):
 
     def accept_leader(self, term: int, leader: str) -> bool:
         """A leader has sent a message: whether it still leads (section 5.2)."""
-        self.update_term(term)
-        if term < self.current_term and self.safeguards.refuse_old_terms:
+        if term > self.current_term:
+            self.update_term(term)
+        elif term < self.current_term and self.safeguards.refuse_old_terms:
             return False
         if self.role != FOLLOWER:
             self.step_down()
@@ -211,15 +211,20 @@ class Server(Replica):
         now, before = self.now, self.followers
         addresses = dict.fromkeys((*self.log.members, *self.learners))
         addresses.pop(self.address, None)
-        self.followers = {a: before.get(a) or Follower(self.log.last_index, now) for a in addresses}
+        last, timeout = self.log.last_index, self.election_timeout / 2
+        self.followers = {
+            a: before.get(a) or Follower(self.at(a, timeout=timeout), last, now) for a in addresses
+        }
+        self.voters = [follower for a, follower in self.followers.items() if a in self.log.members]
 
     def majority(self, members: tuple[str, ...], safe: bool) -> int:
         return len(members) // 2 + (1 if safe else 0)
 
-    def reached_by_majority(self, of: Callable[[Follower], Any], own: Any, *, safe: bool = True) -> Any:
-        """The highest value that a majority of the configuration has reached."""
-        members, me, followers = self.log.members, self.address, self.followers
-        values = [own if m == me else of(followers[m]) for m in members]
+    def reached_by_majority(self, values: list[Any], own: Any, safe: bool = True) -> Any:
+        """The highest value that a majority has reached, given those of the voters and the leader's own."""
+        members = self.log.members
+        if len(values) < len(members):  # a leader that is being removed does not count (thesis, 4.2.2)
+            values.append(own)
         values.sort()
         return values[-(self.majority(members, safe) or 1)]
 
@@ -286,27 +291,32 @@ class Server(Replica):
         """Invoked by the leader to replicate entries (section 5.3); also its heartbeat (section 5.2)."""
         if not self.accept_leader(term, leader):  # 1.
             return Appended(self.current_term, False, 0)
-        log, safe = self.log, self.safeguards
+        log = self.log
         # Entries in this server's snapshot are committed, so the leader has them too.
-        other = prev_index > log.start and prev_index <= log.last_index and log.term(prev_index) != prev_term
-        if prev_index > log.last_index or (other and safe.check_previous_entry):  # 2.
+        other = log.start < prev_index <= log.last_index and log.term(prev_index) != prev_term
+        if prev_index > log.last_index or (other and self.safeguards.check_previous_entry):  # 2.
             refusal = Appended(term, False, self.first_conflict(prev_index))
             await self.durable()
             return refusal
-        for index, entry in enumerate(entries, prev_index + 1):
-            conflict = log.start < index <= log.last_index and log.term(index) != entry.term
-            if conflict and safe.remove_conflicts:  # 3.
-                self.log.truncate(index)
-            if index > log.last_index:  # 4.
-                self.log.append(*entries[index - prev_index - 1 :])
-                break
+        if entries:
+            self.store(prev_index, entries)  # 3. and 4.
         await self.durable()
-        if self.current_term != term and safe.refuse_old_terms:
+        if self.current_term != term and self.safeguards.refuse_old_terms:
             return Appended(self.current_term, False, 0)
         match = prev_index + len(entries)
         if leader_commit > self.commit_index:  # 5.
             self.commit(min(leader_commit, match))
         return Appended(term, True, match)
+
+    def store(self, prev_index: int, entries: tuple[Entry, ...]) -> None:
+        """Delete a conflicting entry and all that follow it; append the entries that are not in the log."""
+        log = self.log
+        for index, entry in enumerate(entries, prev_index + 1):
+            conflict = log.start < index <= log.last_index and log.term(index) != entry.term
+            if conflict and self.safeguards.remove_conflicts:
+                log.truncate(index)
+            if index > log.last_index:
+                return log.append(*entries[index - prev_index - 1 :])
 
     def first_conflict(self, prev_index: int) -> int:
         """The index that a leader should try next: after this log, or at its first entry of the conflicting
@@ -383,28 +393,28 @@ class Server(Replica):
         if not self.leads(term):
             return
         now = self.now
-        if self.reached_by_majority(lambda f: f.heard, now) < now - 3 * self.election_timeout:
+        if self.reached_by_majority([f.heard for f in self.voters], now) < now - 3 * self.election_timeout:
             return self.step_down()
-        for peer, follower in self.followers.items():
-            self.spawn(self.send(peer, follower, follower.next_index, ()))
+        for follower in self.followers.values():
+            self.spawn(self.send(follower, follower.next_index, ()))
         self.replicate()
         self.after(self.heartbeat, self.send_heartbeats, term)
 
     def replicate(self) -> None:
         """Send new entries to all followers while writing them to its own disk (thesis, section 10.2.1).
         Entries that arrive while ``window`` batches are unacknowledged form the next batch."""
-        for peer, follower in self.followers.items():
-            self.send_entries(peer, follower)
-        if not self.flushing:
+        for follower in self.followers.values():
+            self.send_entries(follower)
+        if not self.flushing and self.own_match < self.log.last_index:
             self.spawn(self.flush())
 
-    def send_entries(self, peer: str, follower: Follower) -> None:
+    def send_entries(self, follower: Follower) -> None:
         attempt, last = follower.attempt, self.log.last_index
         if follower.next_index > last or self.role != LEADER:
             return
         if follower.next_index <= self.log.start:
             if not follower.installing:
-                self.spawn(self.send_snapshot(peer, follower))
+                self.spawn(self.send_snapshot(follower))
             return
         while follower.matched and follower.attempt == attempt and follower.next_index <= last:
             if follower.in_flight >= self.window:
@@ -413,9 +423,9 @@ class Server(Replica):
             entries = self.log.part(at, min(self.batch, follower.most_entries))
             follower.in_flight += 1
             follower.next_index += len(entries)
-            self.spawn(self.send(peer, follower, at, entries))
+            self.spawn(self.send(follower, at, entries))
 
-    async def send(self, peer: str, follower: Follower, at: int, entries: tuple[Entry, ...]) -> None:
+    async def send(self, follower: Follower, at: int, entries: tuple[Entry, ...]) -> None:
         """Send one AppendEntries RPC, and process its answer."""
         term, attempt, sent = self.current_term, follower.attempt, self.now
         self.round = round_ = self.round + 1
@@ -425,7 +435,7 @@ class Server(Replica):
             if at <= self.log.start:
                 at = self.log.start + 1
         try:
-            reply = await self.at(peer, timeout=self.election_timeout / 2).append_entries(
+            reply = await follower.server.append_entries(
                 term, self.address, at - 1, self.log.term(at - 1), entries, self.commit_index
             )
         except Failure as failure:
@@ -434,9 +444,8 @@ class Server(Replica):
             if entries and attempt == follower.attempt:  # the next heartbeat tries again
                 self.resend_from(follower, at)
             return
-        self.update_term(reply.term)
-        if not self.leads(term) or reply.term != term:
-            return
+        if reply.term != term or not self.leads(term):
+            return self.update_term(reply.term)
         if round_ > follower.round:
             follower.round = round_
         if sent > follower.heard:
@@ -453,9 +462,10 @@ class Server(Replica):
         elif attempt == follower.attempt:
             self.resend_from(follower, max(follower.match_index + 1, min(reply.index, at - 1)))
             if follower.next_index > self.log.start:
-                self.spawn(self.send(peer, follower, follower.next_index, ()))
-        self.complete_reads()
-        self.send_entries(peer, follower)
+                self.spawn(self.send(follower, follower.next_index, ()))
+        if self.readers:
+            self.complete_reads()
+        self.send_entries(follower)
 
     async def flush(self) -> None:
         """Write its own log to disk: one flush at a time, with all entries since the last."""
@@ -474,7 +484,8 @@ class Server(Replica):
         """Commit entries that are on a majority of disks (section 5.3). Only entries of the leader's own term
         are counted, and commit the earlier ones with them (section 5.4.2)."""
         safe = self.safeguards
-        index = self.reached_by_majority(lambda f: f.match_index, self.own_match, safe=safe.majority_commits)
+        stored = [f.match_index for f in self.voters]
+        index = self.reached_by_majority(stored, self.own_match, safe.majority_commits)
         if index <= self.commit_index:
             return
         if self.log.term(index) == self.current_term or not safe.commit_own_term:
@@ -512,22 +523,21 @@ class Server(Replica):
         await reader
 
     def begin_read_round(self) -> None:
-        for peer, follower in self.followers.items():
-            self.spawn(self.send(peer, follower, follower.next_index, ()))
+        for follower in self.followers.values():
+            self.spawn(self.send(follower, follower.next_index, ()))
         self.read_round = self.round
 
     def complete_reads(self) -> None:
-        if self.readers:
-            confirmed = self.reached_by_majority(lambda f: f.round, self.round + 1)
-            while self.readers and self.readers[0][0] < confirmed:
-                self.readers.pop(0)[1].set(None)
-            if self.readers and confirmed > self.read_round - len(self.followers):
-                self.begin_read_round()
+        confirmed = self.reached_by_majority([f.round for f in self.voters], self.round + 1)
+        while self.readers and self.readers[0][0] < confirmed:
+            self.readers.pop(0)[1].set(None)
+        if self.readers and confirmed > self.read_round - len(self.followers):
+            self.begin_read_round()
 
     def has_a_lease(self) -> bool:
         """Whether no other leader can have been elected since a majority last confirmed this one, by any
         clock (thesis, section 6.4.1)."""
-        confirmed = self.reached_by_majority(lambda f: f.heard, self.now)
+        confirmed = self.reached_by_majority([f.heard for f in self.voters], self.now)
         lease = self.election_timeout / (1 + self.clock_drift)
         return bool(self.now < confirmed + lease) or not self.safeguards.lease_ends
 
@@ -544,6 +554,6 @@ class Server(Replica):
         """Take a snapshot, and discard the log before it (``snapshots.py``)."""
         raise NotImplementedError
 
-    async def send_snapshot(self, peer: str, follower: Follower) -> None:
+    async def send_snapshot(self, follower: Follower) -> None:
         """Send a snapshot to a follower that needs discarded entries (``snapshots.py``)."""
         raise NotImplementedError

@@ -67,7 +67,7 @@ class Snapshots(Server):
         state = self.machine.snapshot(sessions=safe.sessions_in_snapshot)
         self.log.compact(Snapshot(last, self.log.term(last), members, state), keep=self.snapshot_every // 4)
 
-    async def send_snapshot(self, peer: str, follower: Follower) -> None:
+    async def send_snapshot(self, follower: Follower) -> None:
         """Send a snapshot, chunk by chunk (section 7)."""
         term, snapshot, offset = self.current_term, self.log.snapshot, 0
         follower.installing = True
@@ -75,7 +75,7 @@ class Snapshots(Server):
             while offset < len(snapshot.state):
                 data = snapshot.state[offset : offset + self.chunk]
                 done = offset + len(data) == len(snapshot.state)
-                reply = await self.at(peer, timeout=self.election_timeout).install_snapshot(
+                reply = await self.at(follower.server, timeout=self.election_timeout).install_snapshot(
                     term, self.address, snapshot.index, snapshot.term, snapshot.members, offset, data, done
                 )
                 self.update_term(reply.term)
@@ -89,4 +89,4 @@ class Snapshots(Server):
             return  # the next heartbeat tries again
         finally:
             follower.installing = False
-        self.send_entries(peer, follower)
+        self.send_entries(follower)
