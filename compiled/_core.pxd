@@ -47,7 +47,8 @@ cdef inline object check_result(Method method, object value):
 
 
 cdef class Reference:
-    cdef public object _env, _to, _timeout, _target
+    cdef public object _env, _to, _target
+    cdef public long long _timeout_ns
 
 
 cdef class Suspension:
@@ -62,6 +63,15 @@ cdef class _Joined(Suspension):
     cdef Task task
 
 
+cdef class Future(Suspension):
+    cdef public object _env, value, error
+    cdef public bint done
+    cdef tuple _setter
+    cdef public list _waiting
+
+    cdef _wake(self)
+
+
 cdef class Disk:
     pass
 
@@ -71,13 +81,11 @@ cdef class Journal(Disk):
     cdef public list _journal, _waiting
     cdef public bint _flushing
 
+    cpdef _change(self, name, change)
+
 
 cdef class _Sync(Suspension):
     cdef Journal disk
-
-
-cdef class _Nothing:
-    pass
 
 
 cdef class Task:

@@ -1,6 +1,6 @@
 cimport cython
 from polyarch._core cimport (
-    Env, Journal, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke, timeout_ns,
+    Env, Journal, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke,
 )
 from polyarch._fast cimport Py_TYPE, Queue, Trace, frame_size, round, step
 from polyarch._fast cimport fetch, fetch_attributes, fetch_referents, foresee_with, items

@@ -36,7 +36,7 @@ LOCALS = {
     "LinkEnv.give": "back=SimEnv operation=int size=int time=int arrivals=tuple",
     "SimEnv.answer": "method=Method",
     "SimEnv._settle": "bucket=dict",
-    "unsynced": "process=SimProcess env=SimEnv",
+    "unsynced": "env=SimEnv",
     "Kernel.boot": "process=SimProcess env=SimEnv",
     "Until.suspend": "task=Task kernel=Nodes",
     "Kernel.crash": "process=SimProcess env=SimEnv fresh=SimEnv task=Task",
@@ -47,6 +47,7 @@ LOCALS = {
     "SimEnv.sleep": "seconds=cython.double delay=int",
     "SimEnv.start_timer": "delay=int",
     "Env.spawn": "task=Task",
+    "Future._resume": "task=Task",
     "settle": "me=Task child=Task",
     "apply": "state=dict",
     "on_deadline": "event=tuple caller=Task method=Method",
@@ -116,7 +117,9 @@ class Typed(ast.NodeTransformer):
         self.generic_visit(node)
         self.within = ""
         if node.name in self.types:
-            node.bases = [base for base in node.bases if ast.unparse(base) != "abc.ABC"]
+            if "Generic[T]" in map(ast.unparse, node.bases):
+                node.body += ast.parse("@classmethod\ndef __class_getitem__(cls, _): return cls").body
+            node.bases = [base for base in node.bases if ast.unparse(base) not in ("abc.ABC", "Generic[T]")]
             node.body = [part for part in node.body if not is_declaration(part)] or [ast.Pass()]
         return node
 

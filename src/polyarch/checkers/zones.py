@@ -22,6 +22,8 @@ from itertools import accumulate, pairwise
 from operator import attrgetter, itemgetter
 from typing import Any, NamedTuple
 
+import msgspec
+
 from polyarch.checkers.calls import Call, Model
 
 
@@ -40,9 +42,10 @@ class Zones(NamedTuple):
 _Return = tuple[float, int]
 """When a call returned, and its place among the calls."""
 _ALL: _Return = (math.inf, -1)
+_start, _end = attrgetter("start"), attrgetter("end")
 
 
-class _Timed(NamedTuple):
+class _Timed(msgspec.Struct):
     """An operation that wrote a value or read one."""
 
     start: float
@@ -54,7 +57,7 @@ class _Timed(NamedTuple):
     """None: the initial value."""
 
 
-class _Block(NamedTuple):
+class _Block(msgspec.Struct):
     """Operations that are adjacent in every order."""
 
     soonest: float
@@ -197,12 +200,12 @@ def _block(head: _Timed, reads: Mapping[Any, list[_Timed]], swaps: dict[Any, lis
         value = step[0].value
         for some in (step, reads.get(value)):
             if some:
-                first = min(one.end for one in some)
+                first = min(map(_end, some))
                 if first < latest:
                     raise _Contradiction(operations, some)
                 soonest = min(soonest, first)
-                latest = max(latest, *(one.start for one in some))
-                operations += sorted(some, key=itemgetter(0))
+                operations += sorted(some, key=_start)
+                latest = max(latest, operations[-1].start)
         step = swaps.pop(value, [])
     return _Block(soonest, latest, operations)
 
@@ -211,7 +214,7 @@ def _in_order(blocks: Sequence[_Block]) -> list[_Block]:
     """The blocks in a possible order."""
     # Blocks must not overlap: those with a duration must be disjoint, and each of the others, whose
     # operations could all have happened at one moment, must extend beyond them.
-    long = sorted((b for b in blocks if b.soonest < b.latest), key=itemgetter(0))
+    long = sorted((b for b in blocks if b.soonest < b.latest), key=attrgetter("soonest"))
     for one, other in pairwise(long):
         if other.soonest < one.latest:
             raise _Contradiction(one.operations, other.operations)
@@ -245,7 +248,7 @@ def _room(blocks: Sequence[_Block], refused: Sequence[Call]) -> bool:
         same = order[place - 1].value == order[place].value
         change[place] = change[place + 1] if same else place + 1
     floor, pending = 1, list[tuple[float, int]]()
-    for call in sorted(refused, key=attrgetter("start")):
+    for call in sorted(refused, key=_start):
         while pending and pending[0][0] < call.start:
             floor = max(floor, heapq.heappop(pending)[1])
         place = max(floor, least[bisect_left(ends, (call.start, 0)) - 1])

@@ -96,6 +96,11 @@ class Broken(Timeout, code="broken"):
     of the work may have happened."""
 
 
+def copy_of(failure: Failure) -> Failure:
+    """A failure as another node receives it: nodes share nothing."""
+    return failure_from_wire(failure.code, failure.detail, failure.definite)
+
+
 def failure_from_wire(code: str, detail: str, definite: bool) -> Failure:
     """Rebuild a failure from a message.  If this process does not know its class (a service's own subclass of
     ``Refused``), it keeps its kind, code and text."""

@@ -4,6 +4,7 @@ yet."""
 from __future__ import annotations
 
 import abc
+import functools
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
@@ -22,6 +23,8 @@ disk share no objects."""
 Change = tuple[str, Any]
 """A name, and the new value (``bytes``), the entries to append (``list[bytes]``), or the length to truncate a
 log to (``int``)."""
+
+_decoder: Callable[[Any], msgspec.msgpack.Decoder[Any]] = functools.lru_cache(msgspec.msgpack.Decoder)
 
 
 def apply(state: State, changes: Sequence[Change]) -> None:
@@ -55,7 +58,7 @@ class Journal(Disk):
         self._change(name, encode(value))
 
     def append(self, name: str, *values: Any) -> None:
-        self._change(name, [encode(value) for value in values])
+        self._change(name, [*map(encode, values)])
 
     def truncate(self, name: str, length: int) -> None:
         self._change(name, length)
@@ -66,10 +69,10 @@ class Journal(Disk):
 
     def get(self, name: str, of: type[T], default: T) -> T:
         data = self._state.get(name)
-        return default if data is None else msgspec.msgpack.decode(data, type=of)
+        return default if data is None else _decoder(of).decode(data)
 
     def entries(self, name: str, of: type[T]) -> list[T]:
-        return [*map(msgspec.msgpack.Decoder(of).decode, self._state.get(name, ()))]
+        return [*map(_decoder(of).decode, self._state.get(name, ()))]
 
     def sync(self) -> Suspension:
         return _Sync(self)
@@ -101,8 +104,7 @@ class Journal(Disk):
 class _Nothing:
     """What is done already."""
 
-    def __await__(self) -> Any:
-        return iter(())
+    __await__: Any = ().__iter__
 
 
 _NOTHING = _Nothing()

@@ -87,13 +87,13 @@ def oneway(
 class Reference:
     """A typed reference to another node.  ``reference.method(…)`` sends.  Made by ``Node.at``."""
 
-    __slots__ = ("_env", "_target", "_timeout", "_to")
+    __slots__ = ("_env", "_target", "_timeout_ns", "_to")
     _schema: typing.ClassVar[Schema]
 
     def __init__(self, env: Any, to: str, timeout: float | None = None) -> None:
         self._env = env
         self._to = to
-        self._timeout = timeout
+        self._timeout_ns = 0 if timeout is None else timeout_ns(timeout) or 1  # 0: that of the method
         self._target: Any = None  # set by simulations: the node found at the address
 
     @property
@@ -199,8 +199,8 @@ class Schema:
 
 def schema_of(owner: type) -> Schema:
     """The schema of a class, created on first use, when all names in its annotations are defined."""
-    schema: Schema | None = owner.__dict__.get("__polyarch_schema__")
-    if schema is None:
+    schema: Schema | None = getattr(owner, "__polyarch_schema__", None)
+    if schema is None or schema.owner is not owner:
         schema = Schema(owner)
         owner.__polyarch_schema__ = schema  # type: ignore[attr-defined]
     return schema

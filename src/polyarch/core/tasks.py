@@ -8,12 +8,16 @@ A coroutine that awaits yields one of two things:
 
 Both runtimes use this file, so awaiting means the same on both.  There is no event loop here: an event
 resumes a task, which runs on that event's stack up to its next await.
+
+A traceback refers to frames, and these to the task or future that holds its exception.  Simulations do not
+collect such cycles while they run, so a failure loses its traceback once it has been dealt with.
 """
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Generator, Sequence
+from functools import partial
 from types import CoroutineType
 from typing import Any, Generic, TypeVar
 
@@ -102,8 +106,12 @@ class Task:
             self.finish(stop.value)
         except Exception as raised:
             self.fail(raised)
+            if raised is error or not isinstance(raised, Failure):
+                return
         else:
             self.follow(waiting)
+        if isinstance(error, Failure):
+            error.__traceback__ = None
 
     def follow(self, waiting: Any) -> None:
         """Wait for the object that the coroutine yielded."""
@@ -142,6 +150,8 @@ class Task:
             broken = Broken(in_words(error))
             broken.__cause__ = error
             error = broken
+        elif self.watchers is None:
+            error.__traceback__ = None
         self.error = error
         if self.caller is not None:
             self.env.answer_failure(self, error)
@@ -241,21 +251,28 @@ class Future(Suspension, Generic[T]):
             self._env.soon(wake)
 
     def suspend(self, task: Task) -> None:
-        def wake() -> None:
-            operation, depth = self._setter
-            # Work done for this same operation is on its path.  Work for another operation, in whose batch it
-            # ran, has a path of its own, whose length does not count here.
-            if operation and operation == task.operation and depth > task.depth:
-                task.depth = depth
-            if self.error is None:
-                task.resume(self.value)
-            else:
-                task.throw(self.error)
-
+        wake = partial(self._resume, task)
         if self.done:
             self._env.soon(wake)
         else:
             self._waiting.append(wake)
+
+    def _resume(self, task: Task) -> None:
+        operation, depth = self._setter
+        # Work done for this same operation is on its path.  Work for another operation, in whose batch it
+        # ran, has a path of its own, whose length does not count here.
+        if operation and operation == task.operation and depth > task.depth:
+            task.depth = depth
+        if self.error is None:
+            task.resume(self.value)
+        else:
+            task.throw(self.error)
+
+    def _copy_to(self, other: Future[T]) -> None:
+        if self.error is None:
+            other.set(self.value)  # type: ignore[arg-type]
+        else:
+            other.fail(self.error)  # type: ignore[arg-type]
 
     def __await__(self) -> Generator[Any, Any, T]:
         return (yield self)  # type: ignore[no-any-return]
@@ -264,13 +281,7 @@ class Future(Suspension, Generic[T]):
         """The value, or ``Timeout`` after ``seconds``."""
         if not self.done:
             mine: Future[T] = Future(self._env)
-
-            def copy() -> None:
-                if self.error is None:
-                    mine.set(self.value)  # type: ignore[arg-type]
-                else:
-                    mine.fail(self.error)  # type: ignore[arg-type]
-
+            copy = partial(self._copy_to, mine)
             self._waiting.append(copy)
             timer = self._env.after(seconds, mine.fail, (Timeout(f"nothing within {seconds} s"),))
             try:
@@ -345,8 +356,6 @@ async def settle(*awaitables: Awaitable[T]) -> list[T | Failure]:
                 raise
         me.depth = max(me.depth, child.depth)
         if child.error is not None:
-            # Store the value: the frames would hold it for ever, because cycles are not collected during a
-            # run.
             child.error.__traceback__ = None
     return [c.result if c.error is None else c.error for c in children]  # type: ignore[misc]
 
@@ -363,7 +372,10 @@ async def gather(*awaitables: Awaitable[T]) -> list[T]:
     outcomes = await settle(*awaitables)
     for outcome in outcomes:
         if isinstance(outcome, Failure):
-            raise outcome
+            try:
+                raise outcome
+            finally:
+                del outcome, outcomes  # its traceback refers to this frame
     return outcomes  # type: ignore[return-value]
 
 
@@ -373,27 +385,34 @@ async def first(count: int, *awaitables: Awaitable[T]) -> list[T]:
     me, children = await _children(awaitables)
     if count > len(children):
         raise ValueError(f"first({count}) of {len(children)}")
-    enough: Future[None] = Future(me.env)
-    results: list[T] = []
-    failures: list[Failure] = []
-
-    def told(child: Task) -> None:
-        if enough.done:
-            return
-        if isinstance(child.error, Failure):
-            failures.append(child.error)
-            if len(children) - len(failures) < count:
-                enough.fail(child.error)
-        else:
-            results.append(child.result)
-            me.depth = max(me.depth, child.depth)
-            if len(results) == count:
-                enough.set(None)
-
-    if count == 0:
-        enough.set(None)
+    quorum = _Quorum(me, count, len(children))
     for child in children:
-        child.watch(told)
+        child.watch(quorum.count)
         child.resume()
-    await enough
-    return results
+    await quorum.decided
+    return quorum.results
+
+
+class _Quorum:
+    """Counts results and failures.  (Compiled, a closure in ``first`` would be a reference cycle.)"""
+
+    def __init__(self, parent: Task, needed: int, asked: int) -> None:
+        self.parent = parent
+        self.needed = needed
+        self.possible = asked
+        self.results: list[Any] = []
+        self.decided: Future[None] = Future(parent.env)
+        if needed == 0:
+            self.decided.set(None)
+
+    def count(self, child: Task) -> None:
+        if isinstance(child.error, Failure):
+            child.error.__traceback__ = None
+            self.possible -= 1
+            if self.possible < self.needed:
+                self.decided.fail(child.error)
+        elif not self.decided.done:
+            self.results.append(child.result)
+            self.parent.depth = max(self.parent.depth, child.depth)
+            if len(self.results) == self.needed:
+                self.decided.set(None)

@@ -207,7 +207,7 @@ def explore(
 
 
 def _tried(setting: Setting, seed: int) -> _Tried:
-    result = perform(draw(setting, seed), made=(setting.architecture, setting.job))
+    result = perform(draw(setting, seed), made=(setting.architecture, setting.job), hashed=False)
     kind = result.violations[0].kind if result.violations else None
     return _Tried(
         seed,

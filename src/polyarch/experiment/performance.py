@@ -16,7 +16,7 @@ import msgspec
 from polyarch.core import Architecture, Done, Failure, Job, Node, Operation, Random, Record, rpc, settle
 from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
-from polyarch.core.tasks import Future, running_task
+from polyarch.core.tasks import Future, Task, running_task
 from polyarch.core.wire import BASE
 from polyarch.experiment.random_faults import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
 from polyarch.experiment.schedule import PlannedVisit, Schedule
@@ -25,7 +25,7 @@ from polyarch.runtimes.base import EXPERIMENTER, Experimenter, describe_bug, giv
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.network import Network
-from polyarch.runtimes.sim.nodes import unsynced
+from polyarch.runtimes.sim.nodes import SimEnv, unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
@@ -99,19 +99,19 @@ class Script(Node):
 
     @rpc
     async def perform(self, number: int) -> None:
-        plan = self.plan
+        plan, task = self.plan, await running_task()
         client: Any = self.at(f"client-{number}", plan.port, timeout=plan.patience)
         for visit in plan.visits.get(number, ()):
             if (wait := plan.begin + visit.at - self.now) > 0:
                 await self.sleep(wait)
             for operation in visit.operations:
-                if not await self.do(client, number, operation):
+                if not await self.do(task, client, number, operation):
                     break
 
-    async def do(self, client: Any, number: int, operation: Operation) -> bool:
+    async def do(self, task: Task, client: Any, number: int, operation: Operation) -> bool:
         plan, start, place = self.plan, self.now - self.plan.begin, next(self.plan.numbers)
         plan.open[place] = (number, operation, start)
-        (await running_task()).operation = BASE + place
+        task.operation = BASE + place
         value, code, detail, outcome = None, "", "", "ok"
         try:
             value = await getattr(client, operation.name)(*operation.arguments)
@@ -134,11 +134,12 @@ def perform(
     *,
     made: tuple[Architecture, Job] | None = None,
     watch: Callable[[SimSession], None] | None = None,
+    hashed: bool = True,
 ) -> Result:
     """Perform a schedule on the simulator, and check the result.
 
     ``made``: the architecture and the job, if they already exist.  ``watch`` is called with the session
-    before it runs."""
+    before it runs.  ``hashed``: whether the result has a trace hash, which a search does not need."""
     architecture, job = made or schedule.make()
     plan = _Plan(schedule, job)
     session = SimSession(
@@ -151,6 +152,8 @@ def perform(
         disk_sync=schedule.disk_sync,
         beside_clients=[Script(plan=given(plan))],
     )
+    if not hashed:
+        session.kernel.trace = None
     try:
         if watch is not None:
             watch(session)
@@ -187,7 +190,9 @@ class _Performance:
         kind = type(architecture)
         self.has_invariants = kind.invariants is not Architecture.invariants
         self.processes = [session.kernel.processes[p.name] for p in session.system.processes()]
-        self._running: tuple[int, dict[str, Any]] = (-1, {})
+        self._lives = -1
+        self._envs: list[SimEnv] = []
+        self._running: dict[str, Any] = {}
         self._awaited: list[tuple[Callable[[], object], int, Future[Any]]] = []
         """The conditions that faults wait for, with their time limits."""
 
@@ -289,10 +294,9 @@ class _Performance:
         after another event."""
         kernel = self.session.kernel
         now = kernel.now
-        for wait in self._awaited[:]:
-            so, last, found = wait
+        for so, last, found in self._awaited.copy():
             if now >= last or so():
-                self._awaited.remove(wait)
+                self._awaited.remove((so, last, found))
                 found.set(None)
         if self._awaited:
             steps = -((now - kernel.next) // _GLANCE) or 1
@@ -346,9 +350,10 @@ class _Performance:
 
     def _unsynced(self) -> list[str]:
         """The processes that would lose data in a crash; if one of them leads, only that one."""
-        names = unsynced(self.processes)
+        nodes = self.nodes()
+        names = unsynced(self._envs)
         if names and type(self.architecture).leader is not Architecture.leader:
-            leads = self._home(self.architecture.leader(self.nodes()))
+            leads = self._home(self.architecture.leader(nodes))
             return [leads] if leads in names else []
         return names
 
@@ -368,16 +373,11 @@ class _Performance:
 
     def nodes(self) -> Mapping[str, Any]:
         """The running nodes by address."""
-        lives, running = self._running
-        if lives != self.session.kernel.lives:
-            running = {
-                env.address: env.node
-                for process in self.processes
-                for env in process.envs
-                if env.node is not None and env.inbox is None
-            }
-            self._running = self.session.kernel.lives, running
-        return running
+        if self._lives != self.session.kernel.lives:
+            self._lives = self.session.kernel.lives
+            self._envs = [env for process in self.processes for env in process.envs]
+            self._running = {e.address: e.node for e in self._envs if e.node is not None and e.inbox is None}
+        return self._running
 
     def look(self) -> None:
         """Check the invariants, and that no node has raised an unexpected exception."""
@@ -413,7 +413,11 @@ class _Performance:
                 for client, o, start in plan.open.values()
             ),
         ]
-        kernel.note(msgspec.msgpack.encode([(d.client, d.name, d.outcome, repr(d.value)) for d in history]))
+        trace_hash = ""
+        if kernel.trace is not None:
+            outcomes = [(d.client, d.name, d.outcome, repr(d.value)) for d in history]
+            kernel.note(msgspec.msgpack.encode(outcomes))
+            trace_hash = kernel.trace_hash
         if not self.violations:
             for verdict in self.job.judge(history, audit):
                 tested[verdict.name] = verdict.holds is not None or verdict.undecided
@@ -425,7 +429,7 @@ class _Performance:
         schedule = msgspec.structs.replace(self.schedule, faults=tuple(self.faults))
         return Result(
             schedule, history, self.violations, undecided, tested, audit, self.schedule, plan.begin,
-            kernel.events, kernel.trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)],
+            kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)],
         )  # fmt: skip
 
 

@@ -376,6 +376,8 @@ async def together(
     do: Callable[[str], Awaitable[None]], names: Sequence[str], at_once: int = _AT_ONCE
 ) -> None:
     """Apply an action to several processes, at most ``at_once`` concurrently."""
+    if len(names) == 1:
+        return await do(names[0])
     for i in range(0, len(names), at_once):
         await gather(*(do(name) for name in names[i : i + at_once]))
 

@@ -242,7 +242,6 @@ class LeaderClient(KeyValue):
                 raise doubt or refusal from None
             except Timeout as timeout:
                 failure = doubt = timeout
-            failure.__traceback__ = None  # it refers to this frame, and simulations do not collect cycles
             if server == getattr(self, whom):  # no other request has replaced it
                 setattr(self, whom, hint or self.random.choice(self.servers))
             if hint in ("", server):

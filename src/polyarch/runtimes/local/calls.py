@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.core import Broken, Failure, Random, Task, Timeout, TooLarge, Unreachable
-from polyarch.core.errors import failure_from_wire
+from polyarch.core.errors import copy_of
 from polyarch.core.messages import FOREVER_NS, Method
 from polyarch.core.wire import ANSWER, BASE, FAILURE, HEADER, MAX_FRAME, UNSENDABLE, encode
 from polyarch.runtimes.base import EXPERIMENTER, PACKET, Rule
@@ -225,7 +225,7 @@ class Calls(Member):
             task, token, *_ = waiting
             task.depth = max(task.depth, depth)
             if not ok:
-                value = failure_from_wire(value.code, value.detail, value.definite)  # nodes share nothing
+                value = copy_of(value)
             self.resume(task, token, ok, value)
 
     def _settled(self, call: int, depth: int, value: Any, failure: Failure | None) -> None:

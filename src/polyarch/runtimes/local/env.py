@@ -22,7 +22,7 @@ from polyarch.core.errors import (
     TooLarge,
     UnknownMethod,
 )
-from polyarch.core.messages import Method, Reference, schema_of, timeout_ns
+from polyarch.core.messages import Method, Reference, schema_of
 from polyarch.core.node import Node
 from polyarch.core.randomness import Random
 from polyarch.core.tasks import Suspension, Task, Timer
@@ -186,8 +186,7 @@ class LocalEnv(Env):
         process = self.process
         task.token = token = task.token + 1
         to = reference._to
-        timeout = reference._timeout
-        patience = method.timeout_ns if timeout is None else timeout_ns(timeout)
+        patience = reference._timeout_ns or method.timeout_ns
         target = process.envs.get(to)
         if target is not None:
             process.calls += 1

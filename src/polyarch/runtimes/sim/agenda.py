@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import gc
-import heapq
 import struct
 import sys
 from collections.abc import Callable, Iterator
+from heapq import heappop, heappush
 from typing import Any
 from zlib import crc32
 
@@ -42,6 +42,8 @@ class Queue:
     A heap contains each time only once: with constant latencies, many events are simultaneous, and then an
     event costs an append; otherwise integers are faster to compare than tuples."""
 
+    __slots__ = ("_at", "_present", "_times", "events", "now", "size", "wrap")
+
     def __init__(self) -> None:
         self.now = 0
         self.events = 0
@@ -61,11 +63,10 @@ class Queue:
         if self.wrap is not None:
             event = self.wrap(event)
         at = self._at
-        known = at.get(time)
-        if known is None:
+        if time not in at:
             at[time] = event
-            heapq.heappush(self._times, time)
-        elif type(known) is list:
+            heappush(self._times, time)
+        elif type(known := at[time]) is list:
             known.append(event)
         else:
             at[time] = [known, event]
@@ -81,7 +82,7 @@ class Queue:
 
     def proceed(self, most: int) -> bool:
         """Process up to ``most`` events; False if none are left."""
-        times, pop, take = self._times, heapq.heappop, self._at.pop
+        times, pop, take = self._times, heappop, self._at.pop
         present, next_present = self._present, self._present.pop
         done = 0
         try:
@@ -128,6 +129,8 @@ class Trace(list[int]):
 
 class Agenda(Queue):
     """Runs a simulation."""
+
+    __slots__ = ("_trace", "progress", "trace")
 
     def __init__(self, *, trace: bool = True) -> None:
         """``trace``: hash the events."""

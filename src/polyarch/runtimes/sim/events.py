@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from polyarch.core.errors import Broken, Failure, Refused, Timeout, failure_from_wire
+from polyarch.core.errors import Broken, Failure, Refused, Timeout, copy_of
 from polyarch.core.tasks import Suspension, Task
 
 
@@ -113,7 +113,7 @@ def on_request(event: tuple[Any, ...]) -> None:
                     task.follow(waiting)
                 return
     except Failure as error:
-        env.give(caller, token, deadline, depth, False, error, method)
+        env.give(caller, token, deadline, depth, False, copy_of(error), method)
         return
     except Exception as error:
         env.bug(error)
@@ -124,7 +124,7 @@ def on_request(event: tuple[Any, ...]) -> None:
         result = method.check_result(result)
     except Broken as broken:
         env.bug(TypeError(broken.detail))
-        env.give(caller, token, deadline, depth, False, broken, method)
+        env.give(caller, token, deadline, depth, False, copy_of(broken), method)
         return
     env.give(caller, token, deadline, depth, True, result, method)
 
@@ -186,7 +186,7 @@ def on_failure(event: tuple[Any, ...]) -> None:
     if trace is not None:
         trace += (env.kernel.now, env.number, -token)
     caller.token = token + 1
-    caller.throw(failure_from_wire(failure.code, failure.detail, failure.definite))  # nodes share nothing
+    caller.throw(failure)
 
 
 def on_deadline(event: tuple[Any, ...]) -> None:

@@ -146,8 +146,8 @@ class Host:
         arrivals = self._arrivals
         if arrivals is None:
             arrivals = self._arrivals = {}
-        size = len(arrivals)
-        if size >= 16 and not size & (size - 1):  # messages that have arrived no longer affect the order
+        elif before not in arrivals and len(arrivals) >= 16 and len(arrivals).bit_count() == 1:
+            # Messages that have arrived no longer affect the order.
             now = self.agenda.now
             arrivals = self._arrivals = {t: arrival for t, arrival in arrivals.items() if arrival > now}
         arrivals[before] = self.latest_arrival

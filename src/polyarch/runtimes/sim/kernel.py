@@ -27,6 +27,8 @@ from polyarch.runtimes.sim.transfers import Link
 class Kernel(Nodes):
     """A simulation with its processes, which start, crash, pause and restart."""
 
+    __slots__ = ("_env", "_resolve", "disk_sync_ns", "handler_cost_ns", "lives", "watching")
+
     def __init__(
         self,
         seed: int = 0,

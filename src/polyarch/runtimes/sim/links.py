@@ -22,6 +22,12 @@ _MOST_WAYS = 10_000  # for which disturbances are cached
 class Links(Agenda):
     """The network of a simulation."""
 
+    __slots__ = (
+        "_calm", "_chance", "_disturbed", "_fifo", "_least", "_mean", "_sample", "_width", "by_method",
+        "bytes", "caused", "constant", "disturbable", "messages", "muting", "network", "observer", "random",
+        "rules", "transfers",
+    )  # fmt: skip
+
     def __init__(self, seed: int, network: Network | None, *, disturbable: bool, trace: bool = True) -> None:
         """``disturbable``: its messages can be lost, delayed, duplicated, reordered and observed."""
         super().__init__(trace=trace)

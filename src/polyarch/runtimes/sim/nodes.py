@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from polyarch.core import Asker, Broken, Env, Failure, Node, Random, Task, Timer, UnknownMethod, Unreachable
-from polyarch.core.errors import INSTEAD_OF_ASYNCIO
+from polyarch.core.errors import INSTEAD_OF_ASYNCIO, copy_of
 from polyarch.core.messages import FOREVER_NS, Method
 from polyarch.core.tasks import Suspension
 from polyarch.runtimes.sim.agenda import Agenda, ns
@@ -52,14 +52,12 @@ class SimProcess(Host):
         self._envs = envs[0] if len(envs) == 1 else envs
 
 
-def unsynced(processes: list[SimProcess]) -> list[str]:
-    """The names of the processes that would lose written data in a crash."""
-    names = []
-    for process in processes:
-        for env in process.envs:
-            if env._disk is not None and env._disk._journal:
-                names.append(process.name)
-                break
+def unsynced(envs: list[SimEnv]) -> list[str]:
+    """The names of the processes in which one of these nodes would lose written data in a crash."""
+    names: list[str] = []
+    for env in envs:
+        if env._disk is not None and env._disk._journal and env.process.name not in names:
+            names.append(env.process.name)
     return names
 
 
@@ -115,7 +113,7 @@ class SimEnv(Env):
 
     def now(self) -> float:
         clock = self.process.spec
-        return self.kernel.now * 1e-9 * clock.drift + clock.offset
+        return 1e-9 * self.kernel.now * clock.drift + clock.offset
 
     def unix_time(self) -> float:
         return UNIX_EPOCH + self.now()
@@ -175,13 +173,13 @@ class SimEnv(Env):
             value = method.check_result(value)
         except Broken as broken:
             self.bug(TypeError(broken.detail))
-            self._settle(task, False, broken)
+            self.answer_failure(task, broken)
         else:
             self._settle(task, True, value)
 
     def answer_failure(self, task: Task, error: Failure) -> None:
         """A suspended handler has failed."""
-        self._settle(task, False, error)
+        self._settle(task, False, copy_of(error))
 
     def _settle(self, task: Task, ok: bool, value: Any) -> None:
         bucket, deadline, method = task.guard
@@ -201,6 +199,10 @@ class SimEnv(Env):
 
 class Nodes(Links):
     """The nodes of a simulation by address, and the calls that wait for answers."""
+
+    __slots__ = (
+        "_wheel", "backlogs", "bugs", "detailed", "directory", "pools", "processes", "rejected", "silent",
+    )  # fmt: skip
 
     def __init__(
         self, seed: int, network: Network | None, *, detailed: bool, disturbable: bool, trace: bool

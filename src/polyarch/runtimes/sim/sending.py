@@ -13,7 +13,7 @@ from typing import Any
 
 from polyarch.core import BadArguments, Broken, Reference, Refused, Task, TooLarge, Unreachable
 from polyarch.core.bulk import unsent
-from polyarch.core.messages import FOREVER_NS, Method, timeout_ns
+from polyarch.core.messages import FOREVER_NS, Method
 from polyarch.core.wire import ANSWER, BASE, FAILURE, HEADER, MAX_FRAME, ONEWAY, REQUEST, UNSENDABLE, encode
 from polyarch.runtimes.sim.events import (
     on_answer,
@@ -40,8 +40,7 @@ class PlainEnv(SimEnv):
             target = reference._target = kernel.directory.get(reference._to)
         task.token = token = task.token + 1
         now = kernel.now
-        timeout = reference._timeout
-        deadline = now + (method.timeout_ns if timeout is None else timeout_ns(timeout))
+        deadline = now + (reference._timeout_ns or method.timeout_ns)
         if target is None:
             kernel.schedule(now, (on_failure, task, token, _nobody(reference._to)))
             return
@@ -97,8 +96,7 @@ class LinkEnv(SimEnv):
             target = reference._target = kernel.directory.get(reference._to)
         task.token = token = task.token + 1
         now = kernel.now
-        timeout = reference._timeout
-        deadline = now + (method.timeout_ns if timeout is None else timeout_ns(timeout))
+        deadline = now + (reference._timeout_ns or method.timeout_ns)
         if target is None:
             kernel.fail_now(task, token, _nobody(reference._to))
             return

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from polyarch.core.env import Env
@@ -73,6 +73,6 @@ class _Doing(Suspension):
         event = (on_function, thread.env, done)  # which is delayed while the process is paused
         duration = max(0, round(self.seconds * 1e9))
         if self.computes:
-            thread.host.share(duration, lambda: on_function(event))
+            thread.host.share(duration, partial(on_function, event))
         else:
             agenda.schedule(agenda.now + duration, event)

@@ -1,0 +1,87 @@
+"""A simulation does not collect reference cycles while it runs, so waiting must not create any."""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import traceback
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import pytest
+
+from polyarch.core import Failure, Node, Refused, first, gather, rpc, settle
+from polyarch.runtimes.sim.agenda import no_collector
+from polyarch.runtimes.sim.kernel import Kernel
+
+
+class Peer(Node):
+    @rpc
+    async def answer(self, after: float = 0.0) -> None:
+        await self.sleep(after)
+
+    @rpc
+    async def refuse(self) -> None:
+        await self.sleep(0.1)
+        raise Refused("no")
+
+    def promise(self, kept: bool) -> Any:
+        future = self.future()
+        self.after(0.1, lambda: future.set(1) if kept else future.fail(Refused("no")))
+        return future
+
+
+def two_peers() -> tuple[Kernel, Peer, Peer]:
+    """A simulation, one node, and its reference to the other."""
+    kernel = Kernel(links=True)
+    for address in "ab":
+        kernel.add_process(address, [(address, Peer())])
+    kernel.boot()
+    node = kernel.directory["a"].node
+    return kernel, node, node.at("b")
+
+
+WAITS: dict[str, Callable[[Peer, Peer], Awaitable[Any]]] = {
+    "refusal": lambda _, peer: peer.refuse(),
+    "timeout": lambda _, peer: peer.answer(2.0),
+    "unanimous quorum": lambda _, peer: first(2, peer.answer(), peer.answer()),
+    "bare quorum": lambda _, peer: first(1, peer.refuse(), peer.answer(2.0), peer.answer()),
+    "missed quorum": lambda _, peer: first(2, peer.refuse(), peer.refuse(), peer.answer()),
+    "gather": lambda _, peer: gather(peer.refuse(), peer.answer()),
+    "settle": lambda _, peer: settle(peer.refuse(), peer.answer()),
+    "failed task": lambda node, peer: node.spawn(peer.refuse()),
+    "failed future": lambda node, _: node.promise(kept=False),
+    "timely future": lambda node, _: node.promise(kept=True).within(1.0),
+    "thread": lambda node, _: node.thread().work(0.01),
+    "late future": lambda node, _: node.future().within(0.1),
+}
+
+
+@pytest.mark.parametrize("name", WAITS)
+def test_waiting_leaves_no_garbage(name: str) -> None:
+    kernel, node, peer = two_peers()
+
+    async def wait() -> None:
+        with contextlib.suppress(Failure):
+            await WAITS[name](node, peer)
+
+    with no_collector():
+        for _ in range(100):
+            node.spawn(wait())
+        kernel.run()
+        assert gc.collect() < 100
+    assert not kernel.bugs
+
+
+def test_a_failure_that_nobody_catches_tells_where_it_arrived() -> None:
+    kernel, node, peer = two_peers()
+
+    async def inner() -> None:
+        await peer.refuse()
+
+    async def outer() -> None:
+        await node.spawn(inner())
+
+    kernel.run(until=(task := node.spawn(outer())))
+    assert task.error is not None
+    assert {"inner", "outer"} <= {frame.name for frame in traceback.extract_tb(task.error.__traceback__)}
