@@ -19,6 +19,7 @@
 #   make answers  measure the answers that the site lacks; they are kept in docs/answers
 #   make lint    ruff (what it finds, and how it formats) and mypy
 #   make bench   the benchmarks, beside SimPy, gRPC, and Traefik and HAProxy where they are installed; about an hour
+#   make bench-test  check that the simulator and SimPy do the same work in their benchmark
 #   make lock    resolve pyproject.toml again (needs uv; no other target does)
 #   make clean   remove everything that these targets made
 #
@@ -59,9 +60,9 @@ INSTALLED_ZIG := $(VENV)/.installed-zig
 INSTALLED_CLUSTER := $(VENV)/.installed-cluster
 
 BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
-ON_EACH_KERNEL := tests/conformance tests/runtimes/test_determinism.py tests/runtimes/test_calls_as_tasks.py
+ON_EACH_KERNEL := tests/conformance $(addprefix tests/runtimes/test_,determinism.py calls_as_tasks.py garbage.py)
 
-.PHONY: install demo test fast wheel test-fast systems cluster-test browser-test pictures seeds web programs docs answers lint bench lock clean
+.PHONY: install demo test fast wheel test-fast systems cluster-test browser-test pictures seeds web programs docs answers lint bench bench-test lock clean
 .DELETE_ON_ERROR:
 
 install: $(INSTALLED_FAST)
@@ -121,6 +122,9 @@ lint: $(INSTALLED_DEV)
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
+
+bench-test: install $(INSTALLED_BENCH)
+	$(BIN)/python benchmarks/simulator.py --quick --only "Chord 1,000"
 
 bench: install $(INSTALLED_BENCH)
 	mkdir -p out/benchmarks

@@ -58,14 +58,15 @@ from polyarch.core.messages import rpc
 from polyarch.core.node import Node
 from polyarch.core.randomness import Random
 from polyarch.experiment import catalogue
-from polyarch.experiment.performance import perform
-from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.explore import explore
+from polyarch.experiment.schedule import Setting
 from polyarch.runtimes.sim.kernel import Kernel
 from polyarch.runtimes.sim.network import Constant, Network, Uniform
 
 LINK = 0.0005
 """Seconds that a message takes."""
 BITS = 32
+RINGS = (1_000, 10_000, 100_000)
 IN_FLIGHT = 1_000
 TURNS = 10
 
@@ -129,11 +130,18 @@ class Pinger(Node):
     async def start(self) -> None:
         self.spawn(self.run())
 
-    async def run(self) -> None:
+    async def run(self, wait: float = 0.0) -> None:
         n = 0
         peer = self.at(self.peer, Ponger)
+        if wait:
+            await self.sleep(wait)
         while True:
             n = await peer.ping(n)
+
+
+class StaggeredPinger(Pinger):
+    async def start(self) -> None:
+        self.spawn(self.run(Random(0).fork(self.address).between(0.0, 2 * LINK)))
 
 
 def pairs(
@@ -144,15 +152,18 @@ def pairs(
     detailed: bool = False,
     observed: bool = False,
     random: bool = False,
+    staggered: bool = False,
 ) -> Turns:
-    """Our pairs.  ``random``: latencies uniform within 20 % of the mean."""
+    """Our pairs.  ``random``: latencies uniform within 20 % of the mean.  ``staggered``: clients begin at
+    random times, so that even with constant latencies nodes do not run in the order of their memory."""
+    pinger = StaggeredPinger if staggered else Pinger
     network = Network(latency=Uniform(0.8 * LINK, 1.2 * LINK) if random else Constant(LINK))
     kernel = Kernel(1, trace=trace, detailed=detailed, network=network)
     if observed:
         kernel.observer = lambda *_: None
     begun = time.process_time()
     for i in range(count):
-        kernel.add_process(f"ping-{i}", [(f"ping-{i}", Pinger(peer=f"pong-{i}"))])
+        kernel.add_process(f"ping-{i}", [(f"ping-{i}", pinger(peer=f"pong-{i}"))])
         kernel.add_process(f"pong-{i}", [(f"pong-{i}", Ponger())])
     kernel.boot()
     built = time.process_time() - begun
@@ -414,16 +425,16 @@ def check(schedules: int) -> Turns:
     kind = catalogue.architecture("raft")
     job = catalogue.offered(kind)[0]
     setting = Setting(kind(), job(**job.small))
-    seeds = itertools.count()
 
-    def perform_some() -> None:
-        for seed in itertools.islice(seeds, schedules):
-            perform(draw(setting, seed), made=(setting.architecture, setting.job))
-        gc.collect()
+    def search(first: int) -> None:
+        tally = explore(setting, range(first, first + schedules), workers=1)
+        if tally.failing is not None:
+            raise RuntimeError(f"Raft fails with seed {tally.failing}")
+        gc.collect()  # or the next turn would freeze this one's garbage
 
     yield {}
-    while True:
-        yield {"done": schedules, "seconds": timed(perform_some)}
+    for first in itertools.count(0, schedules):
+        yield {"done": schedules, "seconds": timed(search, first)}
 
 
 # --- measuring -----------------------------------------------------------------------------------------
@@ -467,10 +478,12 @@ def contests() -> Iterator[dict[str, Work]]:
             contest["no trace hash"] = ("pairs", size, {"trace": False})
             contest["detailed"] = ("pairs", size, {"detailed": True})
             contest["detailed, observed"] = ("pairs", size, {"detailed": True, "observed": True})
+        else:
+            contest[f"{name}, staggered"] = ("pairs", size, {"staggered": True})
         for form in SIMPY_PAIRS:
             contest[f"{name}, SimPy {form}"] = ("simpy_pairs", [count, 25_000], {"form": form})
         yield contest
-    for count in (10_000, 100_000):
+    for count in RINGS:
         name, size = f"Chord {count:,}", [count, 4_000]
         peers = {f"{name}, SimPy {f}": ("simpy_chord", size, {"form": f}) for f in ("mailboxes", "processes")}
         yield {name: ("chord", size, {}), **peers}
@@ -577,6 +590,9 @@ def report(options: argparse.Namespace, runs: int, results: dict[str, list[Resul
             else:
                 ratio = paired_ratio(speeds(other), speeds(mine))
                 figure(target.name, ratio, 2, f"at most {target.most:g}", ratio.median <= target.most)
+    slower, staggered = f"{SLOWER.format('100,000')}, compiled", "pairs 100,000, staggered, compiled"
+    if slower in results and staggered in results:
+        figure(f"{slower}: time, times that of staggered", paired_ratio(speeds(staggered), speeds(slower)), 2)
     for kernel in ("python", "compiled"):
         if (name := f"Chord 100,000, {kernel}") in results:
             size = spread([result["bytes_per_node"] for result in results[name]])
@@ -588,9 +604,9 @@ def report(options: argparse.Namespace, runs: int, results: dict[str, list[Resul
         else:
             figure(f"{name}: thousand events per second", spread([v / 1e3 for v in speeds(name)]), 0)
     hops = {name: [r["done"] for r in results[name]] for name in results if "Chord" in name}
-    for size_ in ("10,000", "100,000"):
-        if len({tuple(hops[name]) for name in hops if f"Chord {size_}," in name}) > 1:
-            raise RuntimeError(f"Chord {size_}: not all have counted the same hops: {hops}")
+    for count in RINGS:
+        if len({tuple(hops[name]) for name in hops if f"Chord {count:,}," in name}) > 1:
+            raise RuntimeError(f"Chord {count:,}: not all have counted the same hops: {hops}")
 
     record = {
         "benchmark": "simulator",
