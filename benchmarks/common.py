@@ -17,7 +17,7 @@ from typing import Any
 from rich.console import Console
 from rich.table import Table
 
-__all__ = ["Spread", "arguments", "emit", "environment", "paired_ratio", "shown", "spread"]
+__all__ = ["Spread", "arguments", "emit", "environment", "paired_ratio", "positive", "shown", "spread"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,11 +59,28 @@ def paired_ratio(values: Sequence[float], baseline: Sequence[float]) -> Spread:
     return spread([value / base for value, base in zip(values, baseline, strict=True)])
 
 
+def positive(text: str) -> int:
+    """An option that counts something."""
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least 1")
+    return int(text)
+
+
+def _writable(text: str) -> str:
+    """Refuse a file before measuring, so that no figures are lost."""
+    file = Path(text)
+    if text != "-" and (file.is_dir() or not os.access(file if file.exists() else file.parent, os.W_OK)):
+        raise argparse.ArgumentTypeError(f"cannot write {text}; name a file in a folder of yours")
+    return text
+
+
 def arguments(description: str, *, runs: int = 5) -> argparse.ArgumentParser:
     """A parser with the options of all benchmarks; add your own before parsing."""
     parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--json", metavar="FILE", help="write the record there; - is standard output")
-    parser.add_argument("--runs", type=int, default=runs, help=f"how often to measure (default {runs})")
+    parser.add_argument(
+        "--json", metavar="FILE", type=_writable, help="write the record there; - is standard output"
+    )
+    parser.add_argument("--runs", type=positive, default=runs, help=f"how often to measure (default {runs})")
     parser.add_argument("--quick", action="store_true", help="short runs: does it work, not how fast is it")
     return parser
 

@@ -41,7 +41,7 @@ from math import inf
 from statistics import linear_regression, pvariance
 from typing import Any
 
-from common import arguments, emit, environment
+from common import arguments, emit, environment, positive
 from polyarch.architectures.peer_to_peer.kademlia import Kademlia
 from polyarch.blocks.overlays.overlay import Participant
 from polyarch.core import Architecture, Failure, Refused, settle
@@ -165,7 +165,7 @@ def size(name: str, nodes: int, lookups: int, refresh: bool) -> Result:
     session, result = built(name, nodes, **more)
     kernel, clock = session.kernel, Clock()
     fewer = FLOODED if name == "flooding" else 1
-    lookups //= fewer
+    lookups = max(1, lookups // fewer)
 
     async def load(x: Experimenter) -> list[tuple[int, Holder | Failure]]:
         return await ask(x, lookups, truth.bits, IN_FLIGHT // fewer)
@@ -463,7 +463,7 @@ def fit(sizes: list[int], figures: list[float]) -> dict[str, float]:
 
 def measured(name: str, options: argparse.Namespace) -> Result:
     """All experiments on one overlay."""
-    sizes = [int(n) for n in options.sizes.split(",")]
+    sizes = options.sizes
     few = options.quick
     record: Result = {"sizes": {}, "lost": [], "churn": []}
     if Lookup not in named(name).jobs:
@@ -488,11 +488,15 @@ def measured(name: str, options: argparse.Namespace) -> Result:
     return record
 
 
+def counts(text: str) -> list[int]:
+    return [positive(word) for word in text.split(",")]
+
+
 def main() -> int:
     parser = arguments(__doc__.splitlines()[0], runs=1)
     parser.add_argument("--overlays", default=",".join(n for n in OVERLAYS if n in architectures()))
-    parser.add_argument("--sizes", help="peers, up to 1000000; default 100,1000,10000,100000")
-    parser.add_argument("--lookups", type=int, help="default 100,000")
+    parser.add_argument("--sizes", type=counts, help="peers, up to 1000000; default 100,1000,10000,100000")
+    parser.add_argument("--lookups", type=positive, help="default 100,000")
     parser.add_argument("--refresh", type=int, default=10_000, help="peers whose refresh is measured at most")
     parser.add_argument("--experiment", help=argparse.SUPPRESS)
     options = parser.parse_args()
@@ -501,7 +505,9 @@ def main() -> int:
         with no_collector():
             print(json.dumps(WORK[work](*rest)), flush=True)
             os._exit(0)  # to free a million peers one by one takes a minute
-    options.sizes = options.sizes or ("100,300,1000" if options.quick else "100,1000,10000,100000")
+    if unknown := set(options.overlays.split(",")) - set(OVERLAYS):
+        parser.error(f"{min(unknown)!r} is not an overlay; choose from {', '.join(OVERLAYS)}")
+    options.sizes = options.sizes or counts("100,300,1000" if options.quick else "100,1000,10000,100000")
     options.lookups = options.lookups or (2_000 if options.quick else 100_000)
     records = {name: measured(name, options) for name in options.overlays.split(",")}
     return report(options, records)

@@ -92,6 +92,7 @@ class Target:
 
 
 SLOWER = "pairs {}, random latencies"
+STAGGERED = "pairs 100,000, staggered"
 TARGETS = (
     Target("pairs 1,000", "compiled", "baseline", 4.0),
     Target("pairs 100,000", "compiled", "baseline", 4.0),
@@ -479,7 +480,7 @@ def contests() -> Iterator[dict[str, Work]]:
             contest["detailed"] = ("pairs", size, {"detailed": True})
             contest["detailed, observed"] = ("pairs", size, {"detailed": True, "observed": True})
         else:
-            contest[f"{name}, staggered"] = ("pairs", size, {"staggered": True})
+            contest[STAGGERED] = ("pairs", size, {"staggered": True})
         for form in SIMPY_PAIRS:
             contest[f"{name}, SimPy {form}"] = ("simpy_pairs", [count, 25_000], {"form": form})
         yield contest
@@ -545,7 +546,7 @@ def main() -> int:
         kernels["compiled"] = ("compiled", here)
     else:
         print("No compiled kernel: run make fast for its targets", file=sys.stderr)
-    wanted = {target.work for target in TARGETS} | {target.against for target in TARGETS}
+    wanted = {target.work for target in TARGETS} | {target.against for target in TARGETS} | {STAGGERED}
     runs, turns = (1, 1) if options.quick else (options.runs, TURNS)
     results: dict[str, list[Result]] = {}
     for contest in contests():
@@ -590,7 +591,7 @@ def report(options: argparse.Namespace, runs: int, results: dict[str, list[Resul
             else:
                 ratio = paired_ratio(speeds(other), speeds(mine))
                 figure(target.name, ratio, 2, f"at most {target.most:g}", ratio.median <= target.most)
-    slower, staggered = f"{SLOWER.format('100,000')}, compiled", "pairs 100,000, staggered, compiled"
+    slower, staggered = f"{SLOWER.format('100,000')}, compiled", f"{STAGGERED}, compiled"
     if slower in results and staggered in results:
         figure(f"{slower}: time, times that of staggered", paired_ratio(speeds(staggered), speeds(slower)), 2)
     for kernel in ("python", "compiled"):

@@ -211,7 +211,7 @@ def test_both_kernels_accept_the_same_values_without_converting_them(kind: Any) 
     assert set(verdicts) == {True, False}
 
 
-@pytest.mark.parametrize("wanted", ["python", "compiled"])
+@pytest.mark.parametrize("wanted", ["python", "Python", "compiled", "fast"])
 def test_the_version_says_which_kernel_is_in_use(wanted: str) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "polyarch", "--version"],
@@ -219,8 +219,11 @@ def test_the_version_says_which_kernel_is_in_use(wanted: str) -> None:
         capture_output=True,
         text=True,
     )
-    if wanted == "python":
+    if wanted.lower() == "python":
         assert "(Python kernel)" in done.stdout
+    elif wanted == "fast":
+        assert done.returncode == 2
+        assert done.stderr == "polyarch: POLYARCH_KERNEL=fast: choose python or compiled\n"
     elif compiled.is_current():
         assert "(compiled kernel)" in done.stdout
     else:

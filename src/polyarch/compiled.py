@@ -80,10 +80,13 @@ def kernel() -> str:
 
 def choose(wanted: str) -> None:
     """Use the compiled kernel if it exists and is wanted."""
-    if wanted != "python" and is_current():
+    if wanted in ("", "compiled") and is_current():
         sys.meta_path.insert(0, Finder())
-    elif wanted == "compiled":
-        raise ImportError("POLYARCH_KERNEL=compiled: it was not built from the current files; run: make fast")
+    elif wanted not in ("", "python"):
+        stale = "it was not built from the current files; run: make fast"
+        advice = stale if wanted == "compiled" else "choose python or compiled"
+        print(f"polyarch: POLYARCH_KERNEL={wanted}: {advice}", file=sys.stderr)
+        sys.exit(2)
 
 
-choose(os.environ.get("POLYARCH_KERNEL", ""))
+choose(os.environ.get("POLYARCH_KERNEL", "").lower())
