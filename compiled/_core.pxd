@@ -121,5 +121,6 @@ cdef class Env:
     cpdef answer(self, Task task, value)
     cpdef answer_failure(self, Task task, error)
     cpdef start_timer(self, double seconds, Timer timer)
+    cpdef release(self, error)
     cpdef fire(self, Timer timer)
     cpdef run_callback(self, function, arguments)

@@ -69,6 +69,13 @@ LOCALS = {
 FAST = re.findall(r"^(?:cdef class|def|cpdef \w+) (\w+)", (HERE / "_fast.pyx").read_text(), re.M)
 """What is written in C: it takes the place of the Python classes and functions of these names."""
 
+SUBSCRIPTABLE = """
+@classmethod
+def __class_getitem__(cls, item):
+    from types import GenericAlias
+    return GenericAlias(cls, item)
+"""
+
 
 class Typed(ast.NodeTransformer):
     """A module as a part of its unit, without what an extension type cannot have."""
@@ -118,7 +125,7 @@ class Typed(ast.NodeTransformer):
         self.within = ""
         if node.name in self.types:
             if "Generic[T]" in map(ast.unparse, node.bases):
-                node.body += ast.parse("@classmethod\ndef __class_getitem__(cls, _): return cls").body
+                node.body += ast.parse(SUBSCRIPTABLE).body
             node.bases = [base for base in node.bases if ast.unparse(base) not in ("abc.ABC", "Generic[T]")]
             node.body = [part for part in node.body if not is_declaration(part)] or [ast.Pass()]
         return node

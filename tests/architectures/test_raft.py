@@ -377,7 +377,7 @@ def test_the_log_is_discarded_and_who_is_behind_gets_a_snapshot_in_chunks() -> N
         await x.control.crash(behind)
         for i in range(300):
             await x.client.put(f"key-{i % 40}", i)
-        assert len(servers_of(session)[leader].log._entries) < 80
+        assert len(servers_of(session)[leader].log.entries) < 80
         await x.control.restart(behind)
         await x.sleep(1.0)
         assert (await x.control.traffic()).by_method["install_snapshot"] > 4

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from polyarch.core import Failure, Node, Refused, first, gather, rpc, settle
+from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.kernel import Kernel
 
@@ -73,15 +74,29 @@ def test_waiting_leaves_no_garbage(name: str) -> None:
     assert not kernel.bugs
 
 
-def test_a_failure_that_nobody_catches_tells_where_it_arrived() -> None:
-    kernel, node, peer = two_peers()
+class Careful(Node):
+    async def ask(self) -> None:
+        await self.at("b", Peer).refuse()
 
-    async def inner() -> None:
-        await peer.refuse()
+    async def ask_and_clean_up(self) -> None:
+        try:
+            await first(1, self.ask())
+        finally:
+            await self.sleep(0.1)
 
-    async def outer() -> None:
-        await node.spawn(inner())
 
-    kernel.run(until=(task := node.spawn(outer())))
-    assert task.error is not None
-    assert {"inner", "outer"} <= {frame.name for frame in traceback.extract_tb(task.error.__traceback__)}
+class Hasty(Careful):
+    async def start(self) -> None:
+        await self.ask_and_clean_up()
+
+
+def test_failures_of_a_start_and_of_an_experiment_keep_their_tracebacks() -> None:
+    kernel, _, _ = two_peers()
+    for name, node in (("hasty", Hasty()), (EXPERIMENTER, Careful())):
+        kernel.add_process(name, [(name, node)])
+        kernel.boot(name)
+    x = kernel.directory[EXPERIMENTER].node
+    experiment = x.spawn(x.ask_and_clean_up())
+    kernel.run()
+    for error in (kernel.bugs[0][2], experiment.error):
+        assert {"ask", "ask_and_clean_up"} <= {f.name for f in traceback.extract_tb(error.__traceback__)}

@@ -106,6 +106,9 @@ class Env(abc.ABC):
     def wait_foreign(self, task: Task, waiting: Any) -> None:
         """A task awaits a foreign object (an asyncio future): resume it later, or throw a ``TypeError``."""
 
+    def release(self, error: BaseException) -> None:  # noqa: B027
+        """A task has caught an exception, or has ended with it."""
+
     def bulk(self, name: str, size: int, make: Callable[[], bytes] | None = None) -> Bulk:
         return Bulk(size, digest_of(name, size) if make is None else b"")
 

@@ -40,7 +40,11 @@ FOREVER_NS = 1 << 62
 
 def timeout_ns(seconds: float | None) -> int:
     """A timeout in nanoseconds; None and more than 30 years mean no timeout."""
-    return FOREVER_NS if seconds is None or seconds > 1e9 else round(seconds * 1e9)
+    if seconds is None or seconds > 1e9:
+        return FOREVER_NS
+    if not seconds > -1e9:
+        raise ValueError(f"timeout={seconds}: give seconds, or inf for no timeout")
+    return round(seconds * 1e9)
 
 
 _MARK = "__polyarch_message__"

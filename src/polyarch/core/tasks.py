@@ -8,9 +8,6 @@ A coroutine that awaits yields one of two things:
 
 Both runtimes use this file, so awaiting means the same on both.  There is no event loop here: an event
 resumes a task, which runs on that event's stack up to its next await.
-
-A traceback refers to frames, and these to the task or future that holds its exception.  Simulations do not
-collect such cycles while they run, so a failure loses its traceback once it has been dealt with.
 """
 
 from __future__ import annotations
@@ -106,12 +103,11 @@ class Task:
             self.finish(stop.value)
         except Exception as raised:
             self.fail(raised)
-            if raised is error or not isinstance(raised, Failure):
+            if raised is error:  # ``fail`` has released it
                 return
         else:
             self.follow(waiting)
-        if isinstance(error, Failure):
-            error.__traceback__ = None
+        env.release(error)
 
     def follow(self, waiting: Any) -> None:
         """Wait for the object that the coroutine yielded."""
@@ -150,8 +146,7 @@ class Task:
             broken = Broken(in_words(error))
             broken.__cause__ = error
             error = broken
-        elif self.watchers is None:
-            error.__traceback__ = None
+        self.env.release(error)
         self.error = error
         if self.caller is not None:
             self.env.answer_failure(self, error)
@@ -356,7 +351,7 @@ async def settle(*awaitables: Awaitable[T]) -> list[T | Failure]:
                 raise
         me.depth = max(me.depth, child.depth)
         if child.error is not None:
-            child.error.__traceback__ = None
+            child.error.__traceback__ = None  # also in an experiment, which may make a million calls
     return [c.result if c.error is None else c.error for c in children]  # type: ignore[misc]
 
 
@@ -407,7 +402,6 @@ class _Quorum:
 
     def count(self, child: Task) -> None:
         if isinstance(child.error, Failure):
-            child.error.__traceback__ = None
             self.possible -= 1
             if self.possible < self.needed:
                 self.decided.fail(child.error)

@@ -156,6 +156,13 @@ class SimEnv(Env):
     def bug(self, error: BaseException) -> None:
         self.kernel.bugs.append((self.kernel.now * 1e-9, self.address, error))
 
+    def release(self, error: BaseException) -> None:
+        """A traceback refers to frames, and these to the task or future that holds its exception; such cycles
+        are not collected during a run.  So failures keep their tracebacks only where users will read them:
+        in ``start`` and in the experiment."""
+        if isinstance(error, Failure) and self.inbox is None and not self.process.spec.beside:
+            error.__traceback__ = None
+
     def wait_foreign(self, task: Task, waiting: Any) -> None:
         task.throw(
             TypeError(

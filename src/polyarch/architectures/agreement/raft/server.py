@@ -144,7 +144,7 @@ class Server(Replica):
 
     def durable(self) -> Awaitable[object]:
         """Wait until everything written so far is on disk."""
-        return self.disk.durable() if self.safeguards.sync_before_answer else gather()
+        return self.disk.durable() if self.safeguards.sync_before_answer else gather()  # waits for nothing
 
     def restore(self, snapshot: Snapshot) -> None:
         if snapshot.index:
@@ -221,11 +221,10 @@ class Server(Replica):
         return len(members) // 2 + (1 if safe else 0)
 
     def reached_by_majority(self, values: list[Any], own: Any, safe: bool = True) -> Any:
-        """The highest value that a majority has reached, given those of the voters and the leader's own."""
+        """The highest value that a majority has reached, given those of the voters and the leader's own.  A
+        leader that is being removed does not count itself (thesis, section 4.2.2)."""
         members = self.log.members
-        if len(values) < len(members):  # a leader that is being removed does not count (thesis, 4.2.2)
-            values.append(own)
-        values.sort()
+        values = sorted([*values, own] if self.address in members else values)
         return values[-(self.majority(members, safe) or 1)]
 
     def resend_from(self, follower: Follower, index: int) -> None:

@@ -51,6 +51,7 @@ from polyarch.core.errors import (
     TooLarge,
     UnknownMethod,
     Unreachable,
+    copy_of,
     failure_from_wire,
 )
 from polyarch.core.messages import Method, Schema, decode, encode, oneway, rpc, schema_of
@@ -177,7 +178,7 @@ class Sealed(Node):
                 known.set(Outbound(await self.shake_hands(to)))
             except Failure as failure:
                 del self.calling[to]
-                known.fail(failure)
+                known.fail(copy_of(failure))  # the original refers to this frame
                 raise
         return await known
 
