@@ -54,16 +54,17 @@ cdef class SplitMix:
 cdef extern from *:
     """
     /* Hints to the processor's cache.  They change nothing but speed. */
-    static inline void fetch(void *address, int lines)
+    static inline void fetch(void *address, size_t bytes)  /* into level 2, which takes more at once */
     {
-        for (int i = 0; i < lines; i++)
-            __builtin_prefetch((char *)address + 48 * i);  /* objects do not begin where lines do */
+        for (size_t at = 0; at + 16 < bytes; at += 64)
+            __builtin_prefetch((char *)address + at, 0, 2);
+        __builtin_prefetch((char *)address + bytes - 1, 0, 2);  /* objects do not begin where lines do */
+        __asm__ volatile("");  /* or GCC takes it for a function without effect, and drops its calls */
     }
 
     static int fetch_one(PyObject *thing, void *unused)
     {
-        __builtin_prefetch(thing);
-        __builtin_prefetch((char *)thing + 40);
+        fetch(thing, 48);
         return 0;
     }
 
@@ -77,13 +78,13 @@ cdef extern from *:
     {
     #if PY_VERSION_HEX < 0x030D0000  /* later, they are inside the object */
         if (Py_TYPE((PyObject *)thing)->tp_flags & Py_TPFLAGS_MANAGED_DICT)
-            fetch(((void **)thing)[PY_VERSION_HEX < 0x030C0000 ? -4 : -3], 3);
+            fetch(((void **)thing)[PY_VERSION_HEX < 0x030C0000 ? -4 : -3], 112);
     #endif
     }
 
     #define tuple_items(tuple) ((void **)((PyTupleObject *)(tuple))->ob_item)
     """
-    void fetch(void *address, int lines)
+    void fetch(void *address, size_t size)
     void fetch_referents(void *thing)
     void fetch_attributes(void *thing)
     void **items "tuple_items"(void *tuple)
@@ -119,6 +120,7 @@ cdef class Queue:
     cpdef clear(self)
     cdef forget(self)
     cpdef proceed(self, int most)
+    cdef int insert(self, Entry entry) except -1
     cdef bint advance(self) except -1
 
 

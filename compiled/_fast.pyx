@@ -10,6 +10,7 @@ from cpython.buffer cimport PyBUF_READ
 from cpython.exc cimport PyErr_CheckSignals
 from cpython.object cimport PyObject_RichCompareBool
 from cpython.ref cimport Py_INCREF
+from libc.string cimport memcpy, memmove, memset
 from zlib import crc32
 
 from polyarch.core.wire import encode
@@ -74,10 +75,13 @@ cdef extern from *:
 
 
 cdef enum:
-    FEW = 48  # events that are sorted one by one
+    FEW = 24  # events that are sorted by insertion
+    SOME = 2048  # events that are sorted by their digits; a bucket with more is split
+    NEAR = 256  # events that are moved to make room for a new one
+    VIEW = 128  # events that are kept in order for prefetching
     LEVELS = 11  # digits of a time, of 6 bits each
-    MANY = 500  # with this many nodes, events and their items are prefetched
-    VERY_MANY = 5000  # with this many, also what the items refer to
+    MANY = 4000  # with this many nodes, the memory of events is prefetched
+    STAGES = 5  # of ``foresee``
     AHEAD = 3  # events between two stages of prefetching
 
 
@@ -248,27 +252,63 @@ cdef int resume_call(PyObject *self, PyObject *value, PyObject **result) noexcep
 (<PyTypeObject *>Call).tp_as_async.am_send = <void *>resume_call
 
 
+cdef int reserve(Bucket *bucket, Py_ssize_t more) except -1:
+    cdef Py_ssize_t room = 2 * (bucket.length + more)
+    cdef Entry *entries = <Entry *>PyMem_Realloc(bucket.entries, room * sizeof(Entry))
+    if entries == NULL:
+        raise MemoryError
+    bucket.entries, bucket.room = entries, room
+    return 0
+
+
 cdef inline int append(Bucket *bucket, Entry entry) except -1:
-    cdef Entry *entries
     if bucket.length == bucket.room:
-        entries = <Entry *>PyMem_Realloc(bucket.entries, (2 * bucket.room + 8) * sizeof(Entry))
-        if entries == NULL:
-            raise MemoryError
-        bucket.entries = entries
-        bucket.room = 2 * bucket.room + 8
+        reserve(bucket, 4)
     bucket.entries[bucket.length] = entry
     bucket.length += 1
     return 0
 
 
-cdef inline void rise(Bucket *bucket, Py_ssize_t least) noexcept:
-    """Move the last entry before those that are later."""
-    cdef Py_ssize_t at = bucket.length - 1
-    cdef Entry entry = bucket.entries[at]
-    while at > least and bucket.entries[at - 1].time > entry.time:
+cdef inline int append_in_order(Bucket *bucket, Entry entry) except -1:
+    """A step of an insertion sort."""
+    cdef Py_ssize_t at = bucket.length
+    append(bucket, entry)
+    while at and bucket.entries[at - 1].time > entry.time:
         bucket.entries[at] = bucket.entries[at - 1]
         at -= 1
     bucket.entries[at] = entry
+    return 0
+
+
+@cython.cdivision(True)
+cdef int append_sorted(Bucket *target, Bucket *bucket, long long least, long long most) except -1:
+    """Append the events of a bucket, whose times are from ``least`` to ``most``, and leave it in disorder.  A
+    radix sort is stable, and has no branches that random times would make unpredictable."""
+    cdef int bits = 64 - clz((most - least) | 1), passes = (bits + 8) // 9
+    cdef int width = (bits + passes - 1) // passes, mask = (1 << width) - 1
+    cdef int places[512]
+    cdef int step, shift, digit, at, place, length = bucket.length
+    if target.room < target.length + length:
+        reserve(target, length)
+    cdef Entry *source = bucket.entries
+    cdef Entry *ordered = target.entries + target.length
+    for step in range(passes):
+        shift = step * width
+        memset(places, 0, sizeof(int) << width)
+        for at in range(length):
+            places[(source[at].time - least) >> shift & mask] += 1
+        place = 0
+        for digit in range(mask + 1):
+            places[digit], place = place, place + places[digit]
+        for at in range(length):
+            digit = (source[at].time - least) >> shift & mask
+            ordered[places[digit]] = source[at]
+            places[digit] += 1
+        source, ordered = ordered, source
+    if source == bucket.entries:
+        memcpy(ordered, source, length * sizeof(Entry))
+    target.length += length
+    return 0
 
 
 cdef Foresee foresee = NULL
@@ -285,18 +325,11 @@ cdef inline void look_ahead(Queue queue, Py_ssize_t at) noexcept:
     event, then its items, then what these refer to."""
     cdef Entry *entries = queue.soon.entries
     cdef size_t length = queue.soon.length
-    cdef int stage, stages = 4 if queue.size >= VERY_MANY else 1
-    cdef Py_ssize_t item, i = at + AHEAD * (stages + 2)
+    cdef int stage
+    cdef Py_ssize_t i = at + AHEAD * (STAGES + 1)
     if <size_t>i < length:
-        fetch(<char *>entries[i].event - 16, 3)
-    i -= AHEAD
-    if <size_t>i < length:
-        for item in range(1, len(<tuple>entries[i].event)):
-            fetch(items(entries[i].event)[item], 1)
-        if len(<tuple>entries[i].event) > 3:  # a task and an environment, which are longer
-            fetch(<char *>items(entries[i].event)[1] + 48, 2)
-            fetch(<char *>items(entries[i].event)[3] + 56, 2)
-    for stage in range(stages):
+        fetch(<char *>entries[i].event - 16, 104)
+    for stage in range(STAGES):
         i -= AHEAD
         if <size_t>i < length and foresee != NULL:
             foresee(entries[i].event, stage)
@@ -340,21 +373,36 @@ cdef class Queue:
         if self.wrap is not None:
             event = self.wrap(event)
         cdef Bucket *soon = &self.soon
-        cdef Py_ssize_t i, at = soon.length
         cdef Entry entry = Entry(time, <PyObject *>event)
         Py_INCREF(event)
         PyObject_GC_UnTrack(<void *>event)
-        if self.taken == at or time > soon.entries[at - 1].time:
+        if self.taken == soon.length or time > soon.entries[soon.length - 1].time:
             put(self, entry)
-            return
-        if at - self.taken > FEW and time < soon.entries[at - FEW].time:  # too far from the end
-            while at > self.taken and soon.entries[at - 1].time > time:
-                at -= 1
+        elif time == soon.entries[soon.length - 1].time:
+            append(soon, entry)
+        else:
+            self.insert(entry)
+
+    cdef int insert(self, Entry entry) except -1:
+        """Add an event that is before the last one of ``soon``: move a few earlier events into the room that
+        processed ones have left, or else return the later ones to the heap."""
+        cdef Bucket *soon = &self.soon
+        cdef Py_ssize_t half, i, at = self.taken, left = soon.length - at
+        while left > 1:  # a binary search without branches
+            half = left >> 1
+            at += half if soon.entries[at + half - 1].time <= entry.time else 0
+            left -= half
+        cdef Py_ssize_t earlier = at - self.taken
+        if self.taken and earlier <= min(soon.length - at, NEAR):
+            self.taken -= 1
+            memmove(soon.entries + self.taken, soon.entries + self.taken + 1, earlier * sizeof(Entry))
+            at -= 1
+        else:
             for i in range(at, soon.length):
                 put(self, soon.entries[i])
-            soon.length = at
-        append(soon, entry)
-        rise(soon, self.taken)
+            soon.length = at + 1
+        soon.entries[at] = entry
+        return 0
 
     cdef bint advance(self) except -1:
         """Find the next events, if there are any."""
@@ -363,35 +411,36 @@ cdef class Queue:
         cdef Py_ssize_t at
         cdef int i
         self.taken = self.soon.length = 0
-        while self.soon.length < (512 if self.size >= MANY else 1):  # prefetching needs a long view
+        while self.soon.length < (VIEW if self.size >= MANY else 1):
             i = earliest(self)
             if i < 0:
                 break
             bucket = &self.later[i]
+            if self.soon.length and bucket.length > VIEW:
+                break  # it may have to be split, but ``base`` must not pass the current time
+            least = most = bucket.entries[0].time
+            for at in range(1, bucket.length):
+                least = min(least, bucket.entries[at].time)
+                most = max(most, bucket.entries[at].time)
+            if not self.soon.length:
+                self.base = max(self.base, least)
             if bucket.length <= FEW:
                 for at in range(bucket.length):
-                    append(&self.soon, bucket.entries[at])
-                    rise(&self.soon, 0)
-            elif self.soon.length:
-                break  # ``base`` must not pass the current time
+                    append_in_order(&self.soon, bucket.entries[at])
+            elif least == most and not self.soon.length:
+                self.soon, bucket[0] = bucket[0], self.soon
+            elif bucket.length <= SOME or i < 64:  # the lowest level cannot be split
+                append_sorted(&self.soon, bucket, least, most)
             else:
-                least = most = bucket.entries[0].time
-                for at in range(1, bucket.length):
-                    least = min(least, bucket.entries[at].time)
-                    most = max(most, bucket.entries[at].time)
-                if least < most and i >= 64:  # the lowest level cannot be split
-                    self.base = least
-                    for at in range(bucket.length):
-                        put(self, bucket.entries[at])
-                else:
-                    self.soon, bucket[0] = bucket[0], self.soon
+                for at in range(bucket.length):
+                    put(self, bucket.entries[at])
             self.filled[i >> 6] &= ~(1ULL << (i & 63))
             bucket.length = 0
-            if bucket.room > 4096:  # otherwise each bucket would come to have room for all events
+            if bucket.room > 2 * SOME:  # otherwise each bucket would come to have room for all events
                 PyMem_Free(bucket.entries)
                 bucket.entries, bucket.room = NULL, 0
         if self.size >= MANY:
-            for at in range(-6 * AHEAD, 0):  # fill all six stages
+            for at in range(-AHEAD * (STAGES + 1), 0):
                 look_ahead(self, at)
         return self.soon.length > 0
 

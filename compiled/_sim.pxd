@@ -136,39 +136,53 @@ cdef inline void foresee(void *upcoming, int stage) noexcept:
     """Ask for the memory that a message will need.  Each stage follows pointers that the one before fetched.
     Only addresses are handled, because counting a reference would wait for the object."""
     cdef void **event = items(upcoming)
-    cdef Py_ssize_t length = len(<tuple>upcoming)
+    cdef Py_ssize_t item, length = len(<tuple>upcoming)
+    if stage == 0:
+        if length == 8:
+            fetch(event[1], 48)
+            fetch(event[2], 32)
+            fetch(event[3], sizeof(SimEnv))
+            fetch(<char *>event[5] - 16, 64)
+            fetch(event[6], 32)
+        elif length >= 4:
+            fetch(event[1], sizeof(Task))
+            fetch(event[2], 32)
+            fetch(event[3], 32)
+        else:
+            for item in range(1, length):
+                fetch(event[item], 64)
+        return
     if length < 4 or Py_TYPE(<object>event[1]) != <void *>Task:
         return
     cdef void *caller = event[1]
     cdef void *home = <void *>(<Task>caller).env
     cdef void *peer
     if length == 8 and Py_TYPE(<object>event[4]) == <void *>Method:  # a request: see ``on_request``
-        if stage == 0:
-            fetch(home, 2)
-            fetch(<char *><void *>(<SimEnv>event[3]).node - 32, 2)  # its attributes hang before its header
-            fetch(<void *>(<SimEnv>event[3]).process, 2)
-            fetch(<char *>event[5] - 16, 2)
-        elif stage == 1:
-            fetch(<void *>(<SimEnv>home).process, 1)
+        if stage == 1:
+            fetch(home, 64)
+            fetch(<char *><void *>(<SimEnv>event[3]).node - 32, 48)  # its attributes hang before its header
+            fetch(<void *>(<SimEnv>event[3]).process, 48)
             fetch_referents(event[5])
-            fetch_attributes(<void *>(<SimEnv>event[3]).node)
         elif stage == 2:
+            fetch(<void *>(<SimEnv>home).process, 16)
+            fetch_attributes(<void *>(<SimEnv>event[3]).node)
+        elif stage == 3:
             fetch_referents(<void *>(<SimEnv>event[3]).node)
-    elif stage == 0:
-        fetch(home, 2)
-        fetch(<void *>(<Task>caller).coroutine, 5)
-        fetch(<void *>(<Task>caller).caller, 2)
-        fetch(<void *>(<Task>caller).guard, 1)
     elif stage == 1:
-        fetch(<void *>(<SimEnv>home).process, 2)
-        fetch(<void *>(<SimEnv>home).serving, 1)
+        fetch(home, sizeof(SimEnv))
+        fetch(<char *><void *>(<Task>caller).coroutine - 16, 240)
+        fetch(<void *>(<Task>caller).caller, 64)
+        fetch(<void *>(<Task>caller).guard, 48)
+    elif stage == 2:
+        fetch(<void *>(<SimEnv>home).process, sizeof(SimProcess))
+        fetch(<void *>(<SimEnv>home).serving, 48)
         fetch_referents(<void *>(<Task>caller).coroutine)
     else:  # a caller often calls the same peer again
         peer = <void *>(<SimEnv>home).process.latest_target
-        if stage == 2:
-            fetch(peer, 3)
+        if stage == 3:
+            fetch(peer, sizeof(SimProcess))
         elif peer != <void *>None:
-            fetch(<void *>(<SimProcess>peer)._envs, 2)
+            fetch(<void *>(<SimProcess>peer)._envs, 64)
 
 
 cdef long long _size(

@@ -221,6 +221,7 @@ def compile_with(compiler: list[str]) -> None:
     flags = [
         "-O2",
         "-ffp-contract=off",
+        "-fno-math-errno",
         "-fPIC",
         "-fno-plt",
         "-shared",

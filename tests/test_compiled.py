@@ -12,6 +12,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tracemalloc
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -140,7 +141,7 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
             if random.chance(0.01):
                 queue.hasten((happen, 1 << 20))
 
-        for _ in range(random.choice((1, 40, 400, 6_000))):
+        for _ in range((1, 40, 400, 1_500, 6_000)[seed % 5]):
             schedule(1_000_000)
         while queue.proceed(100):
             if queue.now > 10**9 and not random.below(10):  # as when a simulation is closed, and goes on
@@ -150,6 +151,24 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
         return log
 
     assert happened(_fast.Queue()) == happened(in_python("runtimes.sim.agenda").Queue())
+
+
+@compiled_kernel
+def test_the_queue_does_not_grow_while_a_timer_waits() -> None:
+    from polyarch import _fast
+
+    queue = _fast.Queue()
+
+    def again(event: tuple[Any, ...]) -> None:
+        queue.schedule(queue.now + 1, event)
+
+    for time in (1 << 40, (1 << 40) + 10**9):  # in one bucket
+        queue.schedule(time, (again,))
+    tracemalloc.start()
+    queue.proceed(100_000)
+    grown, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert grown < 100_000
 
 
 @compiled_kernel
