@@ -5,9 +5,6 @@ from polyarch._core cimport (
 from polyarch._fast cimport Py_TYPE, Queue, Trace, frame_size, round, step
 from polyarch._fast cimport fetch, fetch_attributes, fetch_referents, foresee_with, items
 
-cdef extern from "stdbool.h":
-    ctypedef bint flag "bool"  # one byte
-
 
 cpdef long long ns(double seconds) except? -1
 
@@ -77,7 +74,6 @@ cdef class Links(Agenda):
 
 
 cdef class SimProcess(Host):
-    cdef public flag paused, up, restarted
     cdef object _envs
 
 
@@ -105,7 +101,7 @@ cdef class SimEnv(Env):
 cdef class Nodes(Links):
     cdef public bint detailed
     cdef public dict directory, processes, backlogs, rejected
-    cdef public set silent
+    cdef public set restarted, silent
     cdef public list bugs
     cdef public object pools
     cdef dict _wheel

@@ -91,13 +91,11 @@ class Queue:
                     event = next_present()
                 elif times:
                     self.now = now = pop(times)
-                    due = take(now)
-                    if type(due) is list:
-                        due.reverse()  # taken from the end, so that each one is freed after it was processed
-                        present += due
+                    event = take(now)
+                    if type(event) is list:
+                        event.reverse()  # taken from the end, so that each one is freed when it is done
+                        present += event
                         event = next_present()
-                    else:
-                        event = due
                 else:
                     return False
                 event[0](event)

@@ -13,9 +13,9 @@ from typing import Any
 
 from polyarch.core.records import Record
 from polyarch.runtimes.base import Use
-from polyarch.runtimes.sim.agenda import Agenda, ns
+from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.host import Spec
-from polyarch.runtimes.sim.nodes import SimProcess
+from polyarch.runtimes.sim.nodes import Nodes, SimProcess
 
 
 class Costs(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -67,7 +67,7 @@ class CalibratedProcess(SimProcess):
 
     __slots__ = ("events", "machine", "parallel", "switch_ns", "wake_ns", "wakes", "work")
 
-    def __init__(self, agenda: Agenda, name: str, spec: Spec, *, machine: Machine, component: bool) -> None:
+    def __init__(self, agenda: Nodes, name: str, spec: Spec, *, machine: Machine, component: bool) -> None:
         super().__init__(agenda, name, spec)
         costs = machine.costs(self.role)
         self.change(cost_ns=ns(costs.event), answer_ns=ns(costs.event))

@@ -107,7 +107,6 @@ class Kernel(Nodes):
         self.lives += 1
         self.size = len(self.directory)
         for process in processes:
-            process.up = True
             for env in process.envs:
                 env.up = True
                 env.node = bind(env.declared, env, partial(self.wire, env))
@@ -145,7 +144,6 @@ class Kernel(Nodes):
             return
         waiting = self.backlogs.pop(name, [])
         self.lives += 1
-        process.up = process.paused = False
         if silent:
             self.silent.add(name)
         dead, process.envs = process.envs, ()
@@ -186,14 +184,13 @@ class Kernel(Nodes):
         process = self.processes[name]
         if not process.up:
             self.silent.discard(name)
-            process.restarted = True
+            self.restarted.add(name)
             self.boot(name)
 
     def pause(self, name: str) -> None:
         """Suspend a process (SIGSTOP): its messages and timers wait."""
         process = self.processes[name]
         if process.up and not process.paused:
-            process.paused = True
             self.backlogs[name] = []
             for env in process.envs:
                 env.up = False
@@ -202,7 +199,6 @@ class Kernel(Nodes):
         """Resume a paused process (SIGCONT); pending events are processed now, in order."""
         process = self.processes[name]
         if process.paused:
-            process.paused = False
             for env in process.envs:
                 env.up = True
             for event in self.backlogs.pop(name):

@@ -8,7 +8,7 @@ removed when it is answered, at the cost of a dict entry.
 from __future__ import annotations
 
 import abc
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
@@ -16,7 +16,7 @@ from polyarch.core import Asker, Broken, Env, Failure, Node, Random, Task, Timer
 from polyarch.core.errors import INSTEAD_OF_ASYNCIO, copy_of
 from polyarch.core.messages import FOREVER_NS, Method
 from polyarch.core.tasks import Suspension
-from polyarch.runtimes.sim.agenda import Agenda, ns
+from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.disk import SimDisk
 from polyarch.runtimes.sim.events import Until, is_request, on_deadline, on_function, on_timer
 from polyarch.runtimes.sim.host import Host, Spec
@@ -35,12 +35,22 @@ class SimProcess(Host):
     """An operating-system process of the simulated system, on its own host: the unit of crashes and
     pauses."""
 
-    __slots__ = ("_envs", "paused", "restarted", "up")
+    __slots__ = ("_envs",)
+    agenda: Nodes
 
-    def __init__(self, agenda: Agenda, name: str, spec: Spec) -> None:
+    def __init__(self, agenda: Nodes, name: str, spec: Spec) -> None:
         Host.__init__(self, agenda, name, spec)
-        self.up = self.paused = self.restarted = False
         self._envs: SimEnv | tuple[SimEnv, ...] = ()
+
+    @property
+    def paused(self) -> bool:
+        """Whether it is suspended."""
+        return self.name in self.agenda.backlogs
+
+    @property
+    def up(self) -> bool:
+        """Whether it has started and not crashed; it may be paused."""
+        return self.envs[0].up or self.paused
 
     @property
     def envs(self) -> tuple[SimEnv, ...]:
@@ -52,7 +62,7 @@ class SimProcess(Host):
         self._envs = envs[0] if len(envs) == 1 else envs
 
 
-def unsynced(envs: list[SimEnv]) -> list[str]:
+def unsynced(envs: Iterable[SimEnv]) -> list[str]:
     """The names of the processes in which one of these nodes would lose written data in a crash."""
     names: list[str] = []
     for env in envs:
@@ -109,7 +119,7 @@ class SimEnv(Env):
 
     @property
     def restarted(self) -> bool:
-        return self.process.restarted
+        return self.process.name in self.kernel.restarted
 
     def now(self) -> float:
         clock = self.process.spec
@@ -208,7 +218,8 @@ class Nodes(Links):
     """The nodes of a simulation by address, and the calls that wait for answers."""
 
     __slots__ = (
-        "_wheel", "backlogs", "bugs", "detailed", "directory", "pools", "processes", "rejected", "silent",
+        "_wheel", "backlogs", "bugs", "detailed", "directory", "pools", "processes", "rejected",
+        "restarted", "silent",
     )  # fmt: skip
 
     def __init__(
@@ -225,6 +236,8 @@ class Nodes(Links):
         """Starts and stops processes while the system runs (``pools.py``)."""
         self.silent: set[str] = set()
         """Processes whose hosts have failed too: callers get timeouts instead of refusals."""
+        self.restarted: set[str] = set()
+        """Processes that have run before."""
         self.bugs: list[tuple[float, str, BaseException]] = []
         """(seconds, address, exception) of every exception that was not a Failure."""
         self.rejected: dict[str, int] = {}
