@@ -38,6 +38,9 @@ _STEP = 0.1  # seconds between two checks of the invariants
 _GLANCE = ns(0.002)  # between two checks of the condition that a fault waits for
 _WAIT = 1.0  # maximum seconds that a fault waits for its condition
 
+_Condition = tuple[str | None, ...] | None
+"""What a fault waits for: a leader other than these; None: unsynced writes."""
+
 
 class Violation(Record):
     """A violated promise or invariant."""
@@ -193,7 +196,7 @@ class _Performance:
         self._lives = -1
         self._envs: list[SimEnv] = []
         self._running: dict[str, Any] = {}
-        self._awaited: list[tuple[Callable[[], object], int, Future[Any]]] = []
+        self._awaited: list[tuple[_Condition, int, Future[Any]]] = []
         """The conditions that faults wait for, with their time limits."""
 
     async def experiment(self, x: Experimenter) -> Any:
@@ -268,35 +271,36 @@ class _Performance:
 
     async def _at_its_moment(self, fault: Fault, begin: float, end: float) -> Fault:
         """The fault as it starts now, after waiting for its condition up to a time limit."""
-        x, leader = self.x, self.architecture.leader
-        until = min(end, x.now + _WAIT)
+        x = self.x
         when, _, lag = fault.text.rpartition("+")
-        if when.startswith(ONCE_UNSYNCED):
-            await self._once(self._unsynced, until)
-        else:
-            not_these = [None, leader(self.nodes()) if when.startswith(ONCE_ANOTHER_LEADS) else None]
-            await self._once(lambda: leader(self.nodes()) not in not_these, until)
+        condition: _Condition = None if when.startswith(ONCE_UNSYNCED) else (None,)
+        if when.startswith(ONCE_ANOTHER_LEADS):
+            condition = (None, self.architecture.leader(self.nodes()))
+        await self._once(condition, min(end, x.now + _WAIT))
         await x.sleep(float(lag))
         start = round(x.now - begin, 6)
         length = None if fault.end is None else start + fault.end - fault.start
         return msgspec.structs.replace(fault, start=start, end=length, text="")
 
-    async def _once(self, so: Callable[[], object], until: float) -> None:
+    async def _once(self, condition: _Condition, until: float) -> None:
         """Wait until a condition holds, up to a time limit."""
-        if not so():
-            self._awaited.append((so, ns(until), found := self.x.future()))
+        if not self._holds(condition, self.architecture.leader(self.nodes())):
+            self._awaited.append((condition, ns(until), found := self.x.future()))
             if len(self._awaited) == 1:
                 self._glance((self._glance,))
             await found
+
+    def _holds(self, condition: _Condition, leader: str | None) -> bool:
+        return bool(self._unsynced(leader)) if condition is None else leader not in condition
 
     def _glance(self, event: tuple[Any, ...]) -> None:
         """Check the conditions that faults wait for.  This is an event of the kernel, and is scheduled only
         after another event."""
         kernel = self.session.kernel
-        now = kernel.now
-        for so, last, found in self._awaited.copy():
-            if now >= last or so():
-                self._awaited.remove((so, last, found))
+        now, leader = kernel.now, self.architecture.leader(self.nodes())
+        for condition, last, found in self._awaited.copy():
+            if now >= last or self._holds(condition, leader):
+                self._awaited.remove((condition, last, found))
                 found.set(None)
         if self._awaited:
             steps = -((now - kernel.next) // _GLANCE) or 1
@@ -333,11 +337,9 @@ class _Performance:
         """The fault with the process that leads, or that has unsynced writes; if there is none, a random
         one."""
         names = [process.name for process in self.processes]
-        chosen = (
-            self._home(self.architecture.leader(self.nodes()))
-            or names[(self.schedule.seed + len(fault.text)) % len(names)]
-        )
-        exposed = self._unsynced() or names
+        leader = self.architecture.leader(self.nodes())
+        chosen = self._home(leader) or names[(self.schedule.seed + len(fault.text)) % len(names)]
+        exposed = self._unsynced(leader) or names
         loses = exposed[(self.schedule.seed + self.session.kernel.now) % len(exposed)]
         meant = {UNSYNCED: [loses], LEADER: [chosen], OTHERS: [name for name in names if name != chosen]}
         sources = tuple(dict.fromkeys(name for s in fault.sources for name in meant.get(s, [s])))
@@ -348,14 +350,12 @@ class _Performance:
         """The process of a node; ``""`` for None."""
         return self.session.kernel.directory[address].process.name if address else ""
 
-    def _unsynced(self) -> list[str]:
-        """The processes that would lose data in a crash; if one of them leads, only that one."""
-        nodes = self.nodes()
-        names = unsynced(self._envs)
-        if names and type(self.architecture).leader is not Architecture.leader:
-            leads = self._home(self.architecture.leader(nodes))
-            return [leads] if leads in names else []
-        return names
+    def _unsynced(self, leader: str | None) -> list[str]:
+        """The processes that would lose data in a crash; in an architecture with leaders, only the
+        leader's."""
+        if type(self.architecture).leader is Architecture.leader:
+            return unsynced(self._envs)
+        return unsynced(self.session.kernel.directory[leader].process.envs) if leader else []
 
     async def _is_ready(self) -> bool:
         x = self.x

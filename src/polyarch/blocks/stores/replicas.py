@@ -107,14 +107,15 @@ class StateMachine:
         if session is None:
             raise SessionExpired(f"session {command.client} has been forgotten")
         self.sessions[command.client] = session
-        if command.sequence < session.oldest:
+        sequence, results = command.sequence, session.results
+        if sequence < session.oldest:
             return None  # the client no longer waits for it
-        if command.sequence not in session.results:
-            session.results[command.sequence] = self.execute(command)
+        if sequence not in results:
+            results[sequence] = self.execute(command)
             while session.oldest < command.oldest:
-                session.results.pop(session.oldest, None)
+                results.pop(session.oldest, None)
                 session.oldest += 1
-        return session.results[command.sequence]
+        return results[sequence]
 
     def answer(self, command: Command | None, waiting: Future[Any] | None) -> None:
         """Apply a committed command (None: a no-op), and answer the client if it is waiting here."""

@@ -7,7 +7,6 @@ is Ongaro's "Consensus: bridging theory and practice", 2014.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
 from typing import Any, Literal
 
 from polyarch.architectures.agreement.raft.log import Entry, Log, Snapshot
@@ -29,7 +28,7 @@ class Ballot(Record, array_like=True):
 class Follower:
     """A leader's knowledge of another server (figure 2, volatile state on leaders)."""
 
-    def __init__(self, server: Server, next_index: int, now: float) -> None:
+    def __init__(self, server: Server, next_index: int, batch: int, now: float) -> None:
         self.server = server
         self.next_index = next_index
         """The next entry to send."""
@@ -40,8 +39,8 @@ class Follower:
         for answers; if not, heartbeats look for the last place where the logs agree."""
         self.in_flight = 0
         """RPCs with entries on their way."""
-        self.most_entries = 1 << 30
-        """The number of entries that fit into one message, as far as known."""
+        self.most_entries = batch
+        """Entries in one message: a batch, or fewer if that was too large."""
         self.attempt = 0
         """Counts restarts of sending: answers to RPCs of an earlier attempt are ignored."""
         self.installing = False
@@ -114,6 +113,8 @@ class Server(Replica):
         self.current_term = ballot.term
         self.voted_for = ballot.voted_for
         self.log = Log(self.disk, self.servers)
+        # Waits until everything written so far is on disk; without the safeguard, for nothing.
+        self.durable = self.disk.durable if self.safeguards.sync_before_answer else gather
         # Volatile state on all servers.
         self.machine = StateMachine(self.sessions, deduplicate=self.safeguards.deduplicate)
         self.commit_index = self.last_applied = 0
@@ -141,10 +142,6 @@ class Server(Replica):
     def write_ballot(self) -> None:
         vote = self.voted_for if self.safeguards.vote_on_disk else None
         self.disk.put("ballot", Ballot(self.current_term, vote))
-
-    def durable(self) -> Awaitable[object]:
-        """Wait until everything written so far is on disk."""
-        return self.disk.durable() if self.safeguards.sync_before_answer else gather()  # waits for nothing
 
     def restore(self, snapshot: Snapshot) -> None:
         if snapshot.index:
@@ -213,7 +210,8 @@ class Server(Replica):
         addresses.pop(self.address, None)
         last, timeout = self.log.last_index, self.election_timeout / 2
         self.followers = {
-            a: before.get(a) or Follower(self.at(a, timeout=timeout), last, now) for a in addresses
+            a: before.get(a) or Follower(self.at(a, timeout=timeout), last, self.batch, now)
+            for a in addresses
         }
         self.voters = [follower for a, follower in self.followers.items() if a in self.log.members]
 
@@ -224,7 +222,9 @@ class Server(Replica):
         """The highest value that a majority has reached, given those of the voters and the leader's own.  A
         leader that is being removed does not count itself (thesis, section 4.2.2)."""
         members = self.log.members
-        values = sorted([*values, own] if self.address in members else values)
+        if self.address in members:
+            values.append(own)
+        values.sort()
         return values[-(self.majority(members, safe) or 1)]
 
     def resend_from(self, follower: Follower, index: int) -> None:
@@ -419,7 +419,7 @@ class Server(Replica):
             if follower.in_flight >= self.window:
                 return
             at = follower.next_index
-            entries = self.log.part(at, min(self.batch, follower.most_entries))
+            entries = self.log.part(at, follower.most_entries)
             follower.in_flight += 1
             follower.next_index += len(entries)
             self.spawn(self.send(follower, at, entries))
@@ -464,7 +464,8 @@ class Server(Replica):
                 self.spawn(self.send(follower, follower.next_index, ()))
         if self.readers:
             self.complete_reads()
-        self.send_entries(follower)
+        if follower.next_index <= self.log.last_index:
+            self.send_entries(follower)
 
     async def flush(self) -> None:
         """Write its own log to disk: one flush at a time, with all entries since the last."""
