@@ -6,8 +6,8 @@ The same experiments for each overlay of the catalogue that is there (`chord`, `
 1. **Size.**  Build the overlay directly (`formation converged`); ask `--lookups` lookups, every one of which
    must be right; crash a fifth of all peers at once; ask again at once; let the upkeep repair for two of its
    rounds, and on until a thousand lookups in a row are right; and ask as often as before.  Kademlia has no
-   rounds: what nobody asks about is repaired by an hourly refresh.  Up to `--refresh` peers that hour is
-   measured too, and how many of all contacts were dead before and after it; beyond that there is no refresh.
+   rounds: each peer refreshes its buckets once an hour, so few do in that time.  Up to `--refresh` peers a
+   whole hour is measured too, and how many of all contacts were dead before and after it.
    A line a + b log2 N is fitted to the hops, the messages and the processor time of a lookup.  `flooding`
    asks a hundredth of the lookups, as each asks thousands of peers; one in a thousand has the key.  `gossip`
    has no lookups: it publishes messages, and all peers should have them.
@@ -161,8 +161,7 @@ def ended(session: SimSession, result: Result) -> Result:
 
 
 def size(name: str, nodes: int, lookups: int, refresh: bool) -> Result:
-    more = {"copies": max(1, nodes // 1000), **({} if refresh else {"refresh": 0})}
-    session, result = built(name, nodes, **more)
+    session, result = built(name, nodes, copies=max(1, nodes // 1000))
     kernel, clock = session.kernel, Clock()
     fewer = FLOODED if name == "flooding" else 1
     lookups = max(1, lookups // fewer)
@@ -202,7 +201,7 @@ def size(name: str, nodes: int, lookups: int, refresh: bool) -> Result:
     result["repair_s"] = clock.read()
     asked("repaired")
     period = result["parameters"].get("refresh", 0.0)
-    if period:
+    if period and refresh:
         result["dead_before_refresh"] = session.perform(dead)
         handled = kernel.events
         clock.read()
@@ -497,7 +496,7 @@ def main() -> int:
     parser.add_argument("--overlays", default=",".join(n for n in OVERLAYS if n in architectures()))
     parser.add_argument("--sizes", type=counts, help="peers, up to 1000000; default 100,1000,10000,100000")
     parser.add_argument("--lookups", type=positive, help="default 100,000")
-    parser.add_argument("--refresh", type=int, default=10_000, help="peers whose refresh is measured at most")
+    parser.add_argument("--refresh", type=int, default=10_000, help="most peers that run a whole hour")
     parser.add_argument("--experiment", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.experiment:
@@ -544,7 +543,7 @@ def report(options: argparse.Namespace, records: dict[str, Result]) -> int:
             hops, cost = found["lookups_hops"], found["messages"]
             text = f"{hops:.2f} hops, {cost:.1f} messages, {found['lookups_us_per_lookup']:.0f} us"
             rows.append((name, f"{int(n):,} peers: a lookup", text))
-            steps = ("build", "lookups", "unrepaired", "repair", "repaired")
+            steps = ("build", "lookups", "fail", "unrepaired", "repair", "repaired")
             times = ", ".join(f"{step} {found[step + '_s']:.1f}" for step in steps)
             rows.append((name, f"{int(n):,} peers: seconds", times))
             within_limits(name, int(n), found)
@@ -558,7 +557,7 @@ def report(options: argparse.Namespace, records: dict[str, Result]) -> int:
                 text += f"{found['repaired_timeouts']:.2f}, then {found['refreshed_timeouts']:.2f}"
                 rows.append((name, f"{int(n):,} peers: an hour's refresh", text))
             elif found["parameters"].get("refresh"):
-                rows.append((name, f"{int(n):,} peers: an hour's refresh", "not run"))
+                rows.append((name, f"{int(n):,} peers: an hour's refresh", f"not run; add --refresh {n}"))
             for label in ("lookups", "repaired"):
                 if found[f"{label}_right"] < 1.0:
                     wrong.append(f"{name}, {n}: {label} {found[f'{label}_right']:.4%} right")
