@@ -1,4 +1,5 @@
 cimport cython
+from libc.math cimport log
 from polyarch._core cimport (
     Env, Journal, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke,
 )

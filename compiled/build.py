@@ -69,6 +69,9 @@ LOCALS = {
 FAST = re.findall(r"^(?:cdef class|def|cpdef \w+) (\w+)", (HERE / "_fast.pyx").read_text(), re.M)
 """What is written in C: it takes the place of the Python classes and functions of these names."""
 
+FROM_C = ("log",)
+"""Functions of ``math`` that are called directly in C's library, as Python itself calls them."""
+
 SUBSCRIPTABLE = """
 @classmethod
 def __class_getitem__(cls, item):
@@ -88,7 +91,7 @@ class Typed(ast.NodeTransformer):
     def visit_ImportFrom(self, node: ast.ImportFrom) -> ast.AST | None:
         if node.module == "__future__" or (node.module or "").removeprefix("polyarch.") in self.unit:
             return None
-        node.names = [name for name in node.names if name.name not in self.types]
+        node.names = [name for name in node.names if name.name not in (*self.types, *FROM_C)]
         return node if node.names else None
 
     def visit_Try(self, node: ast.Try) -> ast.AST | list[ast.stmt]:
