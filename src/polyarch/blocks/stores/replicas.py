@@ -165,6 +165,7 @@ class LeaderClient(KeyValue):
         self.registering = False
         self.joining: list[Any] = []  # futures of commands waiting for the session
         self.next_sequence = 0
+        self.references: dict[str, Replica] = {}
         self.open: dict[int, None] = {}  # sequence numbers of unfinished commands, in order
 
     @rpc
@@ -222,6 +223,14 @@ class LeaderClient(KeyValue):
         session: int = await waiting
         return session
 
+    def reference(self, server: str, time_left: float) -> Replica:
+        """A reference with the timeout of an attempt, or with less if less time is left."""
+        if time_left < self.attempt:
+            return self.at(server, Replica, timeout=time_left)
+        if server not in self.references:
+            self.references[server] = self.at(server, Replica, timeout=self.attempt)
+        return self.references[server]
+
     async def ask(self, send: Callable[[Replica], Awaitable[Any]], whom: str = "leader") -> Any:
         """Send to the presumed leader until it answers or the time limit is reached. Giving up is a Timeout
         if any attempt may have had an effect, otherwise a refusal. ``whom``: the attribute with the presumed
@@ -233,7 +242,7 @@ class LeaderClient(KeyValue):
         while True:
             server, hint = getattr(self, whom), ""
             try:
-                return await send(self.at(server, Replica, timeout=min(self.attempt, give_up - now)))
+                return await send(self.reference(server, give_up - now))
             except NotLeader as refusal:
                 failure: Refused | Timeout = refusal
                 hint = refusal.detail
