@@ -4,7 +4,7 @@
    takes 0.5 ms of virtual time.  An event is one message delivered.
 2. **Chord.**  Lookups on a converged ring, relayed hop by hop through the catalogue's own `chord.py`,
    1,000 in flight from one driver node; questions and answers both travel back through every hop.
-3. **Options**: what the trace hash, the detailed engine and an observer cost on 1,000 pairs.
+3. **Options**: what other latencies, the trace hash, the detailed engine and an observer cost on 1,000 pairs.
 4. **Check**: random schedules of `polyarch check raft kv`.
 
 All of it runs on the Python kernel, and on the compiled one if `make fast` has made it.  TARGETS compares
@@ -61,7 +61,8 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.explore import explore
 from polyarch.experiment.schedule import Setting
 from polyarch.runtimes.sim.kernel import Kernel
-from polyarch.runtimes.sim.network import Constant, Network, Uniform
+from polyarch.runtimes.sim.network import Constant, Network
+from polyarch.runtimes.sim.options import parse_latency
 
 LINK = 0.0005
 """Seconds that a message takes."""
@@ -152,13 +153,14 @@ def pairs(
     trace: bool = True,
     detailed: bool = False,
     observed: bool = False,
-    random: bool = False,
+    latency: str = "0.5ms",
     staggered: bool = False,
 ) -> Turns:
-    """Our pairs.  ``random``: latencies uniform within 20 % of the mean.  ``staggered``: clients begin at
-    random times, so that even with constant latencies nodes do not run in the order of their memory."""
+    """Our pairs.  ``latency``: as on the command line, with a mean of about LINK.  ``staggered``: clients
+    begin at random times, so that even with constant latencies nodes do not run in the order of their
+    memory."""
     pinger = StaggeredPinger if staggered else Pinger
-    network = Network(latency=Uniform(0.8 * LINK, 1.2 * LINK) if random else Constant(LINK))
+    network = Network(latency=parse_latency(latency))
     kernel = Kernel(1, trace=trace, detailed=detailed, network=network)
     if observed:
         kernel.observer = lambda *_: None
@@ -473,9 +475,11 @@ def contests() -> Iterator[dict[str, Work]]:
         name, size = f"pairs {count:,}", [count, 100_000]
         contest: dict[str, Work] = {
             name: ("pairs", size, {}),
-            SLOWER.format(f"{count:,}"): ("pairs", size, {"random": True}),
+            SLOWER.format(f"{count:,}"): ("pairs", size, {"latency": "0.4ms-0.6ms"}),
         }
         if count == 1_000:
+            for latency in ("exp:0.5ms", "lognormal:0.5ms"):
+                contest[f"{name}, {latency}"] = ("pairs", size, {"latency": latency})
             contest["no trace hash"] = ("pairs", size, {"trace": False})
             contest["detailed"] = ("pairs", size, {"detailed": True})
             contest["detailed, observed"] = ("pairs", size, {"detailed": True, "observed": True})

@@ -1,4 +1,5 @@
 from cpython.object cimport PyObject
+from libc.math cimport cos, log, sqrt
 from polyarch._fast cimport PyObject_Vectorcall, SplitMix, awaiting, fits, round, step
 cimport cython
 
@@ -11,6 +12,7 @@ cdef class Random(SplitMix):
     cpdef bint chance(self, double probability)
     @cython.locals(mask="unsigned long long", z="unsigned long long")
     cpdef below(self, n)
+    cpdef double normal(self, double mean=*, double deviation=*)
 
 
 cpdef long long timeout_ns(seconds) except? -1

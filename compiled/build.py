@@ -69,7 +69,7 @@ LOCALS = {
 FAST = re.findall(r"^(?:cdef class|def|cpdef \w+) (\w+)", (HERE / "_fast.pyx").read_text(), re.M)
 """What is written in C: it takes the place of the Python classes and functions of these names."""
 
-FROM_C = ("log",)
+FROM_C = ("cos", "log", "sqrt")
 """Functions of ``math`` that are called directly in C's library, as Python itself calls them."""
 
 SUBSCRIPTABLE = """

@@ -193,6 +193,14 @@ def test_words_that_are_computed_in_advance_are_those_of_splitmix(seed: int) -> 
         assert batched.fork("a").random() == in_use.fork("a").random()
 
 
+@compiled_kernel
+def test_both_kernels_draw_the_same_numbers_to_the_last_bit() -> None:
+    def draws(random: Random) -> list[tuple[float, ...]]:
+        return [(random.exponential(3), random.normal(1, 2), random.lognormal(2, 0.3)) for _ in range(5_000)]
+
+    assert draws(Random(1)) == draws(in_python("core.randomness").Random(1))
+
+
 values = st.recursive(
     st.none() | st.booleans() | st.integers(-(2**63), 2**64 - 1) | st.floats() | st.text() | st.binary(),
     lambda inner: st.lists(inner) | st.lists(inner).map(tuple) | st.dictionaries(st.text(), inner),

@@ -9,10 +9,10 @@ fixed.
 
 from __future__ import annotations
 
-import math
 import sys
 from array import array
 from collections.abc import MutableSequence, Sequence
+from math import cos, exp, log, pi, sqrt
 from typing import Any, TypeVar
 from zlib import crc32
 
@@ -146,13 +146,13 @@ class Random(SplitMix):
 
     def exponential(self, mean: float) -> float:
         """Exponential with this mean: the time between Poisson events."""
-        return -mean * math.log(1.0 - self.random())
+        return -mean * log(1.0 - self.random())
 
     def normal(self, mean: float = 0.0, deviation: float = 1.0) -> float:
         """Normal (Box-Muller, one of the pair)."""
-        radius = math.sqrt(-2.0 * math.log(1.0 - self.random()))
-        return mean + deviation * radius * math.cos(2.0 * math.pi * self.random())
+        radius = sqrt(-2.0 * log(1.0 - self.random()))
+        return mean + deviation * radius * cos(2.0 * pi * self.random())
 
     def lognormal(self, median: float, sigma: float) -> float:
         """Log-normal with this median; ``sigma`` is the deviation of the logarithm."""
-        return median * math.exp(self.normal(0.0, sigma))
+        return median * exp(self.normal(0.0, sigma))
