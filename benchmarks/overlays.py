@@ -6,8 +6,8 @@ The same experiments for each overlay of the catalogue that is there (`chord`, `
 1. **Size.**  Build the overlay directly (`formation converged`); ask `--lookups` lookups, every one of which
    must be right; crash a fifth of all peers at once; ask again at once; let the upkeep repair for two of its
    rounds, and on until a thousand lookups in a row are right; and ask as often as before.  Kademlia has no
-   rounds: each peer refreshes its buckets once an hour, so few do in that time.  Up to `--refresh` peers a
-   whole hour is measured too, and how many of all contacts were dead before and after it.
+   rounds: each peer refreshes its buckets once an hour, so only one in sixty does during the repair.  Up to
+   `--refresh` peers a whole hour is measured too, with the share of contacts that are dead but still trusted.
    A line a + b log2 N is fitted to the hops, the messages and the processor time of a lookup.  `flooding`
    asks a hundredth of the lookups, as each asks thousands of peers; one in a thousand has the key.  `gossip`
    has no lookups: it publishes messages, and all peers should have them.
@@ -496,7 +496,7 @@ def main() -> int:
     parser.add_argument("--overlays", default=",".join(n for n in OVERLAYS if n in architectures()))
     parser.add_argument("--sizes", type=counts, help="peers, up to 1000000; default 100,1000,10000,100000")
     parser.add_argument("--lookups", type=positive, help="default 100,000")
-    parser.add_argument("--refresh", type=int, default=10_000, help="most peers that run a whole hour")
+    parser.add_argument("--refresh", type=int, default=10_000, help="most peers for an hour of refresh")
     parser.add_argument("--experiment", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.experiment:
@@ -552,12 +552,12 @@ def report(options: argparse.Namespace, records: dict[str, Result]) -> int:
                 text += f"crashed, {found['repaired_' + what]:.3%} repaired"
                 rows.append((name, f"{int(n):,} peers: {what}", text))
             if "refresh_s" in found:
-                text = f"{found['refresh_s']:.1f} s; dead contacts {found['dead_before_refresh']:.1%}, "
+                text = f"{found['refresh_s']:.1f} s; dead but trusted {found['dead_before_refresh']:.1%}, "
                 text += f"then {found['dead_after_refresh']:.1%}; timeouts of a lookup "
                 text += f"{found['repaired_timeouts']:.2f}, then {found['refreshed_timeouts']:.2f}"
-                rows.append((name, f"{int(n):,} peers: an hour's refresh", text))
+                rows.append((name, f"{int(n):,} peers: a whole hour", text))
             elif found["parameters"].get("refresh"):
-                rows.append((name, f"{int(n):,} peers: an hour's refresh", f"not run; add --refresh {n}"))
+                rows.append((name, f"{int(n):,} peers: a whole hour", f"not measured; add --refresh {n}"))
             for label in ("lookups", "repaired"):
                 if found[f"{label}_right"] < 1.0:
                     wrong.append(f"{name}, {n}: {label} {found[f'{label}_right']:.4%} right")

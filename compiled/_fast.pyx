@@ -75,12 +75,12 @@ cdef extern from *:
 
 
 cdef enum:
-    FEW = 24  # events that are sorted by insertion
-    SOME = 2048  # events that are sorted by their digits; a bucket with more is split
-    NEAR = 256  # events that are moved to make room for a new one
-    VIEW = 128  # events that are kept in order for prefetching
+    INSERTION_SORTED = 24  # a bucket with up to this many events is sorted by insertion,
+    RADIX_SORTED = 2048  # with up to this many by digits; a larger one is split
+    MOST_MOVED = 256  # events that are moved to make room for a new one
+    WINDOW = 128  # events that are sorted in advance, for prefetching
     LEVELS = 11  # digits of a time, of 6 bits each
-    MANY = 4000  # with this many nodes, the memory of events is prefetched
+    MANY_NODES = 4000  # with this many nodes, the memory of events is prefetched
     STAGES = 5  # of ``foresee``
     AHEAD = 3  # events between two stages of prefetching
 
@@ -282,8 +282,8 @@ cdef inline int append_in_order(Bucket *bucket, Entry entry) except -1:
 
 @cython.cdivision(True)
 cdef int append_sorted(Bucket *target, Bucket *bucket, long long least, long long most) except -1:
-    """Append the events of a bucket, whose times are from ``least`` to ``most``, and leave it in disorder.  A
-    radix sort is stable, and has no branches that random times would make unpredictable."""
+    """Append the events of ``bucket``, which also serves as scratch space; their times are from ``least`` to
+    ``most``.  A radix sort is stable, and has no branches that random times would make unpredictable."""
     cdef int bits = 64 - clz((most - least) | 1), passes = (bits + 8) // 9
     cdef int width = (bits + passes - 1) // passes, mask = (1 << width) - 1
     cdef int places[512]
@@ -328,7 +328,7 @@ cdef inline void look_ahead(Queue queue, Py_ssize_t at) noexcept:
     cdef int stage
     cdef Py_ssize_t i = at + AHEAD * (STAGES + 1)
     if <size_t>i < length:
-        fetch(<char *>entries[i].event - 16, 104)
+        fetch(<char *>entries[i].event - 16, 104)  # the collector's header, and a tuple of eight
     for stage in range(STAGES):
         i -= AHEAD
         if <size_t>i < length and foresee != NULL:
@@ -379,6 +379,10 @@ cdef class Queue:
         if self.taken == soon.length or time > soon.entries[soon.length - 1].time:
             put(self, entry)
         elif time == soon.entries[soon.length - 1].time:
+            if soon.length == soon.room and 2 * self.taken > soon.length:  # reuse the room of processed events
+                soon.length -= self.taken
+                memmove(soon.entries, soon.entries + self.taken, soon.length * sizeof(Entry))
+                self.taken = 0
             append(soon, entry)
         else:
             self.insert(entry)
@@ -393,7 +397,7 @@ cdef class Queue:
             at += half if soon.entries[at + half - 1].time <= entry.time else 0
             left -= half
         cdef Py_ssize_t earlier = at - self.taken
-        if self.taken and earlier <= min(soon.length - at, NEAR):
+        if self.taken and earlier <= min(soon.length - at, MOST_MOVED):
             self.taken -= 1
             memmove(soon.entries + self.taken, soon.entries + self.taken + 1, earlier * sizeof(Entry))
             at -= 1
@@ -411,12 +415,12 @@ cdef class Queue:
         cdef Py_ssize_t at
         cdef int i
         self.taken = self.soon.length = 0
-        while self.soon.length < (VIEW if self.size >= MANY else 1):
+        while self.soon.length < (WINDOW if self.size >= MANY_NODES else 1):
             i = earliest(self)
             if i < 0:
                 break
             bucket = &self.later[i]
-            if self.soon.length and bucket.length > VIEW:
+            if self.soon.length and bucket.length > WINDOW:
                 break  # it may have to be split, but ``base`` must not pass the current time
             least = most = bucket.entries[0].time
             for at in range(1, bucket.length):
@@ -424,22 +428,22 @@ cdef class Queue:
                 most = max(most, bucket.entries[at].time)
             if not self.soon.length:
                 self.base = max(self.base, least)
-            if bucket.length <= FEW:
+            if bucket.length <= INSERTION_SORTED:
                 for at in range(bucket.length):
                     append_in_order(&self.soon, bucket.entries[at])
             elif least == most and not self.soon.length:
                 self.soon, bucket[0] = bucket[0], self.soon
-            elif bucket.length <= SOME or i < 64:  # the lowest level cannot be split
+            elif bucket.length <= RADIX_SORTED or i < 64:  # the lowest level cannot be split
                 append_sorted(&self.soon, bucket, least, most)
             else:
                 for at in range(bucket.length):
                     put(self, bucket.entries[at])
             self.filled[i >> 6] &= ~(1ULL << (i & 63))
             bucket.length = 0
-            if bucket.room > 2 * SOME:  # otherwise each bucket would come to have room for all events
+            if bucket.room > 2 * RADIX_SORTED:  # otherwise each bucket would come to have room for all events
                 PyMem_Free(bucket.entries)
                 bucket.entries, bucket.room = NULL, 0
-        if self.size >= MANY:
+        if self.size >= MANY_NODES:
             for at in range(-AHEAD * (STAGES + 1), 0):
                 look_ahead(self, at)
         return self.soon.length > 0
@@ -483,7 +487,7 @@ cdef class Queue:
                     event = self.urgent.pop()
                 elif self.taken < self.soon.length or self.advance():
                     entry = &self.soon.entries[self.taken]
-                    if self.size >= MANY:
+                    if self.size >= MANY_NODES:
                         look_ahead(self, self.taken)
                     self.taken += 1
                     self.now = entry.time

@@ -131,7 +131,8 @@ cdef class LinkEnv(SimEnv):
 
 cdef inline void foresee(void *upcoming, int stage) noexcept:
     """Ask for the memory that a message will need.  Each stage follows pointers that the one before fetched.
-    Only addresses are handled, because counting a reference would wait for the object."""
+    Only addresses are handled, because counting a reference would wait for the object.  The numbers of bytes
+    cover the fields that handlers read; a wrong one only costs time."""
     cdef void **event = items(upcoming)
     cdef Py_ssize_t item, length = len(<tuple>upcoming)
     if stage == 0:

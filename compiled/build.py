@@ -247,7 +247,8 @@ def compile_with(compiler: list[str]) -> None:
 
         def compile_unit(unit: str) -> None:
             source = f"polyarch/{unit}.{'py' if UNITS[unit] else 'pyx'}"
-            cython = [sys.executable, "-m", "cython", "-3", *options, source]
+            checked = ["-Xoverflowcheck=True"] if unit == "_sim" else []  # time must not wrap around
+            cython = [sys.executable, "-m", "cython", "-3", *options, *checked, source]
             subprocess.run(cython, cwd=folder, check=True)
             library = package / f"{unit}{SUFFIX}"
             subprocess.run([*compiler, *flags, package / f"{unit}.c", "-o", library], check=True)

@@ -22,8 +22,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from polyarch import compiled
-from polyarch.core import Random, Record
+from polyarch.core import Node, Random, Record
 from polyarch.core.shapes import expression, shape_of
+from polyarch.runtimes.sim.kernel import Kernel
 
 compiled_kernel = pytest.mark.skipif(not compiled.is_current(), reason="there is none: make fast")
 
@@ -154,21 +155,32 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
 
 
 @compiled_kernel
-def test_the_queue_does_not_grow_while_a_timer_waits() -> None:
+@pytest.mark.parametrize(("delay", "second"), [(1, 10**9), (0, 0)], ids=["a timer waits", "time stands"])
+def test_the_queue_does_not_grow_with_processed_events(delay: int, second: int) -> None:
     from polyarch import _fast
 
     queue = _fast.Queue()
 
     def again(event: tuple[Any, ...]) -> None:
-        queue.schedule(queue.now + 1, event)
+        queue.schedule(queue.now + delay, event)
 
-    for time in (1 << 40, (1 << 40) + 10**9):  # in one bucket
+    for time in (1 << 40, (1 << 40) + second):  # in one bucket
         queue.schedule(time, (again,))
     tracemalloc.start()
     queue.proceed(100_000)
     grown, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert grown < 100_000
+
+
+@pytest.mark.skipif(compiled.kernel() != "compiled", reason="Python's integers do not overflow")
+def test_time_does_not_wrap_around_after_292_years() -> None:
+    kernel = Kernel()
+    kernel.add_process("a", [("a", Node())])
+    kernel.boot()
+    kernel.run(5e9)
+    with pytest.raises(OverflowError):
+        kernel.directory["a"].node.sleep(5e9)
 
 
 @compiled_kernel

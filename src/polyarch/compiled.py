@@ -83,7 +83,7 @@ def choose(wanted: str) -> None:
     if wanted in ("", "compiled") and is_current():
         sys.meta_path.insert(0, Finder())
     elif wanted not in ("", "python"):
-        stale = "it was not built from the current files; run: make fast"
+        stale = "the compiled kernel is missing or out of date; run: make fast"
         advice = stale if wanted == "compiled" else "choose python or compiled"
         print(f"polyarch: POLYARCH_KERNEL={wanted}: {advice}", file=sys.stderr)
         sys.exit(2)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import Any
 
 from polyarch.core import Node, Timeout, Unreachable, rpc
@@ -38,3 +39,15 @@ def test_a_timer_sends_a_call() -> None:
     node.after(1.0, node.at("a").increment)
     kernel.run()
     assert node.count == 1
+
+
+def test_a_call_without_a_timeout_is_answered_after_another_was_lost() -> None:
+    kernel, node = booted()
+    kernel.add_process("b", [("b", Counter())])
+    kernel.boot("b")
+    kernel.crash("b", silent=True)
+    calls = []
+    for address in ("b", "a"):
+        calls.append(node.spawn(node.at(address, timeout=inf).increment()))
+        kernel.run()
+    assert (type(calls[0].error), calls[1].result) == (Timeout, 1)

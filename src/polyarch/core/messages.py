@@ -34,8 +34,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 S = TypeVar("S")
 
-FOREVER_NS = 1 << 62
-"""The timeout, in nanoseconds, of a call that has none."""
+FOREVER_NS = 1 << 60
+"""The timeout, in nanoseconds, of a call that has none: 36 years, so that several fit into 64 bits."""
 
 
 def timeout_ns(seconds: float | None) -> int:

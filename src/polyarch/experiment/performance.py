@@ -38,8 +38,12 @@ _STEP = 0.1  # seconds between two checks of the invariants
 _GLANCE = ns(0.002)  # between two checks of the condition that a fault waits for
 _WAIT = 1.0  # maximum seconds that a fault waits for its condition
 
-_Condition = tuple[str | None, ...] | None
-"""What a fault waits for: a leader other than these; None: unsynced writes."""
+
+class _Condition(Record):
+    """What a fault waits for: unsynced writes, or else a leader other than the former one."""
+
+    unsynced: bool
+    former: str | None
 
 
 class Violation(Record):
@@ -273,10 +277,8 @@ class _Performance:
         """The fault as it starts now, after waiting for its condition up to a time limit."""
         x = self.x
         when, _, lag = fault.text.rpartition("+")
-        condition: _Condition = None if when.startswith(ONCE_UNSYNCED) else (None,)
-        if when.startswith(ONCE_ANOTHER_LEADS):
-            condition = (None, self.architecture.leader(self.nodes()))
-        await self._once(condition, min(end, x.now + _WAIT))
+        former = self.architecture.leader(self.nodes()) if when.startswith(ONCE_ANOTHER_LEADS) else None
+        await self._once(_Condition(when.startswith(ONCE_UNSYNCED), former), min(end, x.now + _WAIT))
         await x.sleep(float(lag))
         start = round(x.now - begin, 6)
         length = None if fault.end is None else start + fault.end - fault.start
@@ -291,7 +293,7 @@ class _Performance:
             await found
 
     def _holds(self, condition: _Condition, leader: str | None) -> bool:
-        return bool(self._unsynced(leader)) if condition is None else leader not in condition
+        return bool(self._unsynced(leader)) if condition.unsynced else leader not in (None, condition.former)
 
     def _glance(self, event: tuple[Any, ...]) -> None:
         """Check the conditions that faults wait for.  This is an event of the kernel, and is scheduled only

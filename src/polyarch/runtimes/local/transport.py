@@ -28,7 +28,6 @@ from typing import Any, cast
 
 import msgspec
 
-from polyarch.core.messages import FOREVER_NS
 from polyarch.core.wire import HEADER, MAX_FRAME
 from polyarch.runtimes.local.turn import Turns
 
@@ -64,7 +63,7 @@ class Member(Turns, abc.ABC):
         """Incoming connections that have not authenticated yet, oldest first, each with its timeout."""
         self.tunnelled = False
         """Whether other processes are behind tunnels, which carry no datagrams."""
-        self.listens_since = FOREVER_NS
+        self.listens_since = 1 << 8 * _TIME  # later than any stamp, until it listens
         """Since when this process has owned its port, in the time of ``stamp``."""
 
     def stamp(self) -> int:

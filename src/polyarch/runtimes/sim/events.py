@@ -3,6 +3,9 @@
 An event is a tuple ``(handler, …)`` whose remaining elements belong to its handler: one allocation, one entry
 in the agenda, one call.  ``nodes.py`` creates the events for messages, and these handlers process their
 arrival at a host, at a node, or at a waiting caller.  A handler that does not suspend never becomes a task.
+
+The compiled kernel reads requests and answers by position, unchecked: keep ``foresee`` in
+``compiled/_sim.pxd`` in step with their layout.
 """
 
 from __future__ import annotations

@@ -50,7 +50,7 @@ class SimProcess(Host):
     @property
     def up(self) -> bool:
         """Whether it has started and not crashed; it may be paused."""
-        return self.envs[0].up or self.paused
+        return self.paused or any(env.up for env in self.envs)
 
     @property
     def envs(self) -> tuple[SimEnv, ...]:
@@ -237,7 +237,7 @@ class Nodes(Links):
         self.silent: set[str] = set()
         """Processes whose hosts have failed too: callers get timeouts instead of refusals."""
         self.restarted: set[str] = set()
-        """Processes that have run before."""
+        """Processes that were restarted after a crash."""
         self.bugs: list[tuple[float, str, BaseException]] = []
         """(seconds, address, exception) of every exception that was not a Failure."""
         self.rejected: dict[str, int] = {}

@@ -7,6 +7,7 @@ is Ongaro's "Consensus: bridging theory and practice", 2014.
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from typing import Any, Literal
 
 from polyarch.architectures.agreement.raft.log import Entry, Log, Snapshot
@@ -113,8 +114,6 @@ class Server(Replica):
         self.current_term = ballot.term
         self.voted_for = ballot.voted_for
         self.log = Log(self.disk, self.servers)
-        # Waits until everything written so far is on disk; without the safeguard, for nothing.
-        self.durable = self.disk.durable if self.safeguards.sync_before_answer else gather
         # Volatile state on all servers.
         self.machine = StateMachine(self.sessions, deduplicate=self.safeguards.deduplicate)
         self.commit_index = self.last_applied = 0
@@ -142,6 +141,10 @@ class Server(Replica):
     def write_ballot(self) -> None:
         vote = self.voted_for if self.safeguards.vote_on_disk else None
         self.disk.put("ballot", Ballot(self.current_term, vote))
+
+    def durable(self) -> Awaitable[object]:
+        """Wait until everything written so far is on disk."""
+        return self.disk.durable() if self.safeguards.sync_before_answer else gather()  # waits for nothing
 
     def restore(self, snapshot: Snapshot) -> None:
         if snapshot.index:
@@ -222,9 +225,7 @@ class Server(Replica):
         """The highest value that a majority has reached, given those of the voters and the leader's own.  A
         leader that is being removed does not count itself (thesis, section 4.2.2)."""
         members = self.log.members
-        if self.address in members:
-            values.append(own)
-        values.sort()
+        values = sorted([*values, own] if self.address in members else values)
         return values[-(self.majority(members, safe) or 1)]
 
     def resend_from(self, follower: Follower, index: int) -> None:
