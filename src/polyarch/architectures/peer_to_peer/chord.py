@@ -25,6 +25,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any, ClassVar, Literal
 
+from polyarch.blocks.overlays.asking import in_pages
 from polyarch.blocks.overlays.dht import DHT, NOT_GUARANTEED, DhtClient, too_many_copies
 from polyarch.blocks.overlays.forming import formed, until_joined
 from polyarch.blocks.overlays.joining import Joining, enter, recover
@@ -532,10 +533,7 @@ async def one_ring(
     census = await census_of(x.client)
     ring = tuple(m.address for m in census.members)
     wrong = 0
-    for at in range(0, len(ring), 256):
-        views = await (ask or directly)(ring[at : at + 256])
-        for i, view in enumerate(views, at + 1):
-            told = isinstance(view, Neighbours)
-            wrong += not told or view.successors[0].address != ring[i % len(ring)]
+    for i, view in enumerate(await in_pages(ring, ask or directly), 1):
+        wrong += not isinstance(view, Neighbours) or view.successors[0].address != ring[i % len(ring)]
     detail = f"{len(ring)} of {nodes} nodes are members, {wrong} with a wrong successor"
     return Verdict("the successors form one ring", len(ring) == nodes and not wrong, detail)
