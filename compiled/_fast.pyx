@@ -479,14 +479,15 @@ cdef class Queue:
 
     cpdef proceed(self, int most):
         cdef int done = 0
-        cdef Entry *entry
+        cdef Entry entry
         PyErr_CheckSignals()
         try:
             while done < most:
                 if self.urgent:
                     event = self.urgent.pop()
                 elif self.taken < self.soon.length or self.advance():
-                    entry = &self.soon.entries[self.taken]
+                    # A copy: freeing the previous event may run a ``finally`` block, which may schedule.
+                    entry = self.soon.entries[self.taken]
                     if self.size >= MANY_NODES:
                         look_ahead(self, self.taken)
                     self.taken += 1

@@ -155,6 +155,30 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
 
 
 @compiled_kernel
+def test_an_event_may_schedule_another_while_it_is_freed() -> None:
+    """As the ``finally`` block of a crashed node's coroutine does."""
+    from polyarch import _fast
+
+    def happened(queue: Any) -> list[tuple[int, str]]:
+        log = []
+
+        def happen(event: tuple[Any, ...]) -> None:
+            log.append((queue.now, event[1]))
+
+        class Dying:
+            def __del__(self) -> None:
+                queue.schedule(queue.now, (happen, "finally"))
+
+        queue.schedule(1_000, (happen, "first", Dying()))
+        for time in range(1_001, 1_010):
+            queue.schedule(time, (happen, "later"))
+        queue.proceed(100)
+        return log
+
+    assert happened(_fast.Queue()) == happened(in_python("runtimes.sim.agenda").Queue())
+
+
+@compiled_kernel
 @pytest.mark.parametrize(("delay", "second"), [(1, 10**9), (0, 0)], ids=["a timer waits", "time stands"])
 def test_the_queue_does_not_grow_with_processed_events(delay: int, second: int) -> None:
     from polyarch import _fast
