@@ -465,8 +465,7 @@ class Server(Replica):
                 self.spawn(self.send(follower, follower.next_index, ()))
         if self.readers:
             self.complete_reads()
-        if follower.next_index <= self.log.last_index:
-            self.send_entries(follower)
+        self.send_entries(follower)
 
     async def flush(self) -> None:
         """Write its own log to disk: one flush at a time, with all entries since the last."""
