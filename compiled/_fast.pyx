@@ -452,6 +452,8 @@ cdef class Queue:
     def next(self):
         cdef Bucket *bucket
         cdef long long time
+        if self.urgent:
+            return self.now
         if self.taken < self.soon.length:
             return self.soon.entries[self.taken].time
         if earliest(self) < 0:
@@ -466,7 +468,7 @@ cdef class Queue:
         self.urgent.append(event)
 
     cpdef clear(self):
-        """To be called in the end: the garbage collector does not see what is in here."""
+        """Remove all events.  Otherwise cycles through them leak: the collector does not see them."""
         self.urgent = []
         self.forget()
         self.base = self.now

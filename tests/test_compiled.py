@@ -141,6 +141,7 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
                 schedule(10 ** random.below(10) + 1)
             if random.chance(0.01):
                 queue.hasten((happen, 1 << 20))
+                log.append((queue.next,))
 
         for _ in range((1, 40, 400, 1_500, 6_000)[seed % 5]):
             schedule(1_000_000)
@@ -148,7 +149,7 @@ def test_both_queues_let_events_happen_in_the_same_order(seed: int) -> None:
             if queue.now > 10**9 and not random.below(10):  # as when a simulation is closed, and goes on
                 queue.clear()
                 schedule(100)
-        assert queue.events == len(log)
+        assert queue.events == sum(len(entry) == 3 for entry in log)
         return log
 
     assert happened(_fast.Queue()) == happened(in_python("runtimes.sim.agenda").Queue())

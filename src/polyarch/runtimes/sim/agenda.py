@@ -1,4 +1,4 @@
-"""Virtual time: an agenda of events, and a fingerprint of all of them.
+"""Virtual time: an agenda of events, and a fingerprint of the messages among them.
 
 Time is an integer number of nanoseconds (docs/decisions/0001); simultaneous events are processed in the order
 in which they were scheduled.
@@ -49,7 +49,7 @@ class Queue:
         self.events = 0
         """Number of processed events."""
         self.size = 0
-        """Number of nodes.  If they exceed the processor's cache, the compiled queue prefetches them."""
+        """Number of nodes.  With thousands, the compiled queue prefetches their memory."""
         self._times: list[int] = []
         self._at: dict[int, Any] = {}
         """The event, or the list of events, at each time."""
@@ -166,7 +166,7 @@ class Agenda(Queue):
 
     @property
     def trace_hash(self) -> str:
-        """A fingerprint of all events: the same seed gives the same hash on any machine."""
+        """A fingerprint of all messages: the same seed gives the same hash on any machine."""
         return f"{self._trace.hashed():08x}"
 
     def note(self, data: bytes) -> None:

@@ -1,8 +1,9 @@
 """The handlers of simulated events.
 
 An event is a tuple ``(handler, …)`` whose remaining elements belong to its handler: one allocation, one entry
-in the agenda, one call.  ``nodes.py`` creates the events for messages, and these handlers process their
-arrival at a host, at a node, or at a waiting caller.  A handler that does not suspend never becomes a task.
+in the agenda, one call.  ``sending.py`` creates the events for messages, and these handlers process their
+arrival at a host, at a node, or at a waiting caller.  Except in a detailed simulation, a handler that does
+not suspend never becomes a task.
 
 The compiled kernel reads requests and answers by position, unchecked: keep ``foresee`` in
 ``compiled/_sim.pxd`` in step with their layout.

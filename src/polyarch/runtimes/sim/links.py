@@ -66,8 +66,9 @@ class Links(Agenda):
             raise ValueError("loss, duplication and reordering need a simulation with links")
 
     def delay(self, source: Host, target: Host) -> int:
-        """The latency of a message between two processes.  Messages on the same link remain in order, as on a
-        TCP connection: a slow one delays those behind it."""
+        """The latency of a message between two processes.  A slow message delays those behind it on the same
+        link, as on a TCP connection.  This does not cover what ``travel`` adds (waiting to be sent, delays of
+        rules), so such messages can still be overtaken."""
         if self._width:
             delay: int = round((self._least + self._width * self._chance.random()) * 1e9)
         elif self._mean:
