@@ -92,9 +92,8 @@ cdef class _Sync(Suspension):
 
 cdef class Task:
     cdef public Env env
-    cdef public object coroutine
+    cdef public object caller, coroutine  # freed in this order, as in Python: ``finally`` blocks can tell
     cdef public long long token
-    cdef public object caller
     cdef public object caller_token, guard
     cdef public long long operation, depth
     cdef public bint done

@@ -469,15 +469,17 @@ cdef class Queue:
 
     cpdef clear(self):
         """Remove all events.  Otherwise cycles through them leak: the collector does not see them."""
-        self.urgent = []
-        self.forget()
-        self.base = self.now
+        for _ in range(3):  # ``finally`` blocks may schedule more events, even without end
+            self.forget()
 
     cdef forget(self):
-        self.size = 0
+        """Empty the queue first, and only then free its events."""
+        events, self.urgent, self.size = self.urgent or [], [], 0
         while self.taken < self.soon.length or self.advance():
+            events.append(<object>self.soon.entries[self.taken].event)
+            Py_DECREF(self.soon.entries[self.taken].event)
             self.taken += 1
-            Py_DECREF(self.soon.entries[self.taken - 1].event)
+        self.base = self.now
 
     cpdef proceed(self, int most):
         cdef int done = 0

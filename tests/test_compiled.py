@@ -171,12 +171,36 @@ def test_an_event_may_schedule_another_while_it_is_freed() -> None:
                 queue.schedule(queue.now, (happen, "finally"))
 
         queue.schedule(1_000, (happen, "first", Dying()))
+        queue.schedule(1_001, (happen, "one of two", Dying()))
         for time in range(1_001, 1_010):
             queue.schedule(time, (happen, "later"))
         queue.proceed(100)
         return log
 
     assert happened(_fast.Queue()) == happened(in_python("runtimes.sim.agenda").Queue())
+
+
+def test_a_simulation_is_cleared_although_a_finally_block_starts_its_work_again() -> None:
+    class Stubborn(Node):
+        rounds = 0
+
+        async def work(self) -> None:
+            try:
+                await self.sleep(1.0)
+            finally:
+                self.rounds += 1
+                if self.rounds < 100:
+                    self.spawn(self.work())
+
+    kernel = Kernel()
+    kernel.add_process("a", [("a", Stubborn())])
+    kernel.boot()
+    node = kernel.directory["a"].node
+    node.spawn(node.work())
+    kernel.run(0.5)
+    kernel.clear()
+    assert node.rounds < 100
+    node.rounds = 100
 
 
 @compiled_kernel

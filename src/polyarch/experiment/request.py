@@ -227,7 +227,7 @@ def unknown_option(name: str, kinds: Sequence[type[Architecture] | type[Job]]) -
     """The error for an unknown option, with the nearest known one."""
     option = name.replace("_", "-")
     own = dict.fromkeys(p.option for kind in kinds for p in kind.parameters.values())
-    near = catalogue.near(option, [*own, *OPTIONS])
+    near = "" if option in OPTIONS else catalogue.near(option, [*own, *OPTIONS])  # it is another command's
     if near:
         return f"there is no option --{option}; did you mean --{near}?"
     named = ", ".join(kind.name for kind in kinds)

@@ -91,11 +91,14 @@ class Queue:
                     event = next_present()
                 elif times:
                     self.now = now = pop(times)
-                    event = take(now)
-                    if type(event) is list:
-                        event.reverse()  # taken from the end, so that each one is freed when it is done
-                        present += event
+                    due = take(now)
+                    if type(due) is list:
+                        due.reverse()  # taken from the end, so that each one is freed after it was processed
+                        present += due
                         event = next_present()
+                    else:
+                        event = due
+                    del due  # events are freed at the same moment as in the compiled queue
                 else:
                     return False
                 event[0](event)
