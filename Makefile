@@ -98,7 +98,8 @@ cluster-test: $(INSTALLED_CLUSTER)
 	$(BIN)/python -m pytest -m cluster --durations 0 tests/cluster tests/conformance
 
 seeds: $(INSTALLED_DEV)
-	POLYARCH_SEEDS=10000 $(BIN)/python -m pytest -s tests/architectures/test_clean_seeds.py tests/architectures/test_safeguards.py
+	POLYARCH_SEEDS=10000 $(BIN)/python -m pytest -s tests/architectures/test_clean_seeds.py tests/architectures/test_safeguards.py \
+		tests/releases/test_trace_hashes.py
 
 web:
 	cd web && npm ci --ignore-scripts --no-audit --no-fund && node build.js

@@ -40,6 +40,7 @@ MAY_IMPORT = {
     "faults": ["core", "faults", "runtimes.base"],
     "runtimes": [
         "core",
+        "moved",
         "runtimes.base",
         "runtimes.sim.session",
         "runtimes.local.session",
@@ -106,6 +107,7 @@ MAY_IMPORT = {
     "machines": ["core", "measure", "runtimes.local.usage", "supervise", "machines"],
     "__main__": ["cli", "compiled"],
     "compiled": [],
+    "moved": ["moved"],
     # L4
     "report": ["core", "own_systems", "faults", "measure", "experiment", "report"],
     "api": ["core", "own_systems", "experiment", "report", "api"],

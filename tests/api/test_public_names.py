@@ -21,4 +21,10 @@ def test_nothing_is_imported_before_it_is_used() -> None:
         "polyarch.Node; print('polyarch.experiment' in sys.modules)"
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    assert done.stdout.split() == ["polyarch", "polyarch.compiled", "False"]
+    assert done.stdout.split() == [
+        "polyarch",
+        "polyarch.compiled",
+        "polyarch.moved",
+        "polyarch.moved.table",
+        "False",
+    ]

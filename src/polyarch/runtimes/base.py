@@ -22,11 +22,14 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, TypeVar
 
+import msgspec
+
 from polyarch.core import Env, Node, Overloaded, Record, System
 from polyarch.core.errors import in_words
 from polyarch.core.messages import Schema, schema_of
 from polyarch.core.node import Attachable
 from polyarch.core.system import Process
+from polyarch.moved import current
 
 T = TypeVar("T")
 
@@ -274,6 +277,14 @@ class ImportPath(Record):
     file: str
     """Its module's file, for a module that is not on the path, such as a script."""
     values: dict[str, Any]
+
+    def __post_init__(self) -> None:
+        """Translate the path that an earlier release wrote."""
+        outer, dot, inner = self.name.partition(".")
+        with contextlib.suppress(ImportError):  # it was removed, which ``make`` reports
+            module, outer = current(self.module, outer)
+            msgspec.structs.force_setattr(self, "module", module)
+            msgspec.structs.force_setattr(self, "name", outer + dot + inner)
 
     @classmethod
     def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:

@@ -1,0 +1,53 @@
+"""A program that was written against a release keeps working."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import surface
+
+from polyarch import moved
+
+PINNED = json.loads(Path(__file__).with_name("surface.json").read_text())
+
+
+def on_the_python_kernel(call):
+    program = f"import json, sys, surface; pinned = json.load(sys.stdin); print(json.dumps(surface.{call}))"
+    done = subprocess.run(
+        [sys.executable, "-c", program], input=json.dumps(PINNED), capture_output=True, text=True,
+        cwd=Path(__file__).parent, env={**os.environ, "POLYARCH_KERNEL": "python"},
+    )  # fmt: skip
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)
+
+
+def test_every_released_name_is_there_or_names_its_replacement():
+    assert on_the_python_kernel("missing(pinned['names'])") == [], "add rows to polyarch/moved/table.py"
+
+
+def test_every_row_of_the_table_leads_somewhere():
+    for old, new in moved.MOVED.items():
+        if not new.startswith("gone: "):
+            module, name = moved.current(*old.split(":"))
+            found = surface.imported(module)
+            assert found is None or (name or "__file__") in dir(found), old
+
+
+def test_released_calls_still_fit_the_signatures():
+    now = on_the_python_kernel("signatures()")
+    for function, released in PINNED["signatures"].items():
+        positional = [one for one in released if one[1].startswith("POSITIONAL")]
+        assert now[function][: len(positional)] == positional, function
+        assert [one for one in released if one not in now[function]] == [], function
+        added = [one for one in now[function] if one not in released]
+        assert all(default or kind.startswith("VAR") for _, kind, default in added), function
+
+
+def test_released_flags_are_still_there():
+    now = surface.flags()
+    for command, flags in PINNED["flags"].items():
+        assert set(flags) <= set(now[command]), command
