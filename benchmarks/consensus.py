@@ -33,11 +33,11 @@ from typing import Any
 from common import Spread, arguments, emit, environment, shown, spread
 from polyarch.architectures.agreement.raft import LEADER, Raft, RaftStore
 from polyarch.core import settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.load import Load
 from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.run import Question, Trial
 from polyarch.jobs.kv import Kv
-from polyarch.runtimes.base import Experimenter
 
 CLIENTS = (1, 8, 64)
 SERVERS = (3, 5)

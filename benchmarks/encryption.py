@@ -30,8 +30,9 @@ from polyarch.architectures.peer_to_peer.encrypted_chord.sealing import (
     public_key,
 )
 from polyarch.core import Random, settle
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.runtimes.base import Session
 
 SIZES = (20, 200, 2_000, 20_000)
 PEERS = 8

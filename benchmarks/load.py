@@ -32,12 +32,12 @@ from polyarch.core import (
     parameter,
     rpc,
 )
+from polyarch.core.control import Experimenter
 from polyarch.core.relay import caller
 from polyarch.experiment.load import Load
 from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.run import Question, Trial
 from polyarch.measure.histogram import Histogram
-from polyarch.runtimes.base import Experimenter
 
 STALL = 0.2
 TRUTH_MS = {"p90": 100.0, "p99": 190.0}

@@ -45,12 +45,12 @@ from common import arguments, emit, environment, positive
 from polyarch.architectures.peer_to_peer.kademlia import Kademlia
 from polyarch.blocks.overlays.overlay import Participant
 from polyarch.core import Architecture, Failure, Refused, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.catalogue import architecture as named
 from polyarch.experiment.catalogue import architectures
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.kv import Kv
 from polyarch.jobs.lookup import Census, Holder, Lookup, Responsible, census_of, holders
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

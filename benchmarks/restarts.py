@@ -17,11 +17,12 @@ from typing import Any
 
 from common import arguments, emit, environment, shown, spread
 from polyarch.core import Architecture, Node, Pool, System, rpc
+from polyarch.core.control import Experimenter
 from polyarch.experiment import catalogue
 from polyarch.experiment.run import Question, Trial
 from polyarch.measure.machine import Elsewhere
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter, SessionError
+from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.restarts import kind_of
 
 SYSTEMS: dict[str, dict[str, Any]] = {

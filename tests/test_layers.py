@@ -42,6 +42,7 @@ MAY_IMPORT = {
         "core",
         "moved",
         "runtimes.base",
+        "runtimes.loading",
         "runtimes.sim.session",
         "runtimes.local.session",
         "runtimes.cluster",
@@ -50,6 +51,7 @@ MAY_IMPORT = {
     "runtimes.local": [
         "core",
         "runtimes.base",
+        "runtimes.loading",
         "runtimes.hints",
         "runtimes.local",
         "components.base",
@@ -60,6 +62,7 @@ MAY_IMPORT = {
     "runtimes.cluster": [
         "core",
         "runtimes.base",
+        "runtimes.loading",
         "runtimes.local",
         "runtimes.cluster",
         "components.base",
@@ -73,6 +76,7 @@ MAY_IMPORT = {
         "components.base",
         "components.wires",
         "runtimes.base",
+        "runtimes.loading",
         "runtimes.hints",
         "supervise",
         "own_systems",

@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Done, Failure, Node, Random, System, Verdict, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Exponential, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Holder, Member, Responsible, Rule
-from polyarch.runtimes.base import Experimenter
 
 
 async def lookups(x: Experimenter, count: int, bits: int = 32) -> list[tuple[int, Holder | Failure]]:

@@ -10,8 +10,8 @@ from typing import Any
 
 from polyarch.architectures.agreement.raft import LEADER, Raft, RaftStore
 from polyarch.core import Done, Failure, Random, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import KeyValue, Kv
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Exponential, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -6,9 +6,9 @@ import pytest
 
 from polyarch.architectures.agreement.bully import BullyElection
 from polyarch.blocks.coordination.electorate import Participant, agreed
+from polyarch.core.control import Experimenter
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.election import Election, Views
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
 

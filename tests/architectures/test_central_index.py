@@ -8,9 +8,9 @@ import pytest
 
 from polyarch.architectures.peer_to_peer.central_index import CentralIndex, Index, NoIndex, Peer
 from polyarch.core import BadArguments, Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Holder, Lookup, NotFound, holders, place_of
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 KEYS = tuple(f"key-{i}" for i in range(200))

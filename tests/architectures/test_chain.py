@@ -11,8 +11,8 @@ from polyarch.architectures.agreement.chain import Chain, Server
 from polyarch.blocks.stores.replicas import Command, NotLeader
 from polyarch.blocks.stores.views import Group
 from polyarch.core import Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import LINEARIZABLE
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
 

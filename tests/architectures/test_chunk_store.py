@@ -9,9 +9,9 @@ import pytest
 from polyarch.architectures.data.chunk_store import ChunkClient, ChunkServer, ChunkStore, Master, Unavailable
 from polyarch.architectures.data.chunk_store.placement import Placement, Policy
 from polyarch.core import Failure, Random, System, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.kv import Kv
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

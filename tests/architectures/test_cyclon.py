@@ -13,9 +13,9 @@ from polyarch.blocks.overlays.graphs import clustering, components
 from polyarch.blocks.overlays.overlay import NotAMember
 from polyarch.blocks.overlays.partial_views import both_ways, in_degrees, views_of
 from polyarch.core import BadArguments
+from polyarch.core.control import Experimenter
 from polyarch.jobs.broadcast import Account
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -18,13 +18,13 @@ from polyarch.architectures.hybrid.edges import SERVICE, Edge, Edges, Names
 from polyarch.architectures.hybrid.edges.files import FileEdges
 from polyarch.blocks.web.origin import Origin
 from polyarch.core import DnsQuery, Failure, Http, Request, Response, settle
+from polyarch.core.control import Experimenter
 from polyarch.core.regions import network
 from polyarch.experiment.request import Conditions, question
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.files import Files
 from polyarch.jobs.pages import Page, PagesJob, WebObject
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Network, Regional
 from polyarch.runtimes.sim.session import SimSession
 

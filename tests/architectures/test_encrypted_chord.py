@@ -39,11 +39,11 @@ from polyarch.core import (
     rpc,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.core.errors import UnknownMethod
 from polyarch.core.messages import encode
 from polyarch.jobs.lookup import Holder
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 Tap = list[tuple[str, str, str, Any]]  # kind, to, message, arguments or answer

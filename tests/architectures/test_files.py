@@ -11,8 +11,8 @@ from polyarch.architectures.client_server.client_server import FileServer
 from polyarch.architectures.hybrid.swarm import Swarm
 from polyarch.architectures.hybrid.tree import Tree
 from polyarch.core import Architecture
+from polyarch.core.control import Experimenter
 from polyarch.jobs.files import Copies, File
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 SMALL = File(1, 8 * 10**6, 64)

@@ -15,9 +15,10 @@ from polyarch.architectures.services.functions.gateway import Gateway, Tally
 from polyarch.architectures.services.functions.handlers import event_of, response_of
 from polyarch.components.lambda_handler import trouble
 from polyarch.core import Broken, Http, Overloaded, Request, Timeout, Unreachable, gather, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.compute import Compute
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.runtimes.base import Session
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "function.py"
 

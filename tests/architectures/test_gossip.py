@@ -13,13 +13,13 @@ from polyarch.architectures.peer_to_peer.gossip import Gossip, GossipBroadcast
 from polyarch.architectures.peer_to_peer.rumour_mongering import RumourMongering, Rumours
 from polyarch.blocks.overlays.broadcast import BroadcastMember, News
 from polyarch.core import Architecture, Verdict
+from polyarch.core.control import Experimenter
 from polyarch.experiment.record import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.aggregate import Aggregate
 from polyarch.jobs.broadcast import Broadcast
 from polyarch.laws.epidemics import residue as residue_of
 from polyarch.laws.unstructured import giant
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from polyarch.core import Architecture, Failure
+from polyarch.core.control import Experimenter
 from polyarch.experiment import catalogue
 from polyarch.jobs.broadcast import Broadcast
 from polyarch.jobs.lookup import Lookup, Responsible
 from polyarch.jobs.membership import Membership
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 PEERS = [f"peer-{i}" for i in range(16)]

@@ -11,9 +11,9 @@ from polyarch.architectures.mobility.mobile_code import Halted, MobileCode, Ques
 from polyarch.architectures.mobility.mobile_code.hostile import HOSTILE
 from polyarch.blocks.code.sandbox import assemble
 from polyarch.core import Refused, Timeout, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.survey import best, records_of
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 WAYS = [

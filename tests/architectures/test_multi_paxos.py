@@ -10,7 +10,7 @@ from kv_chaos import chaos, cut, live_kill, nodes_of, session_of
 from polyarch.architectures.agreement.multi_paxos import Ballot, MultiPaxos, Server, Vote
 from polyarch.blocks.stores.replicas import Command, NotLeader
 from polyarch.core import Failure, settle
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -12,9 +12,9 @@ from polyarch.architectures.agreement.ricart_agrawala import Process, RicartAgra
 from polyarch.architectures.agreement.token_ring import Station, Token, TokenRing
 from polyarch.blocks.coordination.critical_section import Resource, SectionClient
 from polyarch.core import Architecture, Failure, Random, Refused, System, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.mutex import Mutex, Turn, Usage
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Network, Uniform
 from polyarch.runtimes.sim.session import SimSession
 

@@ -9,7 +9,7 @@ from polyarch.architectures.peer_to_peer.hyparview import HyParViewOverlay
 from polyarch.architectures.peer_to_peer.scamp import ScampOverlay
 from polyarch.blocks.overlays.graphs import components
 from polyarch.blocks.overlays.partial_views import ViewKeeper, ViewsOverlay, both_ways, views_of
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 PEERS = [f"peer-{i}" for i in range(10)]

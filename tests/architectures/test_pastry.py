@@ -23,9 +23,9 @@ from polyarch.architectures.peer_to_peer.pastry.prefix import LeafSet, digit, ga
 from polyarch.blocks.overlays.overlay import NotAMember, Peer
 from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments, Failure, Verdict, gather, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Holder
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Network, Regional
 from polyarch.runtimes.sim.session import SimSession
 

@@ -10,7 +10,7 @@ from kv_chaos import chaos, cut, live_kill, nodes_of, session_of
 from polyarch.architectures.agreement.paxos import Ballot, Choice, Decree, Paxos, Server, Vote
 from polyarch.blocks.stores.replicas import Command
 from polyarch.core import Failure, settle
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 
 
 def contradictions(architecture: Paxos, nodes: dict[str, Any]) -> list[str]:

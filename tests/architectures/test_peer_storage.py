@@ -8,10 +8,10 @@ import pytest
 
 from polyarch.architectures.hybrid.peer_storage import PeerStorage, StoragePeer
 from polyarch.core import Done, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.request import job_of
 from polyarch.jobs.archive import ArchiveJob
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 JOB = ArchiveJob(files=20, size=4)

@@ -10,8 +10,8 @@ from kv_chaos import chaos, cut, live_kill, nodes_of, session_of
 from polyarch.architectures.agreement.primary_backup import PrimaryBackup, Server
 from polyarch.blocks.stores.replicas import Command, NotLeader
 from polyarch.core import Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import LINEARIZABLE, NOTHING_LOST
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 ALL = ["server-0", "server-1", "server-2"]

@@ -8,9 +8,9 @@ import pytest
 
 from polyarch.architectures.agreement.proof_of_work import DoubleSpender, Miner, ProofOfWork
 from polyarch.core import settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.bank import Receipt, Statement
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 OPENING = {f"account-{i}": 100 for i in range(4)}

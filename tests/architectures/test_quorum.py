@@ -10,8 +10,8 @@ from kv_chaos import chaos, cut, live_kill, nodes_of, session_of
 from polyarch.architectures.agreement.quorum import Quorum, QuorumClient, Server
 from polyarch.architectures.agreement.quorum.versions import Version
 from polyarch.core import Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import FRESH, LINEARIZABLE, NOTHING_LOST
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Exponential, Network
 from polyarch.runtimes.sim.session import SimSession
 

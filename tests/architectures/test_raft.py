@@ -14,9 +14,9 @@ from kv_chaos import load
 from polyarch.architectures.agreement.raft import LEADER, Raft, RaftStore
 from polyarch.blocks.stores.replicas import REGISTER, Command, NotLeader, SessionExpired, StateMachine
 from polyarch.core import Done, Failure, Refused, Timeout, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Exponential, Network
 from polyarch.runtimes.sim.session import SimSession
 

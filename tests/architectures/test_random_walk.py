@@ -10,9 +10,9 @@ import pytest
 
 from polyarch.architectures.peer_to_peer.random_walk import RandomWalk, RandomWalks
 from polyarch.core import Failure, Random, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Holder, NotFound, holders
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 KEYS = [(k << 20) + 3 for k in range(100)]

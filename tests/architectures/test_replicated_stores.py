@@ -15,7 +15,7 @@ from polyarch.architectures.agreement.primary_backup import PrimaryBackup
 from polyarch.architectures.agreement.quorum import Quorum
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.core import Architecture
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 
 ANY_SIZE = [
     *(kind(servers=size) for kind in (MultiPaxos, Paxos, RaftStore) for size in (1, 2, 3, 4, 7)),

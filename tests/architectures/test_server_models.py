@@ -29,10 +29,10 @@ from polyarch.core import (
     gather,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.local import turn
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

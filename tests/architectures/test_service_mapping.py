@@ -8,11 +8,11 @@ import pytest
 
 from polyarch.architectures.clusters.service_mapping import Cache, Mapping, Replica, Server, ServiceMapping
 from polyarch.core import Failure, System, gather
+from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import perform
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.kv import LINEARIZABLE, Kv, Value
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -21,11 +21,11 @@ from polyarch.architectures.services.service_oriented import (
     WeatherService,
 )
 from polyarch.core import Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.services import ServicesJob, Weather
 from polyarch.jobs.workload import almanac
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 CITY = almanac.CITIES[0]

@@ -25,13 +25,13 @@ from polyarch.core import (
     TooLarge,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.core.http import failure_of
 from polyarch.experiment.performance import perform
 from polyarch.experiment.record import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.session import NOTHING_LOST, SessionJob, SessionLost
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 ALL = [StatefulServers, SignedCookies, SessionStore, SoftState]

@@ -10,12 +10,12 @@ import pytest
 from polyarch.architectures.data.sharded import Directory, Move, NotOwner, Shard, Sharded
 from polyarch.architectures.data.sharded.regions import Map, Region, Span, evenly, heavy, place
 from polyarch.core import Refused, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import perform
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 EVERYBODY = (

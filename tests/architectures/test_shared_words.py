@@ -10,9 +10,9 @@ import polyarch as pa
 from polyarch.architectures.shared_work.map_reduce import MapReduce
 from polyarch.architectures.shared_work.volunteers import Volunteers
 from polyarch.core import Architecture
+from polyarch.core.control import Experimenter
 from polyarch.jobs.words import right
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 BOTH = [Volunteers(nodes=5), MapReduce(nodes=5)]

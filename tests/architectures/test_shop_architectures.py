@@ -36,10 +36,10 @@ from polyarch.core import (
     services,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.core.job import Done
 from polyarch.jobs.shop import Cancelled, NotFound, OutOfStock, Shop, ShopJob, Taken
 from polyarch.jobs.shop_books import Books, Line, Order, Payment, Product, Reservation, Shipment, amounts
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -10,12 +10,12 @@ from polyarch.architectures.client_server.single_server import Server, SingleSer
 from polyarch.blocks.stores.at_most_once import RequestId, SessionLost
 from polyarch.blocks.stores.values import Values
 from polyarch.core import Job, Refused, System, Timeout, rpc, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import Result, perform
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -10,8 +10,8 @@ from overlay_answers import wrong
 
 from polyarch.architectures.peer_to_peer.static_peers import StaticPeer, StaticPeers
 from polyarch.core import BadArguments, Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Holder
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Network, Regional
 from polyarch.runtimes.sim.session import SimSession
 

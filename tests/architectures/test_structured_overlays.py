@@ -9,7 +9,7 @@ from polyarch.architectures.peer_to_peer.kademlia import KademliaNetwork
 from polyarch.architectures.peer_to_peer.pastry import PastryOverlay
 from polyarch.architectures.peer_to_peer.ring_overlay import RingOverlay
 from polyarch.core import Architecture
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

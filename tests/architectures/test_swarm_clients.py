@@ -24,7 +24,7 @@ from polyarch.architectures.hybrid.swarm.torrents import (
     to_bits,
 )
 from polyarch.core import Bulk, Http, Request, Response
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 SHAPE = {"nodes": 4, "size": 4, "pieces": 16}

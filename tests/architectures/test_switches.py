@@ -20,10 +20,10 @@ from polyarch.architectures.clusters.transport_switch import TransportLayerSwitc
 from polyarch.blocks.traffic.switch import Switch
 from polyarch.cli.serve import front_of
 from polyarch.core import Architecture, BadArguments, Broken, Failure, System, gather
+from polyarch.core.control import Experimenter
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from polyarch.architectures.peer_to_peer.two_computers import Computer, Letter, Misdelivered, TwoComputers
 from polyarch.core import BadArguments, Failure, Timeout, Unreachable, settle
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

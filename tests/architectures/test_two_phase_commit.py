@@ -11,12 +11,12 @@ from polyarch.architectures.agreement.two_phase_commit import Coordinator, Shard
 from polyarch.architectures.agreement.two_phase_commit.locks import Died, Locks
 from polyarch.blocks.stores.accounts import UNOPENED, Aborted
 from polyarch.core import Refused, System, Timeout, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import Result, perform
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.faults.spec import Fault
 from polyarch.jobs.bank import BankJob, Receipt, Statement
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 EVERYBODY = (

@@ -7,11 +7,11 @@ import pytest
 
 from polyarch.architectures.tiers.two_tier import Desk, Form, Server, Split, TwoTier
 from polyarch.core import BadArguments
+from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import perform
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.kv import Kv
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -8,8 +8,8 @@ import pytest
 
 from polyarch.architectures.mobility.work_migration import Computer, WorkMigration
 from polyarch.core import gather
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

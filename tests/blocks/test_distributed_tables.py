@@ -11,7 +11,7 @@ from polyarch.blocks.ports.tables import Row, Tables
 from polyarch.components.declared import PostgreSQL
 from polyarch.components.simulated_tables import Database
 from polyarch.core import Failure, Node, System, Timeout, rpc
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -11,7 +11,7 @@ from polyarch.blocks.ports.queue import Queue
 from polyarch.blocks.ports.table_queue import TableQueue, Waiting
 from polyarch.components.declared import Nats, PostgreSQL
 from polyarch.core import Node, Record, System, Unreachable, rpc
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

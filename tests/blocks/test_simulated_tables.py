@@ -11,7 +11,7 @@ from polyarch.blocks.ports.tables import Row, Tables
 from polyarch.components.declared import PostgreSQL, SQLite
 from polyarch.components.simulated_tables import Database, SimTables
 from polyarch.core import Conflict, Failure, Node, Refused, System, Timeout, gather, rpc, settle
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 

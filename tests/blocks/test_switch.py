@@ -23,7 +23,7 @@ from polyarch.core import (
     gather,
     settle,
 )
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 GET = Request("GET", "/")

@@ -6,8 +6,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.runtimes.base import Session
 from systems import Lab, Run, Server
 
 

@@ -28,10 +28,10 @@ from polyarch.core import (
     rpc,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.core.node import Attachable
 from polyarch.core.tasks import Task
 from polyarch.core.wire import BASE
-from polyarch.runtimes.base import Experimenter
 
 Run = Callable[[Callable[[Experimenter], Coroutine[Any, Any, Any]]], Any]
 """The fixture ``run``: perform an experiment, give its result."""

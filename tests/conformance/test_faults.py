@@ -9,7 +9,8 @@ import pytest
 from test_messages import failure_of, heard
 
 from polyarch.core import Broken, Failure, Refused, Task, Timeout, Unreachable, settle
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.core.control import Experimenter
+from polyarch.runtimes.base import Session
 from systems import Client, Colour, Late, Patient, Point, Run, Server, Shape
 
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from talkers import Talker, Talkers
 
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 
 
 async def until(x: Experimenter, talker: str, fits: Callable[[Any], bool]) -> Any:

@@ -21,9 +21,10 @@ from polyarch.core import (
     gather,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.core.wire import MAX_FRAME
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.runtimes.base import Session
 from systems import (
     Client,
     Colour,

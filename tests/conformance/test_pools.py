@@ -22,8 +22,9 @@ from polyarch.core import (
     rpc,
     settle,
 )
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.runtimes.base import Session
 from polyarch.runtimes.local.session import LocalSession
 
 

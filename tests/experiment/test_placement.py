@@ -8,11 +8,11 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import System
+from polyarch.core.control import Experimenter
 from polyarch.core.placement import Place, Placement
 from polyarch.experiment import catalogue
 from polyarch.experiment.placing import search
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 ThreeTier: Any = catalogue.architecture("three_tier")

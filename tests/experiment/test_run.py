@@ -14,13 +14,14 @@ from polyarch.architectures.agreement.quorum import Quorum
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.core import Architecture, Random, settle
+from polyarch.core.control import Experimenter
 from polyarch.core.tasks import Task
 from polyarch.core.wire import BASE
 from polyarch.experiment.load import Load
 from polyarch.experiment.run import Question, Trial, load_of, run
 from polyarch.faults.spec import BadFault
 from polyarch.jobs.kv import Kv
-from polyarch.runtimes.base import Experimenter, SessionError
+from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.network import Network, Regional
 from polyarch.runtimes.sim.restarts import restart_seconds
 

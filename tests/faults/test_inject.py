@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from polyarch.core import Architecture, Node, System, Timeout, oneway, rpc
+from polyarch.core.control import Experimenter
 from polyarch.core.job import Job
 from polyarch.core.randomness import Random
 from polyarch.faults.spec import doable, inject, parse
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 
 LENGTH = 0.4
 

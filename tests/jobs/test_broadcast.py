@@ -9,8 +9,8 @@ import pytest
 
 from polyarch.blocks.overlays.broadcast import BroadcastClient, BroadcastMember, News
 from polyarch.core import Done, Failure, Random, System, oneway
+from polyarch.core.control import Experimenter
 from polyarch.jobs.broadcast import Account, Broadcast, Delivery, Members, text
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 REACHED, AGREED, ONCE, INVENTED = range(4)

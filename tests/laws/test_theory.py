@@ -11,13 +11,13 @@ import pytest
 from polyarch.blocks.traffic import balancing
 from polyarch.blocks.traffic.fairness import jain
 from polyarch.core import Http, Request
+from polyarch.core.control import Experimenter
 from polyarch.laws.balancing import behind, round_robin, supermarket
 from polyarch.laws.engine import LawRecord, check, laws
 from polyarch.laws.epidemics import residue
 from polyarch.laws.queueing import SHARED, known
 from polyarch.laws.simulations import simulated
 from polyarch.laws.unstructured import giant
-from polyarch.runtimes.base import Experimenter
 
 
 def expected(id: str, **setting: Any) -> dict[str, float | None]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from polyarch.core import Architecture, Failure, Node, Record, System, first, gather, oneway, rpc
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.network import Constant, LogNormal, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -9,8 +9,8 @@ import weakref
 import pytest
 
 from polyarch.architectures.client_server.event_loop import EventLoop
+from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Experimenter
 
 
 @pytest.mark.local

@@ -23,8 +23,8 @@ import pytest
 sys.path.insert(0, str(Path(__file__).parent.parent / "conformance"))
 
 from polyarch.core import Broken, Task, Unreachable, settle
+from polyarch.core.control import Experimenter
 from polyarch.core.wire import ANSWER, FAILURE, MAX_FRAME, ONEWAY, REQUEST, encode
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.local import transport
 from polyarch.runtimes.local.disk import LocalDisk
 from polyarch.runtimes.local.session import LocalSession

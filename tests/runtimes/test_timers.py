@@ -13,7 +13,7 @@ import uvloop
 
 from polyarch.architectures.hybrid.edges import Edges
 from polyarch.core import gather
-from polyarch.runtimes.base import Experimenter
+from polyarch.core.control import Experimenter
 from polyarch.runtimes.local.timers import LoopTimer, Timer, TimerFd, precise_timer
 from polyarch.runtimes.sim.session import SimSession
 

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from polyarch.core import Broken, Bulk, Node, Random, System, Timeout, gather, rpc
-from polyarch.runtimes.base import Experimenter, Rates
+from polyarch.core.control import Experimenter
+from polyarch.runtimes.base import Rates
 from polyarch.runtimes.sim.agenda import Agenda
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.options import parse_bandwidth

@@ -19,9 +19,9 @@ from polyarch.architectures.peer_to_peer.two_computers import TwoComputers
 from polyarch.architectures.services.microservices import Microservices
 from polyarch.architectures.services.service_oriented import ServiceOriented
 from polyarch.core import Failure, Request, Response, gather
+from polyarch.core.control import Experimenter
 from polyarch.core.system import Architecture
 from polyarch.jobs.shop_books import Line, Product
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.session import SimSession
 
 HERE = Path(__file__).parent

@@ -2,6 +2,7 @@
 
 from polyarch.core.asker import Asker, asker
 from polyarch.core.bulk import Bulk
+from polyarch.core.control import Control, Experimenter
 from polyarch.core.disk import Disk
 from polyarch.core.dns import Dns, DnsQuery, DnsRecord, DnsReply
 from polyarch.core.env import Env
@@ -38,6 +39,7 @@ __all__ = [
     "Bulk",
     "Component",
     "Conflict",
+    "Control",
     "Disk",
     "Dns",
     "DnsQuery",
@@ -45,6 +47,7 @@ __all__ = [
     "DnsReply",
     "Done",
     "Env",
+    "Experimenter",
     "Failure",
     "Framed",
     "Future",

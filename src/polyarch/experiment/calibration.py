@@ -25,6 +25,7 @@ from typing import Any
 
 import msgspec
 
+from polyarch.core.control import Experimenter
 from polyarch.core.placement import Placement
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.load import Load
@@ -40,7 +41,6 @@ from polyarch.measure.machine import BUSY, Elsewhere, processors
 from polyarch.own_systems.modelled import Learned, modelled
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.users import Requests
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.calibrated import GUESS, CalibratedProcess, Costs, Machine
 from polyarch.runtimes.sim.network import LOOPBACK

@@ -26,7 +26,7 @@ import polyarch.course
 import polyarch.jobs
 from polyarch.core import Architecture, Job
 from polyarch.experiment.own_file import may_define
-from polyarch.runtimes.base import load_file
+from polyarch.runtimes.loading import load_file
 
 T = TypeVar("T")
 

@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from polyarch.core.control import Experimenter
 from polyarch.core.errors import Failure
 from polyarch.core.job import Done
 from polyarch.core.records import Record
@@ -37,7 +38,7 @@ from polyarch.own_systems.consequences import Answers, Work
 from polyarch.own_systems.costs import RequestCost, cost_of, service_of
 from polyarch.own_systems.records import Ended, Exchange
 from polyarch.own_systems.users import CONFIRMED, ONCE, refusal
-from polyarch.runtimes.base import Experimenter, SessionError
+from polyarch.runtimes.base import SessionError
 
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
 """Seconds in which requests are sent one at a time, for each kind of request and for all together."""

@@ -31,7 +31,7 @@ from polyarch.experiment.recording import Run, Violated, assembled
 from polyarch.experiment.result import ResultRecord
 from polyarch.experiment.schedule import Schedule, Setting, draw, typed
 from polyarch.experiment.shrink import ShrinkingStopped, shrink
-from polyarch.runtimes.base import ImportPath
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector, ns
 
 _RUNS = 5  # after which a process collects garbage, while it is still in the processor's cache

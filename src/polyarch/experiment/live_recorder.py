@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from polyarch.core import Done, Failure, Request, Response
+from polyarch.core.control import Experimenter
 from polyarch.core.wire import ANSWER as ANSWERED
 from polyarch.core.wire import FAILURE as FAILED
 from polyarch.core.wire import ONEWAY as TOLD
@@ -24,7 +25,7 @@ from polyarch.experiment.recording import ANSWER, CALL, FAILURE, ONEWAY, Part, R
 from polyarch.faults.spec import changes_of
 from polyarch.own_systems.ledger import told
 from polyarch.own_systems.records import Exchange
-from polyarch.runtimes.base import Experimenter, Session
+from polyarch.runtimes.base import Session
 from polyarch.runtimes.sim.session import SimSession
 
 if TYPE_CHECKING:  # simulations do not need its imports

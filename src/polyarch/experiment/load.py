@@ -26,7 +26,7 @@ from polyarch.core.messages import schema_of
 from polyarch.core.wire import BASE
 from polyarch.experiment.utilisation import Utilisation
 from polyarch.measure.histogram import Histogram
-from polyarch.runtimes.base import ImportPath
+from polyarch.runtimes.loading import ImportPath
 
 _MANY = 1_000_000
 """Maximum number of visits of one load client: its numbers begin at a multiple of this."""

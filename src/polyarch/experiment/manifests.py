@@ -22,7 +22,7 @@ import yaml
 from polyarch.core import Architecture, Http, Job
 from polyarch.core.node import config_of
 from polyarch.experiment.request import BadUse
-from polyarch.runtimes.base import ImportPath
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.deployed import (
     DATABASE_USER,
     FRAMES,

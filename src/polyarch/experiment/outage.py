@@ -8,12 +8,12 @@ import dataclasses
 import math
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
+from polyarch.core.control import Control, Experimenter
 from polyarch.core.job import Done
 from polyarch.experiment.load import Load, LoadClient, LoadResult
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.record import BlastRadius
 from polyarch.experiment.run import Trial
-from polyarch.runtimes.base import Control, Experimenter
 
 _STARTS = 40.0
 """Maximum seconds for the start of a process: a session waits for 30."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from polyarch.core.control import Caused
 from polyarch.core.job import Done
 from polyarch.experiment.load import LoadResult
 from polyarch.experiment.record import Cost, Latency, Operations
 from polyarch.measure.histogram import Histogram
-from polyarch.runtimes.base import Caused
 
 
 def latency_of(results: Sequence[LoadResult]) -> tuple[Latency | None, dict[str, Latency]]:

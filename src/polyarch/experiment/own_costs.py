@@ -12,6 +12,7 @@ import msgspec
 import psutil
 
 from polyarch.core import Failure, Random
+from polyarch.core.control import Experimenter
 from polyarch.experiment.load import Load
 from polyarch.experiment.run import Trial
 from polyarch.own_systems.costs import RequestCost, Step, cost_of, service_of
@@ -19,7 +20,7 @@ from polyarch.own_systems.modelled import Learned, Span, name_of
 from polyarch.own_systems.records import CLIENT, Exchange
 from polyarch.own_systems.templates import Template
 from polyarch.own_systems.users import label, operation
-from polyarch.runtimes.base import Experimenter, SessionError
+from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.calibrated import Costs
 
 _WARM_UP, _WRONG = 30.0, 2.0

@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Done, Failure, Job, Node, Operation, Random, Record, rpc, settle
+from polyarch.core.control import Experimenter
 from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.core.tasks import Future, Task, running_task
@@ -21,7 +22,7 @@ from polyarch.core.wire import BASE
 from polyarch.experiment.random_faults import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
 from polyarch.experiment.schedule import PlannedVisit, Schedule
 from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
-from polyarch.runtimes.base import EXPERIMENTER, Experimenter, describe_bug, given
+from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.network import Network

@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from polyarch.core import Done, Future, Refused, Task
+from polyarch.core.control import Control, Experimenter
 from polyarch.experiment.load import LoadClient
 from polyarch.experiment.recording import (
     ANSWER,
@@ -25,7 +26,7 @@ from polyarch.experiment.recording import (
     Sent,
     Taken,
 )
-from polyarch.runtimes.base import EXPERIMENTER, Control, Experimenter
+from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.events import (
     Until,
     on_answer,

@@ -33,8 +33,8 @@ from polyarch.experiment.schedule import Setting
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.system import OwnSystem, is_system, settled
 from polyarch.runtimes import RUNTIMES
-from polyarch.runtimes.base import runs_are_asked_for
 from polyarch.runtimes.hints import say, takes
+from polyarch.runtimes.loading import runs_are_asked_for
 from polyarch.runtimes.sim.network import Network
 from polyarch.runtimes.sim.options import HANDLER_COST, parse_bandwidth, parse_latency, parse_seconds
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import msgspec
 
 from polyarch.core import Done, Failure, Random, System, Task, Verdict
+from polyarch.core.control import Caused, Experimenter
 from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment import outcome
@@ -32,8 +33,9 @@ from polyarch.faults.spec import Fault, inject, lasts, together
 from polyarch.measure.histogram import Histogram
 from polyarch.measure.machine import Elsewhere
 from polyarch.runtimes import open_session
-from polyarch.runtimes.base import Caused, Experimenter, ImportPath, Session, SessionError
+from polyarch.runtimes.base import Session, SessionError
 from polyarch.runtimes.hints import expect
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.restarts import restart_seconds
 from polyarch.runtimes.sim.session import clients_of

@@ -21,6 +21,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Record
+from polyarch.core.control import Caused
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load import LoadResult
@@ -42,7 +43,7 @@ from polyarch.experiment.saturation import Effort, Saturated, closed_loop, satur
 from polyarch.experiment.targets import Judged, decided
 from polyarch.experiment.utilisation import FULL, Utilisation, averaged, fullest
 from polyarch.measure.scalability import Usl, bottleneck, fit
-from polyarch.runtimes.base import Caused, SessionError
+from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector
 
 _MAIN = ("nodes", "servers", "shards", "cores")

@@ -16,8 +16,8 @@ from polyarch.core import Architecture, Job, Operation, Random, Record, Refused,
 from polyarch.core.messages import schema_of
 from polyarch.experiment.random_faults import RANDOM_FAULTS, UNSYNCED, FaultGenerator
 from polyarch.faults.spec import KINDS, LEADER, OTHERS, Fault
-from polyarch.runtimes.base import ImportPath
 from polyarch.runtimes.hints import expect
+from polyarch.runtimes.loading import ImportPath
 
 _LINKS = ("1ms", "0.5ms-2ms", "exp:3ms")
 _DISKS = (0.0002, 0.0005, 0.002, 0.01)

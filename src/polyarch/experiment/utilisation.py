@@ -6,8 +6,8 @@ import statistics
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
+from polyarch.core.control import Use
 from polyarch.core.system import System
-from polyarch.runtimes.base import Use
 
 Utilisation = dict[str, dict[str, float]]
 """For each role, the utilisation of its busiest process's parts (``cores``, ``thread``, ``threads``,

@@ -37,9 +37,9 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Failure, Future, Node, Random, Record, System, Timeout, gather, settle
+from polyarch.core.control import Control
 from polyarch.core.messages import schema_of
 from polyarch.core.system import Process
-from polyarch.runtimes.base import Control
 
 _OF_CONNECTIONS = ("partition", "mute", "loss", "delay")
 """Faults that can also affect connections of foreign protocols."""

@@ -16,12 +16,12 @@ from polyarch.architectures.hybrid.edges import Edge
 from polyarch.blocks.web.origin import Origin
 from polyarch.blocks.web.store import BloomFilter, PolicyName, Store
 from polyarch.core import Http, Random, Request, System, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.pages import PagesJob, WebObject
 from polyarch.jobs.workload import web_log
 from polyarch.jobs.workload.popularity import Popularity
 from polyarch.laws.engine import COMPUTED, CONFIRMED, Expected, Law, between, exactly, relative, within
 from polyarch.laws.simulations import Beside, simulated
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant
 
 PAGE = "/page"

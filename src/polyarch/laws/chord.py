@@ -11,6 +11,7 @@ from typing import Any
 
 from polyarch.architectures.peer_to_peer.chord import Chord, ChordRing
 from polyarch.core import Architecture, Failure
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Lookup
 from polyarch.laws.engine import (
     COMPUTED,
@@ -27,7 +28,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import ask, crash, run, simulated, tuned
-from polyarch.runtimes.base import Experimenter
 
 TON = "Stoica et al., Chord, IEEE/ACM Transactions on Networking 11(1), 2003, "
 BITS = 62

@@ -16,6 +16,7 @@ from polyarch.architectures.agreement.paxos import Paxos
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.blocks.stores.replicas import REGISTER, Command, Replica
 from polyarch.core import Failure, Timeout
+from polyarch.core.control import Experimenter
 from polyarch.experiment.explore import explore
 from polyarch.experiment.schedule import Setting
 from polyarch.jobs.kv import Kv
@@ -33,7 +34,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import Beside, simulated
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant
 
 THESIS = "Ongaro, Consensus: bridging theory and practice, 2014, "

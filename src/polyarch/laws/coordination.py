@@ -13,9 +13,9 @@ from polyarch.architectures.agreement.token_ring import TokenRing
 from polyarch.architectures.agreement.two_phase_commit import Shard, TwoPhaseCommit
 from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import settle
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import COMPUTED, MEMORY, Law, exactly, relative
 from polyarch.laws.simulations import Beside, simulated
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant
 
 TANENBAUM = "van Steen and Tanenbaum, Distributed Systems, 4th ed., "

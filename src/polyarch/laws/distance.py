@@ -9,9 +9,9 @@ from __future__ import annotations
 from math import sqrt
 
 from polyarch.core import Node, System, oneway, rpc
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import EQUALS_THEORY, Expected, Law, between
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter
 
 SEGMENT = 1460
 """Bytes of a packet."""

@@ -18,6 +18,7 @@ from polyarch.architectures.peer_to_peer.anti_entropy import AntiEntropyBroadcas
 from polyarch.architectures.peer_to_peer.averaging import Averaging
 from polyarch.architectures.peer_to_peer.gossip import GossipBroadcast
 from polyarch.architectures.peer_to_peer.rumour_mongering import RumourMongering
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import (
     COMPUTED,
     CONFIRMED,
@@ -29,7 +30,6 @@ from polyarch.laws.engine import (
 )  # fmt: skip
 from polyarch.laws.simulations import repeated, simulated
 from polyarch.laws.unstructured import giant
-from polyarch.runtimes.base import Experimenter
 
 DEMERS = "Demers et al., Epidemic algorithms for replicated database maintenance, PODC 1987, "
 TOGETHER = "all nodes act at the same moments, messages take a thousandth of a cycle"

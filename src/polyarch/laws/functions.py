@@ -7,10 +7,10 @@ from typing import Any
 
 from polyarch.architectures.services.functions import Functions
 from polyarch.architectures.services.functions.gateway import Gateway
+from polyarch.core.control import Experimenter
 from polyarch.jobs.compute import Compute
 from polyarch.laws.engine import COMPUTED, Expected, Law, exactly, relative, within
 from polyarch.laws.simulations import simulated, tuned
-from polyarch.runtimes.base import Experimenter
 
 
 async def pauses(x: Experimenter, iat: float, calls: int) -> dict[str, float]:

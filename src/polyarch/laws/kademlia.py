@@ -11,6 +11,7 @@ from polyarch.architectures.peer_to_peer.kademlia import MAINLINE, Kademlia, Kad
 from polyarch.blocks.overlays.overlay import Peer
 from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Failure
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Lookup
 from polyarch.laws.engine import (
     CONFIRMED,
@@ -25,7 +26,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import ask, crash, look_up, run, simulated, tuned
-from polyarch.runtimes.base import Experimenter
 
 PAPER = "Maymounkov and Mazieres, Kademlia, IPTPS 2002"
 FULL: dict[str, Any] = {"formation": "converged", "refresh": 0, "bits": 62}

@@ -8,11 +8,11 @@ from math import inf
 from typing import Any
 
 from polyarch.architectures.messaging.message_broker import MessageBroker, group_name
+from polyarch.core.control import Experimenter
 from polyarch.jobs.queue import Messaging
 from polyarch.laws.coordination import Messages
 from polyarch.laws.engine import COMPUTED, QUOTED, Law, at_least, exactly, within
 from polyarch.laws.simulations import ask, simulated, tuned
-from polyarch.runtimes.base import Experimenter
 
 BROKER = type(MessageBroker().system().roles["broker"].nodes[0])
 """The node that stands for it in simulations."""

@@ -12,11 +12,11 @@ from typing import Any
 
 from polyarch.architectures.mobility.mobile_code import MobileCode
 from polyarch.architectures.mobility.work_migration import WorkMigration
+from polyarch.core.control import Experimenter
 from polyarch.laws.balancing import supermarket
 from polyarch.laws.engine import COMPUTED, CONFIRMED, Expected, Law, exactly, relative
 from polyarch.laws.queueing import arrivals
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter
 
 # -- what crosses the network -------------------------------------------------------------------------------
 

@@ -12,6 +12,7 @@ from polyarch.architectures.peer_to_peer.pastry import PastryOverlay
 from polyarch.architectures.peer_to_peer.pastry.prefix import RoutingTable
 from polyarch.blocks.overlays.overlay import Peer
 from polyarch.core import Random
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import (
     QUOTED,
     REPRODUCED,
@@ -22,7 +23,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import look_up, simulated, tuned
-from polyarch.runtimes.base import Experimenter
 
 PAPER = "Rowstron and Druschel, Pastry, Middleware 2001, "
 BITS = 60

@@ -8,9 +8,9 @@ from typing import Any
 
 from polyarch.architectures.hybrid.peer_storage import PeerStorage, StoragePeer
 from polyarch.core import Failure
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import COMPUTED, Expected, Law, within
 from polyarch.laws.simulations import ask, repeated, simulated
-from polyarch.runtimes.base import Experimenter
 
 PEERS, FILES, TIMES = 2400, 400, 4
 

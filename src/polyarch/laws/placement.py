@@ -6,12 +6,13 @@ from collections.abc import Sequence
 
 from polyarch.architectures.hybrid.edges import Edges
 from polyarch.core import Random
+from polyarch.core.control import Experimenter
 from polyarch.core.placement import Place, Placement
 from polyarch.experiment.placing import Regions, search
 from polyarch.jobs.pages import Pages, WebObject
 from polyarch.laws.engine import COMPUTED, Expected, Law, exactly, within
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import EXPERIMENTER, Experimenter
+from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.network import Endpoint, Network, Regional
 from polyarch.runtimes.sim.session import clients_of
 

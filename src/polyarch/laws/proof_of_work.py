@@ -6,9 +6,9 @@ from math import comb, exp, inf, sqrt
 from typing import Any
 
 from polyarch.architectures.agreement.proof_of_work import DoubleSpender, Miner, ProofOfWork
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import COMPUTED, MEMORY, Expected, Law, relative, within
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter
 
 SOON = 1e-6
 """Seconds that a message takes where blocks are to reach all at once; they are a second apart."""

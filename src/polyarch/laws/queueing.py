@@ -22,10 +22,10 @@ from polyarch.architectures.client_server.thread_per_connection import ThreadPer
 from polyarch.architectures.client_server.thread_pool import ThreadPool
 from polyarch.blocks.traffic.servers import ComputeClient, Server, figures
 from polyarch.core import Failure, Http, Overloaded, Request, System, gather, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.workload.durations import Distribution, Durations
 from polyarch.laws.engine import COMPUTED, QUOTED, Expected, Law, exactly, relative, within
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter
 
 T = TypeVar("T")
 

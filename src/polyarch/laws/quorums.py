@@ -12,6 +12,7 @@ from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.architectures.data.chunk_store import ChunkStore, Master
 from polyarch.checkers.linearizability import KV, check
 from polyarch.core import Architecture, Done, Failure, settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.kv import KeyValue, calls_of
 from polyarch.laws.engine import (
     COMPUTED,
@@ -25,7 +26,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import Beside, simulated
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant, Exponential
 
 LAST: dict[str, Any] = {"versions": "last-writer-wins"}

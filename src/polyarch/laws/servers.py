@@ -11,12 +11,12 @@ from polyarch.architectures.client_server.event_loop import EventLoop
 from polyarch.architectures.client_server.thread_pool import ThreadPool
 from polyarch.blocks.traffic.fairness import jain
 from polyarch.core import Overloaded, gather
+from polyarch.core.control import Experimenter
 from polyarch.jobs.compute import Compute
 from polyarch.laws.engine import QUOTED, Law, at_least, between
 from polyarch.laws.services import chain, splitting
 from polyarch.laws.simulations import simulated
 from polyarch.machines.bench import opened
-from polyarch.runtimes.base import Experimenter
 
 _BACK_OFF = 3.0
 """Seconds after which TCP asked again for a connection that was not accepted; then twice as long, and so

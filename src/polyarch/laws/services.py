@@ -12,6 +12,7 @@ from polyarch.architectures.clusters.service_mapping import Cache, ServiceMappin
 from polyarch.architectures.services.microservices import Microservices
 from polyarch.architectures.services.service_chain import ServiceChain
 from polyarch.core import DnsQuery, Node, System, gather, rpc, settle
+from polyarch.core.control import Experimenter
 from polyarch.experiment.load import Load
 from polyarch.experiment.question import Question
 from polyarch.experiment.run import Trial
@@ -21,7 +22,6 @@ from polyarch.jobs.shop import ShopJob
 from polyarch.laws.engine import COMPUTED, Expected, Law, at_least, exactly, relative, within
 from polyarch.laws.simulations import Beside, simulated
 from polyarch.measure.scalability import amdahl, fit, usl
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.network import Constant
 
 

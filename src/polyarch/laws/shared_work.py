@@ -7,11 +7,12 @@ from typing import Any
 from polyarch.architectures.shared_work.ring_reduce import RingReduce
 from polyarch.architectures.shared_work.server_reduce import ServerReduce
 from polyarch.architectures.shared_work.shared_pool import Needs, SharedPool
+from polyarch.core.control import Experimenter
 from polyarch.jobs.reduce import WIDTH
 from polyarch.jobs.tasks import Task
 from polyarch.laws.engine import COMPUTED, QUOTED, Expected, Law, exactly, relative, within
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter, Rates
+from polyarch.runtimes.base import Rates
 
 MS, MB = 1e-3, 1e6
 HEADER = 128

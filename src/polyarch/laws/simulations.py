@@ -13,13 +13,13 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
 from polyarch.core import Architecture, Job, Random, System, settle
+from polyarch.core.control import Experimenter
 from polyarch.core.node import fields_of
 from polyarch.experiment.load import Load
 from polyarch.experiment.question import Question, load_of
 from polyarch.experiment.run import Trial, record_of
 from polyarch.jobs.lookup import Holder, Responsible
 from polyarch.laws.matching import matching
-from polyarch.runtimes.base import Experimenter
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import Constant, Endpoint, Latency, Network
 from polyarch.runtimes.sim.session import SimSession

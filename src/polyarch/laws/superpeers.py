@@ -7,10 +7,10 @@ from math import inf
 from typing import Any
 
 from polyarch.architectures.hybrid.superpeers import Peer, Superpeers
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Lookup, NotFound, holders, place_of
 from polyarch.laws.engine import COMPUTED, Law, exactly
 from polyarch.laws.simulations import ask, simulated
-from polyarch.runtimes.base import Experimenter
 
 KEYS = 500
 REFRESH = 1000.0  # seconds: long beside lookups, so that no leaf finds another superpeer before these end

@@ -15,6 +15,7 @@ from polyarch.architectures.hybrid.swarm import Swarm, SwarmPeer
 from polyarch.architectures.hybrid.swarm.tracker import Tracker
 from polyarch.blocks.stores.files import FilesClient, Holder
 from polyarch.core import System
+from polyarch.core.control import Experimenter
 from polyarch.jobs.files import File
 from polyarch.laws.engine import (
     COMPUTED,
@@ -29,7 +30,7 @@ from polyarch.laws.engine import (
     within,
 )
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter, Rates
+from polyarch.runtimes.base import Rates
 
 MB = 10**6
 MBIT = MB / 8

@@ -11,6 +11,7 @@ from statistics import fmean
 from typing import Any
 
 from polyarch.architectures.peer_to_peer.swim import SwimGroup
+from polyarch.core.control import Experimenter
 from polyarch.jobs.membership import Membership
 from polyarch.laws.engine import (
     COMPUTED,
@@ -24,7 +25,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import repeated, run, simulated
-from polyarch.runtimes.base import Experimenter
 
 PAPER = "Das, Gupta, Motivala, SWIM, DSN 2002, "
 

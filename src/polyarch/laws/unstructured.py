@@ -17,6 +17,7 @@ from polyarch.architectures.peer_to_peer.random_walk import RandomWalk, RandomWa
 from polyarch.blocks.overlays import graphs
 from polyarch.blocks.overlays.unstructured import ask_all, links_held
 from polyarch.core import settle
+from polyarch.core.control import Experimenter
 from polyarch.jobs.lookup import Lookup
 from polyarch.jobs.workload.popularity import Popularity
 from polyarch.laws.engine import (
@@ -31,7 +32,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import repeated, run, simulated, tuned
-from polyarch.runtimes.base import Experimenter
 
 ERDOS = "Erdős and Rényi, On the evolution of random graphs, 1960"
 DIRECT: dict[str, Any] = {"formation": "converged", "repair": 0}

@@ -18,6 +18,7 @@ from polyarch.blocks.overlays.broadcast import BroadcastMember, News
 from polyarch.blocks.overlays.graphs import clustering, components, mean_path
 from polyarch.blocks.overlays.partial_views import both_ways, in_degrees, views_of
 from polyarch.core import Failure
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import (
     QUOTED,
     REPRODUCED,
@@ -30,7 +31,6 @@ from polyarch.laws.engine import (
     within,
 )  # fmt: skip
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter
 
 JNSM = "Voulgaris, Gavidia, van Steen, CYCLON, JNSM 13(2), 2005, "
 TR = "Leitão, Pereira, Rodrigues, HyParView, DSN 2007 and TR DI-FCUL 07-13, "

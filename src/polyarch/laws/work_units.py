@@ -9,9 +9,9 @@ from polyarch.architectures.shared_work.map_reduce import MapReduce
 from polyarch.architectures.shared_work.volunteers import Volunteers
 from polyarch.blocks.coordination.work_units import Units
 from polyarch.core import Random
+from polyarch.core.control import Experimenter
 from polyarch.laws.engine import COMPUTED, Expected, Law, relative
 from polyarch.laws.simulations import simulated
-from polyarch.runtimes.base import Experimenter
 
 VOLUNTEERS = 10_000
 

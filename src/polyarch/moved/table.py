@@ -5,4 +5,15 @@ gone: what replaces it`` is for a thing that no longer exists.  Rows may be chai
 """
 
 TABLE = """
+runtimes.base:Caused -> core.control
+runtimes.base:Use -> core.control
+runtimes.base:Traffic -> core.control
+runtimes.base:Control -> core.control
+runtimes.base:Experimenter -> core.control
+runtimes.base:ImportPath -> runtimes.loading
+runtimes.base:file_of -> runtimes.loading
+runtimes.base:Enough -> runtimes.loading
+runtimes.base:only_loading -> runtimes.loading
+runtimes.base:runs_are_asked_for -> runtimes.loading
+runtimes.base:load_file -> runtimes.loading
 """

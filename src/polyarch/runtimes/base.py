@@ -11,45 +11,24 @@ and ``x.control`` gives access to the runtime's control over processes and links
 from __future__ import annotations
 
 import abc
-import contextlib
-import importlib
-import importlib.util
-import sys
 import sysconfig
 import traceback
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping
 from pathlib import Path
-from types import ModuleType
 from typing import Any, TypeVar
 
-import msgspec
-
-from polyarch.core import Env, Node, Overloaded, Record, System
+from polyarch.core import Env, Overloaded, Record, System
+from polyarch.core.control import Experimenter
 from polyarch.core.errors import in_words
 from polyarch.core.messages import Schema, schema_of
 from polyarch.core.node import Attachable
 from polyarch.core.system import Process
-from polyarch.moved import current
 
 T = TypeVar("T")
 
 EXPERIMENTER = "experimenter"
 """The experimenter's process and address.  It is not part of the system: its messages are never disturbed,
 and not counted as the system's traffic."""
-
-
-class Caused(Record, frozen=True):
-    """The messages that operations have caused in all processes, for operations whose costs are counted.
-
-    The same rule holds on every runtime: a message is counted when it leaves, if it was sent because of an
-    operation.  These are the operation's own requests, their answers, and all messages that handlers send as
-    a consequence, even after the operation was answered (to a quorum's last replica, or acknowledgements in a
-    chain).  Messages sent by timers (heartbeats, gossip) belong to no operation."""
-
-    messages: int = 0
-    bytes: int = 0
-    unmeasured: int = 0
-    """Exchanges with components whose size could not be measured."""
 
 
 PACKET = 1500
@@ -75,14 +54,6 @@ def rates_of(bandwidth: Bandwidth, role: str, declared: Rates) -> Rates:
     return declared if bandwidth is None else Rates(bandwidth)
 
 
-class Use(Record, frozen=True):
-    """How long a part of a process has been busy since the session began."""
-
-    seconds: float
-    of: float = 1.0
-    """The number of its units, which is also the maximum number of busy seconds per second."""
-
-
 class Host(Record, frozen=True, omit_defaults=True):
     """A machine that took part in a run on several machines."""
 
@@ -96,19 +67,6 @@ class Host(Record, frozen=True, omit_defaults=True):
     """The error of that value: half a round trip, plus the change during the run."""
     lost_s: float | None = None
     """When it was lost, in seconds since the session began; None: it was not lost."""
-
-
-class Traffic(Record):
-    """The traffic between the system's processes since the session began."""
-
-    messages: int
-    bytes: int
-    by_method: dict[str, int] = {}
-    bugs: tuple[str, ...] = ()
-    """Exceptions of nodes that were not Failures."""
-    complaints: tuple[str, ...] = ()
-    """Invalid input that was dropped: one-way messages, and data on sockets."""
-    caused: Caused = Caused()
 
 
 def describe_bug(where: str, error: BaseException) -> str:
@@ -184,204 +142,6 @@ class Pooled:
     def of(self, owner: str) -> list[str]:
         """The processes that end with their owner."""
         return [process for process, its in self._owners.items() if its == owner]
-
-
-class Control(abc.ABC):
-    """Control over processes (named ``role-index``) and links, on every runtime."""
-
-    @abc.abstractmethod
-    async def crash(self, process: str, *, power: bool = False) -> None:
-        """SIGKILL: a node's unsynced writes are lost, and its connections are reset.  ``power``: its machine
-        loses power (simulations only), so the kernel's page cache is lost too, and connections are not
-        reset."""
-
-    @abc.abstractmethod
-    async def restart(self, process: str) -> None:
-        """Restart a crashed process from its disks; returns when it runs.  A pool's process is not restarted,
-        but becomes available again."""
-
-    @abc.abstractmethod
-    async def pause(self, process: str) -> None:
-        """SIGSTOP."""
-
-    @abc.abstractmethod
-    async def resume(self, process: str) -> None:
-        """SIGCONT."""
-
-    @abc.abstractmethod
-    async def disturb(
-        self,
-        sources: Sequence[str] | None,
-        targets: Sequence[str] | None,
-        *,
-        loss: float = 0.0,
-        delay: float = 0.0,
-        duplicate: float = 0.0,
-        reorder: float = 0.0,
-        mute: float = 0.0,
-    ) -> int:
-        """Disturb messages from some processes to others (None: all); a loss of 1 is a one-way partition.
-        Returns the number of the rule, for ``heal``."""
-
-    @abc.abstractmethod
-    async def heal(self, rule: int | None = None) -> None:
-        """Remove one disturbance, or all."""
-
-    @abc.abstractmethod
-    async def skew(self, process: str, *, offset: float = 0.0, drift: float = 1.0) -> None:
-        """Set the clocks of a process ``offset`` seconds ahead, running ``drift`` times as fast."""
-
-    @abc.abstractmethod
-    async def leader(self) -> str | None:
-        """The process of the current leader according to ``Architecture.leader``; None if there is no
-        leader."""
-
-    @abc.abstractmethod
-    async def traffic(self) -> Traffic:
-        """The messages and bytes between processes so far."""
-
-    @abc.abstractmethod
-    async def resources(self) -> dict[str, dict[str, float]]:
-        """For each process, the values that the runtime can measure (``memory_mb``, ``cpu_s``)."""
-
-    @abc.abstractmethod
-    async def used(self) -> dict[str, dict[str, Use]]:
-        """For each process, including the clients', how long its parts have been busy: its ``cores`` (on
-        ``local`` those of the machine, which all processes share), its main ``thread`` (computing, or waiting
-        in a blocking call), the ``threads`` of a pool, the single ``writer`` of a database.  Parts without a
-        fixed size are not included."""
-
-    async def figures(self) -> dict[str, Any]:
-        """Metrics that real components have measured themselves."""
-        return {}
-
-
-class Experimenter(Node):
-    """The node that runs an experiment."""
-
-    control: Control
-    client: Any
-    """The first client, accessed through its job's port."""
-    lacking: str = ""
-    """What the architecture still waits for before the system is ready."""
-
-
-class ImportPath(Record):
-    """The location of a class, and the keyword arguments for creating an instance.
-
-    It may come from an untrusted file.  Therefore ``make`` imports nothing, and calls nothing but a class of
-    the expected kind."""
-
-    module: str
-    name: str
-    file: str
-    """Its module's file, for a module that is not on the path, such as a script."""
-    values: dict[str, Any]
-
-    def __post_init__(self) -> None:
-        """Translate the path that an earlier release wrote."""
-        outer, dot, inner = self.name.partition(".")
-        with contextlib.suppress(ImportError):  # it was removed, which ``make`` reports
-            module, outer = current(self.module, outer)
-            msgspec.structs.force_setattr(self, "module", module)
-            msgspec.structs.force_setattr(self, "name", outer + dot + inner)
-
-    @classmethod
-    def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:
-        kind = type(instance)
-        return cls(kind.__module__, kind.__qualname__, file_of(sys.modules[kind.__module__]), values)
-
-    def loaded(self, kind: type[T]) -> type[T] | None:
-        """The class, if its module is loaded and it is of this kind."""
-        found: Any = self._module()
-        for part in self.name.split("."):
-            found = vars(found).get(part) if isinstance(found, ModuleType | type) else None
-        return found if isinstance(found, type) and issubclass(found, kind) else None
-
-    def make(self, kind: type[T]) -> T:
-        """The instance; ``ValueError`` unless the class is loaded, and of this kind."""
-        found = self.loaded(kind)
-        if found is None:
-            raise ValueError(f"{self.module}.{self.name} is no {kind.__name__} that is loaded")
-        return found(**self.values)
-
-    def load(self) -> ImportPath:
-        """Import its module, if necessary from its file.  Only for paths that this run has written."""
-        if self._module() is None and self.module != "__main__":
-            with contextlib.suppress(ModuleNotFoundError, Enough), only_loading():
-                importlib.import_module(self.module)
-        if self._module() is None:
-            file = Path(self.file)
-            if not file.exists() and (found := importlib.util.find_spec(self._loaded_as)) is not None:
-                file = Path(found.origin or file)  # on another machine
-            load_file(self._loaded_as, file)
-        return self
-
-    @property
-    def _loaded_as(self) -> str:
-        """A script is called ``__main__`` only in its own process."""
-        if self.module == "__main__" and file_of(sys.modules["__main__"]) != self.file:
-            return Path(self.file).stem
-        return self.module
-
-    def _module(self) -> ModuleType | None:
-        return sys.modules.get(self._loaded_as)
-
-
-def file_of(module: ModuleType) -> str:
-    """The file that defines a module; empty if there is none, as in a notebook."""
-    file = getattr(module, "__file__", None) or ""
-    return str(Path(file).absolute()) if file and not file.startswith("<") else ""
-
-
-class Enough(BaseException):
-    """Raised when a module that is only being loaded starts a run: by then it has made all necessary
-    definitions."""
-
-
-_loading: list[None] = []
-"""Not empty while a module is loaded only for its definitions."""
-
-
-@contextlib.contextmanager
-def only_loading() -> Iterator[None]:
-    """In this context ``runs_are_asked_for`` raises ``Enough``."""
-    _loading.append(None)
-    try:
-        yield
-    finally:
-        _loading.pop()
-
-
-def runs_are_asked_for() -> None:
-    """Called by each function that starts a run, because scripts call these functions without a guard, and
-    other processes load the scripts for their definitions."""
-    if _loading:
-        raise Enough
-
-
-def load_file(name: str, file: Path, **attributes: Any) -> ModuleType:
-    """Execute a Python file as a module of this name, until it starts a run.  ``attributes``: initial
-    attributes of the module."""
-    spec = importlib.util.spec_from_file_location(name, file)
-    if spec is None or spec.loader is None:
-        raise ImportError(f"{file} is no Python file: its name must end in .py")
-    module = importlib.util.module_from_spec(spec)
-    vars(module).update(attributes)
-    before, sys.modules[name] = sys.modules.get(name), module
-    try:
-        with contextlib.suppress(Enough), only_loading():
-            spec.loader.exec_module(module)
-    except BaseException:
-        del sys.modules[name]
-        raise
-    if before is not None:
-        _replaced.append(before)
-    return module
-
-
-_replaced: list[ModuleType] = []
-"""Replaced modules, which are kept because their functions may still run."""
 
 
 class Given:

@@ -17,7 +17,7 @@ from types import ModuleType
 from typing import Any
 
 from polyarch.core.records import Record
-from polyarch.runtimes.base import Enough, only_loading
+from polyarch.runtimes.loading import Enough, only_loading
 
 _OURS = Path(__file__).parents[2]
 _SOURCES = (".py", ".js", ".mjs", ".cjs", ".ts", ".rb", ".php", ".go", ".sh", ".sql", ".conf")

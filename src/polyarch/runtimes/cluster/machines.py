@@ -17,9 +17,10 @@ from polyarch.components.base import ComponentError, Place
 from polyarch.core import Architecture, Record, System
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.lab import Lab
-from polyarch.runtimes.base import ImportPath, SessionError
+from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import Source, check_project, write
 from polyarch.runtimes.cluster.tunnel import Peer, Tunnel
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.child import ChildSpec
 from polyarch.runtimes.local.definitions import Program
 from polyarch.runtimes.local.machine import Machine

@@ -14,12 +14,13 @@ from typing import Any
 import msgspec
 
 from polyarch.own_systems.system import OwnSystem, laboratories
-from polyarch.runtimes.base import EXPERIMENTER, Host, ImportPath, SessionError
+from polyarch.runtimes.base import EXPERIMENTER, Host, SessionError
 from polyarch.runtimes.cluster.code import sources, version
 from polyarch.runtimes.cluster.labs import Labs, inseparable
 from polyarch.runtimes.cluster.machines import Opening, RemoteMachine, Station
 from polyarch.runtimes.cluster.outpost import Hello
 from polyarch.runtimes.cluster.tunnel import Tunnel
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.machine import Machine
 from polyarch.runtimes.local.session import LocalSession
 from polyarch.supervise.assistant import Assistant, Refusal

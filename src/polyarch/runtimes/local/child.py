@@ -20,8 +20,9 @@ import msgspec
 from polyarch.core import Architecture, Node, Record, System, Task
 from polyarch.core.messages import schema_of
 from polyarch.core.placement import CLIENT
-from polyarch.runtimes.base import EXPERIMENTER, ImportPath, Rates, given, rates_of, resolve
+from polyarch.runtimes.base import EXPERIMENTER, Rates, given, rates_of, resolve
 from polyarch.runtimes.hints import Watched
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.agent import Agent, Directory, Hub, Registration
 from polyarch.runtimes.local.definitions import Program
 from polyarch.runtimes.local.env import LocalEnv

@@ -26,7 +26,7 @@ from types import CodeType, FrameType, ModuleType
 from typing import Any
 
 from polyarch.core.records import Record
-from polyarch.runtimes.base import file_of, load_file
+from polyarch.runtimes.loading import file_of, load_file
 
 
 class NoSource(ValueError):

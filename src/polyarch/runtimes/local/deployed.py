@@ -29,7 +29,8 @@ from polyarch.core import Architecture, Failure, Http, Job, Node, Record, Reques
 from polyarch.core.errors import BadArguments, UnknownMethod
 from polyarch.core.http import Route, failure_response
 from polyarch.core.messages import schema_of
-from polyarch.runtimes.base import ImportPath, describe_bug, given
+from polyarch.runtimes.base import describe_bug, given
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.child import NodeProcess, nodes_of
 from polyarch.runtimes.local.http_server import HttpServer
 from polyarch.runtimes.local.process import loop_factory

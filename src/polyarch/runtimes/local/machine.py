@@ -22,9 +22,10 @@ from polyarch.components.base import Component as LiveComponent
 from polyarch.components.base import Entrance, Place
 from polyarch.components.carrier import Carrier
 from polyarch.core import Http, System
+from polyarch.core.control import Use
 from polyarch.core.node import Attachable
 from polyarch.core.placement import CLIENT
-from polyarch.runtimes.base import Rule, SessionError, Use
+from polyarch.runtimes.base import Rule, SessionError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.local import template
 from polyarch.runtimes.local.child import HINTS, ChildSpec

@@ -19,26 +19,13 @@ from typing import Any, TypeVar
 from polyarch.components.base import Component as LiveComponent
 from polyarch.components.base import ComponentError, Entrance
 from polyarch.core import Architecture, Failure, Node, Task, gather, settle
+from polyarch.core.control import Caused, Control, Experimenter, Traffic, Use
 from polyarch.core.messages import schema_of
 from polyarch.core.node import config_of
 from polyarch.core.placement import Placement
-from polyarch.runtimes.base import (
-    EXPERIMENTER,
-    Caused,
-    Control,
-    Experimenter,
-    ImportPath,
-    Pooled,
-    Rates,
-    Rule,
-    Session,
-    SessionError,
-    Traffic,
-    Use,
-    given,
-    resolve,
-)
+from polyarch.runtimes.base import EXPERIMENTER, Pooled, Rates, Rule, Session, SessionError, given, resolve
 from polyarch.runtimes.hints import say
+from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.agent import Agent, Directory, Hub
 from polyarch.runtimes.local.child import ChildSpec
 from polyarch.runtimes.local.children import Children

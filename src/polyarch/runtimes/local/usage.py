@@ -8,8 +8,8 @@ from pathlib import Path
 
 import psutil
 
+from polyarch.core.control import Use
 from polyarch.measure.machine import processors, spent
-from polyarch.runtimes.base import Use
 from polyarch.runtimes.local.counters import Counter
 
 

@@ -11,8 +11,8 @@ import heapq
 from collections.abc import Callable
 from typing import Any
 
+from polyarch.core.control import Use
 from polyarch.core.records import Record
-from polyarch.runtimes.base import Use
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.host import Spec
 from polyarch.runtimes.sim.nodes import Nodes, SimProcess

@@ -7,7 +7,7 @@ import heapq
 from collections.abc import Callable
 from typing import Any
 
-from polyarch.runtimes.base import Use
+from polyarch.core.control import Use
 from polyarch.runtimes.sim.agenda import Agenda
 from polyarch.runtimes.sim.transfers import Link
 

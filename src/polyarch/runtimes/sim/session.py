@@ -8,22 +8,10 @@ from functools import partial
 from typing import Any, TypeVar
 
 from polyarch.core import Architecture, Node, System, Task
+from polyarch.core.control import Caused, Control, Experimenter, Traffic, Use
 from polyarch.core.messages import schema_of
 from polyarch.core.placement import Placement
-from polyarch.runtimes.base import (
-    EXPERIMENTER,
-    Caused,
-    Control,
-    Experimenter,
-    Rates,
-    Rule,
-    Session,
-    Traffic,
-    Use,
-    describe_bug,
-    given,
-    resolve,
-)
+from polyarch.runtimes.base import EXPERIMENTER, Rates, Rule, Session, describe_bug, given, resolve
 from polyarch.runtimes.sim.agenda import no_collector, ns
 from polyarch.runtimes.sim.calibrated import CalibratedProcess, Machine
 from polyarch.runtimes.sim.events import Until

@@ -1,0 +1,137 @@
+"""Names classes for other processes and for saved files, and loads users' files for their definitions."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import importlib.util
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import Any, TypeVar
+
+import msgspec
+
+from polyarch.core import Record
+from polyarch.moved import current
+
+T = TypeVar("T")
+
+
+class ImportPath(Record):
+    """The location of a class, and the keyword arguments for creating an instance.
+
+    It may come from an untrusted file.  Therefore ``make`` imports nothing, and calls nothing but a class of
+    the expected kind."""
+
+    module: str
+    name: str
+    file: str
+    """Its module's file, for a module that is not on the path, such as a script."""
+    values: dict[str, Any]
+
+    def __post_init__(self) -> None:
+        """Translate the path that an earlier release wrote."""
+        outer, dot, inner = self.name.partition(".")
+        with contextlib.suppress(ImportError):  # it was removed, which ``make`` reports
+            module, outer = current(self.module, outer)
+            msgspec.structs.force_setattr(self, "module", module)
+            msgspec.structs.force_setattr(self, "name", outer + dot + inner)
+
+    @classmethod
+    def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:
+        kind = type(instance)
+        return cls(kind.__module__, kind.__qualname__, file_of(sys.modules[kind.__module__]), values)
+
+    def loaded(self, kind: type[T]) -> type[T] | None:
+        """The class, if its module is loaded and it is of this kind."""
+        found: Any = self._module()
+        for part in self.name.split("."):
+            found = vars(found).get(part) if isinstance(found, ModuleType | type) else None
+        return found if isinstance(found, type) and issubclass(found, kind) else None
+
+    def make(self, kind: type[T]) -> T:
+        """The instance; ``ValueError`` unless the class is loaded, and of this kind."""
+        found = self.loaded(kind)
+        if found is None:
+            raise ValueError(f"{self.module}.{self.name} is no {kind.__name__} that is loaded")
+        return found(**self.values)
+
+    def load(self) -> ImportPath:
+        """Import its module, if necessary from its file.  Only for paths that this run has written."""
+        if self._module() is None and self.module != "__main__":
+            with contextlib.suppress(ModuleNotFoundError, Enough), only_loading():
+                importlib.import_module(self.module)
+        if self._module() is None:
+            file = Path(self.file)
+            if not file.exists() and (found := importlib.util.find_spec(self._loaded_as)) is not None:
+                file = Path(found.origin or file)  # on another machine
+            load_file(self._loaded_as, file)
+        return self
+
+    @property
+    def _loaded_as(self) -> str:
+        """A script is called ``__main__`` only in its own process."""
+        if self.module == "__main__" and file_of(sys.modules["__main__"]) != self.file:
+            return Path(self.file).stem
+        return self.module
+
+    def _module(self) -> ModuleType | None:
+        return sys.modules.get(self._loaded_as)
+
+
+def file_of(module: ModuleType) -> str:
+    """The file that defines a module; empty if there is none, as in a notebook."""
+    file = getattr(module, "__file__", None) or ""
+    return str(Path(file).absolute()) if file and not file.startswith("<") else ""
+
+
+class Enough(BaseException):
+    """Raised when a module that is only being loaded starts a run: by then it has made all necessary
+    definitions."""
+
+
+_loading: list[None] = []
+"""Not empty while a module is loaded only for its definitions."""
+
+
+@contextlib.contextmanager
+def only_loading() -> Iterator[None]:
+    """In this context ``runs_are_asked_for`` raises ``Enough``."""
+    _loading.append(None)
+    try:
+        yield
+    finally:
+        _loading.pop()
+
+
+def runs_are_asked_for() -> None:
+    """Called by each function that starts a run, because scripts call these functions without a guard, and
+    other processes load the scripts for their definitions."""
+    if _loading:
+        raise Enough
+
+
+def load_file(name: str, file: Path, **attributes: Any) -> ModuleType:
+    """Execute a Python file as a module of this name, until it starts a run.  ``attributes``: initial
+    attributes of the module."""
+    spec = importlib.util.spec_from_file_location(name, file)
+    if spec is None or spec.loader is None:
+        raise ImportError(f"{file} is no Python file: its name must end in .py")
+    module = importlib.util.module_from_spec(spec)
+    vars(module).update(attributes)
+    before, sys.modules[name] = sys.modules.get(name), module
+    try:
+        with contextlib.suppress(Enough), only_loading():
+            spec.loader.exec_module(module)
+    except BaseException:
+        del sys.modules[name]
+        raise
+    if before is not None:
+        _replaced.append(before)
+    return module
+
+
+_replaced: list[ModuleType] = []
+"""Replaced modules, which are kept because their functions may still run."""
