@@ -278,14 +278,14 @@ class _Examination:
 
     async def hopeless(self) -> bool:
         """Whether a service has ended that nothing restarts."""
-        if getattr(self.session, "losses", None):
+        if self.session.losses:
             return True
         self.ended += await asyncio.ensure_future(self.session.wires.ended())
         return any(not self.services[service_of(ended.process)].restarts for ended in self.ended)
 
     def check_machines(self) -> None:
         """``SessionError`` if a machine was lost: its effects would be attributed to the broken part."""
-        if getattr(self.session, "losses", None):
+        if self.session.losses:
             raise SessionError(
                 "a machine of the cluster was lost, which invalidates the diagnosis: run it again"
             )

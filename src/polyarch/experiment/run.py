@@ -340,7 +340,7 @@ class Trial:
         except Failure as failure:
             return [Verdict("the system can be looked at when all is healed", False, str(failure))], {}
         verdicts = [*q.job.judge(history, audit), *own]
-        deaths = getattr(self.session, "deaths", [])
+        deaths = self.session.deaths
         raised = f"; first: {bugs[0]}" if bugs else ""
         verdicts.append(Verdict(NO_EXCEPTION, not bugs, f"{len(bugs)} raised{raised}"))
         if deaths:
@@ -409,8 +409,7 @@ class Trial:
     @property
     def trace_hash(self) -> str | None:
         """A hash of all events, on ``sim``."""
-        kernel = getattr(self.session, "kernel", None)
-        return None if kernel is None else kernel.trace_hash
+        return self.session.trace_hash
 
     def close(self) -> None:
         """End the session and clean up."""
@@ -436,7 +435,7 @@ def _run(q: Question) -> RunRecord:
             result = trial.stop()
         if q.steering is not None:
             q.faults = [*q.faults, *q.steering.faults]
-        lost = outcome.lost_with(getattr(trial.session, "losses", {}), trial.loaded_at, load.duration)
+        lost = outcome.lost_with(trial.session.losses, trial.loaded_at, load.duration)
         trial.faults += map(trial._read_fault, lost)
         q.faults = [*q.faults, *lost]
         record = record_of(trial, load, [result], trial.footprint())
@@ -506,9 +505,9 @@ def record_of(
         memory_by_role_mb=trial.memory_by_role,
         other_programs_percent=trial.elsewhere.percent,
         restart_s=trial.restarts,
-        regions=getattr(trial.session, "regions", {}),
+        regions=dict(trial.session.regions),
         predicted=None if trial.profile is None else trial.profile.prediction(trial.system),
-        machines=getattr(trial.session, "hosts", tuple)(),
+        machines=trial.session.hosts(),
         faults=tuple(q.faults),
         churn=tuple(churning.done() for churning in trial.churn),
         verdicts=tuple(verdicts),

@@ -15,6 +15,7 @@ import sysconfig
 import traceback
 from collections.abc import Callable, Coroutine, Mapping
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any, TypeVar
 
 from polyarch.core import Env, Overloaded, Record, System
@@ -177,6 +178,21 @@ class Session(abc.ABC):
     """A running system."""
 
     runtime: str
+    regions: Mapping[str, tuple[str, ...]] = MappingProxyType({})
+    """By role, the regions of its processes; empty without regions."""
+    deaths: Sequence[str] = ()
+    """A line for each process that ended without being killed by this session."""
+    losses: Mapping[str, tuple[float, tuple[str, ...]]] = MappingProxyType({})
+    """By machine that was lost: when, and the processes that it ran."""
+
+    def hosts(self) -> tuple[Host, ...]:
+        """The machines of a run on several machines; otherwise empty."""
+        return ()
+
+    @property
+    def trace_hash(self) -> str | None:
+        """A hash of all events so far, or None if the runtime is not deterministic."""
+        return None
 
     @abc.abstractmethod
     def perform(self, experiment: Callable[[Experimenter], Coroutine[Any, Any, T]]) -> T:

@@ -254,6 +254,10 @@ class SimSession(Session):
     def _resolve(self, env: SimEnv, wire: Any) -> Any:
         return resolve(self.system, env, wire, lambda port: port.attach(env))
 
+    @property
+    def trace_hash(self) -> str:
+        return self.kernel.trace_hash
+
     def perform(self, experiment: Callable[[Experimenter], Coroutine[Any, Any, T]]) -> T:
         env = self.kernel.directory[EXPERIMENTER]
         task = Task(env, experiment(env.node))
