@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from polyarch.components.ledger import Exchange
 from polyarch.own_systems.costs import cost_of, service_of
-from polyarch.own_systems.records import Exchange
 
 
 def call(source: str, target: str, start: float, end: float, what: str = "", **more: object) -> Exchange:

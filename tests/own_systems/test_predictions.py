@@ -13,11 +13,10 @@ from polyarch.core.placement import Place, one_way
 from polyarch.experiment import calibration, own_costs, request
 from polyarch.experiment.load import Load
 from polyarch.experiment.own_costs import _span
-from polyarch.experiment.profile import Checked, Profile
+from polyarch.experiment.profile import Checked, Learned, Profile, Span
 from polyarch.experiment.record import environment
 from polyarch.experiment.request import Conditions
 from polyarch.own_systems.costs import RequestCost, Step
-from polyarch.own_systems.modelled import Learned, Span
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine
 
 SERVER = Path(__file__).with_name("server.py")

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import uvloop
 
+from polyarch.components.ledger import Exchange, told
 from polyarch.components.wires import Wire, Wires
-from polyarch.own_systems.ledger import told
-from polyarch.own_systems.records import Exchange, Rule
+from polyarch.own_systems.records import Rule
 
 pytestmark = pytest.mark.local
 

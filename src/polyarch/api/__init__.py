@@ -23,9 +23,11 @@ from polyarch.core.system import Architecture
 from polyarch.experiment import calibration, explore, request, targets
 from polyarch.experiment.compare import compare as _compare
 from polyarch.experiment.diagnosis import Costs, Diagnosis, diagnose
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.explore import CheckRecord, Replay
 from polyarch.experiment.export import Exported, OwnPlan, Plan
 from polyarch.experiment.forks import spread_over
+from polyarch.experiment.own_costs import OwnCalibration
 from polyarch.experiment.placing import Placed
 from polyarch.experiment.placing import place as _place
 from polyarch.experiment.profile import Profile
@@ -34,7 +36,7 @@ from polyarch.experiment.questions import ComparisonRequest, contestants, scalin
 from polyarch.experiment.questions import vary as _vary
 from polyarch.experiment.record import Comparison, RunRecord
 from polyarch.experiment.recording import Recording, command_line
-from polyarch.experiment.request import BadUse, Conditions, one_line
+from polyarch.experiment.request import Conditions, one_line
 from polyarch.experiment.run import run as _run
 from polyarch.experiment.saturation import Effort
 from polyarch.experiment.scale import Scale
@@ -408,7 +410,8 @@ def calibrate(
             calibration.check_quiet()
 
     def work(tell: Progress | None) -> Profile:
-        return calibration.calibrate(*reporting([question], tell))
+        steps = OwnCalibration if isinstance(question.architecture, OwnSystem) else calibration.Calibration
+        return calibration.calibrate(reporting([question], tell)[0], steps)
 
     return performed(work, "local", progress)
 

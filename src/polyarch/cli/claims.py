@@ -21,9 +21,10 @@ from polyarch.core.records import Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.compare import compare
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.questions import contestants
 from polyarch.experiment.record import Comparison
-from polyarch.experiment.request import BadUse, check_file
+from polyarch.experiment.request import check_file
 from polyarch.experiment.result import save, write_text
 from polyarch.experiment.sweep import Sweep
 from polyarch.laws.measured import cache_folder, keep, sources_behind

@@ -13,8 +13,9 @@ from rich.table import Table
 
 from polyarch.cli import options, output
 from polyarch.experiment import catalogue
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.forks import spread_over
-from polyarch.experiment.request import BadUse, check_file
+from polyarch.experiment.request import check_file
 from polyarch.experiment.request import workers as checked
 from polyarch.experiment.result import save
 from polyarch.laws.engine import Law, LawRecord, LawsRecord, check, select

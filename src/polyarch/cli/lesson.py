@@ -24,8 +24,8 @@ from polyarch.cli import output
 from polyarch.cli.app import performed
 from polyarch.cli.view import show_page
 from polyarch.experiment import catalogue
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.recording import load_recording
-from polyarch.experiment.request import BadUse
 from polyarch.report.view.page import write_recording
 
 COURSE = Path(str(files("polyarch"))) / "course"

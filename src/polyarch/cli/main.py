@@ -45,8 +45,9 @@ from polyarch.cli.lesson import lesson_, new_, solved
 from polyarch.cli.topics import question_of, topics
 from polyarch.cli.view import view_
 from polyarch.experiment import catalogue, request
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.questions import contestants
-from polyarch.experiment.request import BadUse, check_file
+from polyarch.experiment.request import check_file
 from polyarch.experiment.result import write_text
 from polyarch.report import wiring
 from polyarch.runtimes.base import SessionError

@@ -29,8 +29,9 @@ from rich.text import Text
 from polyarch.core import Architecture, Job, System
 from polyarch.core.messages import schema_of
 from polyarch.experiment import catalogue
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.request import BadUse, check_file, check_folder, unknown_option
+from polyarch.experiment.request import check_file, check_folder, unknown_option
 from polyarch.experiment.result import parts, save, write
 from polyarch.laws.engine import laws
 from polyarch.report.wiring import tree

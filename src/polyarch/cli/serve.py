@@ -9,8 +9,8 @@ from typing import Any
 
 from polyarch.core import Component, Dns, Framed, Http, System
 from polyarch.core.node import config_of
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.question import Question
-from polyarch.experiment.request import BadUse
 from polyarch.experiment.run import Trial
 
 

@@ -17,7 +17,8 @@ from rich.markup import escape
 
 from polyarch.cli import output
 from polyarch.cli.app import performed
-from polyarch.experiment.request import BadUse, check_readable
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.request import check_readable
 
 _COMMAND = re.compile(r"    polyarch ((?:run|scale|compare) .*--expect.*)")
 

@@ -13,8 +13,9 @@ from rich.markup import escape
 from polyarch import machines
 from polyarch.cli import output
 from polyarch.experiment import catalogue
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.record import Environment, environment
-from polyarch.experiment.request import BadUse, check_file, make
+from polyarch.experiment.request import check_file, make
 from polyarch.experiment.result import ResultRecord, save
 from polyarch.machines.topic import Found, Topic, Value
 from polyarch.report.document import Grid

@@ -470,7 +470,7 @@ class Wires(Pairs[Side]):
     # -- the ledger ---------------------------------------------------------------------------------------
 
     def exchanges(self) -> list[list[Any]]:
-        """The exchanges since the last call; ``own_systems/ledger.py`` converts them to records."""
+        """The exchanges since the last call; ``components/ledger.py`` converts them to records."""
         found = [exchange for exchange in self.ledger if exchange[0] != RELAYED]
         self.ledger.clear()
         return found

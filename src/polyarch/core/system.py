@@ -489,6 +489,11 @@ class Architecture(Parameterised, abc.ABC):
         """Why it cannot do a job with these parameters, although it offers the job; None if it can."""
         return None
 
+    def modelled(self, job: Any, profile: Any) -> tuple[Architecture, Any]:
+        """The architecture and the job that stand for these in a simulation.  Nodes simulate themselves; real
+        programs are replaced by a model, made from a ``Profile`` of their measured costs."""
+        return self, job
+
     @abc.abstractmethod
     def build(self, system: System) -> None:
         """Declare the roles, their nodes and wires, and the clients."""

@@ -19,7 +19,7 @@ from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from typing import Any, TypeVar
 
-from polyarch.experiment.request import BadUse
+from polyarch.experiment.errors import BadUse
 
 T = TypeVar("T")
 Tell = Callable[..., None]

@@ -21,7 +21,6 @@ import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
 
 import msgspec
 
@@ -30,19 +29,15 @@ from polyarch.core.placement import Placement
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.load import Load
 from polyarch.experiment.outcome import latency_of
-from polyarch.experiment.own_costs import learned_from, threads_watched
-from polyarch.experiment.profile import Checked, Profile
+from polyarch.experiment.profile import Checked, Learned, Profile
 from polyarch.experiment.question import Question
 from polyarch.experiment.record import environment
 from polyarch.experiment.run import Trial
 from polyarch.experiment.saturation import Effort, Saturated, saturated, throughput
 from polyarch.measure.fitting import least_squares
 from polyarch.measure.machine import BUSY, Elsewhere, processors
-from polyarch.own_systems.modelled import Learned, modelled
-from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.users import Requests
 from polyarch.runtimes.sim.agenda import no_collector
-from polyarch.runtimes.sim.calibrated import GUESS, CalibratedProcess, Costs, Machine
+from polyarch.runtimes.sim.calibrated import CalibratedProcess, Costs, Machine
 from polyarch.runtimes.sim.network import LOOPBACK
 
 LEARNED = (0.1, 0.3), (1 / 8, 1.0)
@@ -76,19 +71,49 @@ def check_quiet() -> None:
         )
 
 
-def calibrate(question: Question) -> Profile:
+class Calibration:
+    """The steps of a calibration that depend on the kind of system; here, for one made of nodes."""
+
+    most_clients = 256
+
+    def __init__(self, question: Question) -> None:
+        self.question = question
+        self.requests: tuple[Learned, ...] = ()
+        self.roles: dict[str, Costs] = {}
+        """What is known about the roles' costs before the fit."""
+
+    def prepare(self, trial: Trial) -> None:
+        """Called before the first load."""
+
+    def watching(self, trial: Trial) -> contextlib.AbstractContextManager[None]:
+        """The context in which the loads are measured."""
+        return contextlib.nullcontext()
+
+    def overhead(self, trial: Trial) -> dict[str, float]:
+        """Core seconds that helper programs have used so far, by name; they count as the clients'."""
+        return {}
+
+    def restarts(self, trial: Trial) -> dict[str, float]:
+        """Seconds that a restart takes, by role."""
+        return _restarts(trial)
+
+    def simulated(self) -> Question:
+        """The settings of the simulations whose costs are fitted."""
+        return self.question
+
+
+def calibrate(question: Question, kind: type[Calibration] = Calibration) -> Profile:
     """Measure a system live (the ``question`` is on ``local``), and determine its costs."""
-    elsewhere, own, job = Elsewhere(), question.architecture, question.job
-    requests: tuple[Learned, ...] = ()
-    roles: dict[str, Costs] = {}
+    elsewhere, steps = Elsewhere(), kind(question)
     with elsewhere.watch(), contextlib.closing(Trial(question)) as trial:
-        if isinstance(own, OwnSystem):
-            requests = learned_from(trial)
-        capacity = saturated(trial, Effort(seconds=1.0, most_clients=64 if requests else 256))
+        steps.prepare(trial)
+        capacity = saturated(trial, Effort(seconds=1.0, most_clients=steps.most_clients))
         learned, checked = _loads(capacity, *LEARNED), _loads(capacity, *CHECKED)
-        with threads_watched(trial, roles) if requests else contextlib.nullcontext():
-            rounds = [[_seen(trial, load) for load in (*learned, *checked)] for _ in range(ROUNDS)]
-        restarts = {} if requests else _restarts(trial)
+        with steps.watching(trial):
+            rounds = [
+                [_seen(trial, load, steps.overhead) for load in (*learned, *checked)] for _ in range(ROUNDS)
+            ]
+        restarts = steps.restarts(trial)
     live = list(map(_median, zip(*rounds)))
     flush, flush_work = asyncio.run(_flush_seconds())
     machine = Machine(
@@ -96,14 +121,10 @@ def calibrate(question: Question) -> Profile:
         latency=LOOPBACK,
         flush=flush,
         flush_work=flush_work,
-        roles=roles,
+        roles=steps.roles,
         restarts=restarts,
     )
-    simulated = question
-    if isinstance(own, OwnSystem) and isinstance(job, Requests):
-        roles["client"] = GUESS
-        architecture, requested = modelled(own, job, requests, own.values)
-        simulated = dataclasses.replace(question, architecture=architecture, job=requested)
+    simulated = steps.simulated()
     machine = learn(simulated, machine, learned, live[: len(learned)])
     again = list(zip(*rounds))[len(learned) :]
     return Profile(
@@ -112,7 +133,7 @@ def calibrate(question: Question) -> Profile:
         parameters={**question.architecture.values, **question.job.values},
         nodes=trial.nodes(),
         machine=machine,
-        requests=requests,
+        requests=steps.requests,
         checked=tuple(_compared(checked, again, _simulated(simulated, machine, checked))),
         other_programs_percent=elsewhere.percent,
         date=datetime.date.today().isoformat(),
@@ -194,7 +215,7 @@ def _compared(
             )
 
 
-def _seen(trial: Trial, load: Load) -> _Seen:
+def _seen(trial: Trial, load: Load, overhead: Callable[[Trial], dict[str, float]] = lambda _: {}) -> _Seen:
     """Put a system under load, and measure its roles' processor time."""
     roles = {name: role.name for role in trial.system.roles.values() for name in role.process_names()}
     kernel = getattr(trial.session, "kernel", None)
@@ -206,12 +227,7 @@ def _seen(trial: Trial, load: Load) -> _Seen:
     def look() -> tuple[dict[str, float], ...]:
         known = {name: p for name, p in processes.items() if isinstance(p, CalibratedProcess)}
         counts = [{name: getattr(p, what) for name, p in known.items()} for what in ("events", "wakes")]
-        spent = trial.perform(ask)
-        if kernel is None and isinstance(trial.question.architecture, OwnSystem):
-            # The proxies of its connections run beside the clients.
-            session: Any = trial.session
-            spent["forwarding"] = session.outside(session.wires.spent())
-        return spent, *counts
+        return trial.perform(ask) | overhead(trial), *counts
 
     def of_roles(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, float]:
         found: dict[str, float] = {}

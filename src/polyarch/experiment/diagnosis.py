@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from polyarch.components.ledger import Exchange
 from polyarch.core.control import Experimenter
 from polyarch.core.errors import Failure
 from polyarch.core.job import Done
@@ -36,7 +37,7 @@ from polyarch.experiment.result import ResultRecord
 from polyarch.experiment.run import FOUND, Trial, record_of
 from polyarch.own_systems.consequences import Answers, Work
 from polyarch.own_systems.costs import RequestCost, cost_of, service_of
-from polyarch.own_systems.records import Ended, Exchange
+from polyarch.own_systems.records import Ended
 from polyarch.own_systems.users import CONFIRMED, ONCE, refusal
 from polyarch.runtimes.base import SessionError
 

@@ -12,6 +12,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
+from polyarch.components.ledger import Exchange, told
 from polyarch.core import Done, Failure, Request, Response
 from polyarch.core.control import Experimenter
 from polyarch.core.wire import ANSWER as ANSWERED
@@ -23,8 +24,6 @@ from polyarch.experiment.record import RunRecord
 from polyarch.experiment.recorder import LIMIT, SAMPLE, Powers, Recorder, thinned
 from polyarch.experiment.recording import ANSWER, CALL, FAILURE, ONEWAY, Part, Run, Sent, Taken, assembled
 from polyarch.faults.spec import changes_of
-from polyarch.own_systems.ledger import told
-from polyarch.own_systems.records import Exchange
 from polyarch.runtimes.base import Session
 from polyarch.runtimes.sim.session import SimSession
 

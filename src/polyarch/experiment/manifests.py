@@ -21,7 +21,7 @@ import yaml
 
 from polyarch.core import Architecture, Http, Job
 from polyarch.core.node import config_of
-from polyarch.experiment.request import BadUse
+from polyarch.experiment.errors import BadUse
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.deployed import (
     DATABASE_USER,

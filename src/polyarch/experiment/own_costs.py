@@ -3,25 +3,31 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 import psutil
 
+from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
+from polyarch.experiment.calibration import Calibration
 from polyarch.experiment.load import Load
+from polyarch.experiment.profile import Learned, Span
+from polyarch.experiment.question import Question
 from polyarch.experiment.run import Trial
 from polyarch.own_systems.costs import RequestCost, Step, cost_of, service_of
-from polyarch.own_systems.modelled import Learned, Span, name_of
-from polyarch.own_systems.records import CLIENT, Exchange
+from polyarch.own_systems.modelled import name_of
+from polyarch.own_systems.records import CLIENT
+from polyarch.own_systems.system import OwnSystem, modelled
 from polyarch.own_systems.templates import Template
-from polyarch.own_systems.users import label, operation
+from polyarch.own_systems.users import Requests, label, operation
 from polyarch.runtimes.base import SessionError
-from polyarch.runtimes.sim.calibrated import Costs
+from polyarch.runtimes.sim.calibrated import GUESS, Costs
 
 _WARM_UP, _WRONG = 30.0, 2.0
 """Seconds for which a system may return only errors at first; the second value: if they show that it is
@@ -34,6 +40,31 @@ _BUSY = 0.25
 """A thread counts if it computes at least this fraction of the busiest one's time."""
 _ONE_AT_A_TIME = ("python", "ruby")
 """Programs whose threads do not compute in parallel."""
+
+
+class OwnCalibration(Calibration):
+    """The calibration of a user's own system, whose programs are replaced by a model."""
+
+    most_clients = 64
+
+    def prepare(self, trial: Trial) -> None:
+        self.requests = learned_from(trial)
+
+    def watching(self, trial: Trial) -> contextlib.AbstractContextManager[None]:
+        return threads_watched(trial, self.roles)
+
+    def overhead(self, trial: Trial) -> dict[str, float]:
+        session: Any = trial.session
+        return {"forwarding": session.outside(session.wires.spent())}
+
+    def restarts(self, trial: Trial) -> dict[str, float]:
+        return {}
+
+    def simulated(self) -> Question:
+        own, job = cast("OwnSystem", self.question.architecture), cast("Requests", self.question.job)
+        self.roles["client"] = GUESS
+        architecture, requested = modelled(own, job, self.requests, own.values)
+        return dataclasses.replace(self.question, architecture=architecture, job=requested)
 
 
 def warm_up(trial: Trial, seconds: float) -> None:

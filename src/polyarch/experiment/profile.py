@@ -12,11 +12,41 @@ from polyarch.core.system import System
 from polyarch.experiment.record import Environment, Prediction
 from polyarch.experiment.result import ResultRecord
 from polyarch.measure.machine import BUSY
-from polyarch.own_systems.modelled import Learned
 from polyarch.runtimes.sim.calibrated import Machine
 
 LIVE = 0.12
 """Median difference between two identical live runs: no prediction claims a smaller error."""
+
+
+class Span(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The work of a service for a request."""
+
+    service: str
+    work: float = 0.0
+    """Core seconds."""
+    wait: float = 0.0
+    """Seconds of waiting for anything other than computation and calls to other services."""
+    connects: bool = False
+    """Whether its caller opens a connection first, which costs a round trip."""
+    calls: tuple[tuple[Span, ...], ...] = ()
+    """Calls to other services: groups in sequence, the calls of a group in parallel."""
+
+    def parts(self) -> list[tuple[str, float, float]]:
+        """By service, including nested calls: core seconds, and seconds of waiting."""
+        found = {self.service: (self.work, self.wait)}
+        for name, work, wait in (part for group in self.calls for call in group for part in call.parts()):
+            before = found.get(name, (0.0, 0.0))
+            found[name] = before[0] + work, before[1] + wait
+        return [(name, *both) for name, both in found.items()]
+
+
+class Learned(Record, frozen=True, kw_only=True):
+    """A kind of request, as measured."""
+
+    request: str
+    weight: float
+    """Its frequency relative to the other kinds."""
+    span: Span
 
 
 class Checked(Record, frozen=True, kw_only=True):

@@ -18,9 +18,6 @@ from polyarch.experiment.load import USUAL, Load
 from polyarch.experiment.recording import Run
 from polyarch.experiment.steering import Steering
 from polyarch.faults.spec import BadFault, Fault, changes_of, doable, parse
-from polyarch.own_systems.modelled import modelled
-from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.users import Requests
 
 
 @dataclasses.dataclass
@@ -55,26 +52,21 @@ class Question:
     """Whether a comparison continues without it if it does not start."""
 
     def __post_init__(self) -> None:
-        """Replace the programs of a user's own system by its measured profile.  ``ValueError`` if the profile
-        belongs to another system."""
-        own, job, profile = self.architecture, self.job, self.options.get("profile")
-        if profile is not None and profile.requests and not isinstance(own, OwnSystem):
-            raise ValueError(f"--profile: this was measured for {profile.architecture}, not for {own.name}")
-        if self.runtime == "sim" and type(own) is OwnSystem and isinstance(job, Requests):
-            self.architecture, self.job = self._modelled(own, job, profile)
-
-    def _modelled(self, own: OwnSystem, job: Requests, profile: Any) -> tuple[Architecture, Job]:
-        if profile is None:
-            raise ValueError(
-                f"{own.name} can be simulated only after it was measured: polyarch calibrate {own.file}"
-            )
+        """In a simulation, replace real programs by their model.  ``ValueError`` if the profile belongs to
+        another system."""
+        real, profile = self.architecture, self.options.get("profile")
+        if profile is not None and profile.requests and profile.job != self.job.name:
+            raise ValueError(f"--profile: this was measured for {profile.architecture}, not for {real.name}")
+        if self.runtime == "sim":
+            self.architecture, self.job = real.modelled(self.job, profile)
+        if self.architecture is real:
+            return
         if self.faults or self.churn or self.trace:
             given = "--fault" if self.faults else "--churn" if self.churn else "--trace"
             raise ValueError(f"{given} goes with your own system itself: leave out --profile")
         if (there := self.placement).places:  # its users are in one place, as in live runs
             places = {**there.places, CLIENT: there.clients[:1]}
             self.options["placement"] = msgspec.structs.replace(there, places=places)
-        return modelled(own, job, profile.requests, profile.parameters)
 
     @property
     def called(self) -> str:

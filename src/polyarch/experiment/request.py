@@ -26,6 +26,7 @@ from polyarch.core import Architecture, Job, Random, System
 from polyarch.core.placement import ISOLATION, Placement
 from polyarch.core.system import MOST_NODES, field_of
 from polyarch.experiment import catalogue
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.profile import Profile, read
 from polyarch.experiment.question import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.experiment.random_faults import RANDOM_FAULTS
@@ -60,36 +61,6 @@ OPTIONS = (
 
 
 # -- errors --------------------------------------------------------------------------------------------
-
-
-class BadUse(ValueError):
-    """A usage error; one line says what was wrong and what to write instead."""
-
-    def __init__(self, line: str) -> None:
-        super().__init__(line)
-        self.line = line
-        """As on the command line: ``--per-process takes an integer of at least 1, not 0``."""
-
-    def __str__(self) -> str:
-        """The same with Python's keywords: ``per_process takes …``"""
-        return _OPTION.sub(_keyword, self.line)
-
-    def __repr__(self) -> str:
-        return f"BadUse({str(self)!r})"
-
-    def _render_traceback_(self) -> list[str]:
-        """Called by IPython: show one line, because a traceback into Polyarch would not help."""
-        return [f"ValueError: {self}"]
-
-
-_OPTION = re.compile(r"--([a-z0-9][a-z0-9-]*)(?: (sim|local|converged|[A-Z]+|[0-9][0-9.,]*)\b)?")
-"""An option, and its value if the sentence contains one."""
-
-
-def _keyword(option: re.Match[str]) -> str:
-    name, value = option[1].replace("-", "_"), option[2]
-    name = "faults" if name == "fault" else name
-    return name if value is None else f"{name}={repr(value) if value.islower() else value}"
 
 
 @contextlib.contextmanager

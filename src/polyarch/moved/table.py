@@ -16,4 +16,11 @@ runtimes.base:Enough -> runtimes.loading
 runtimes.base:only_loading -> runtimes.loading
 runtimes.base:runs_are_asked_for -> runtimes.loading
 runtimes.base:load_file -> runtimes.loading
+experiment.request:BadUse -> experiment.errors
+own_systems.ledger -> components.ledger
+own_systems.records:Exchange -> components.ledger
+own_systems.modelled:Span -> experiment.profile
+own_systems.modelled:Learned -> experiment.profile
+own_systems.modelled:Modelled -> own_systems.system
+own_systems.modelled:modelled -> own_systems.system
 """

@@ -13,8 +13,9 @@ import statistics
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 
+from polyarch.components.ledger import Exchange
 from polyarch.core.records import Record
-from polyarch.own_systems.records import CLIENT, Exchange
+from polyarch.own_systems.records import CLIENT
 
 __all__ = ["Call", "RequestCost", "Step", "cost_of", "service_of"]
 

@@ -16,10 +16,10 @@ import msgspec
 import psutil
 
 from polyarch.components.base import ComponentError
+from polyarch.components.ledger import Exchange, told
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.laboratory import DESCRIPTION, DOOR, PUBLIC, receive, send
-from polyarch.own_systems.ledger import told
-from polyarch.own_systems.records import Ended, Exchange, Rule, Started, Usage
+from polyarch.own_systems.records import Ended, Rule, Started, Usage
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import parents
 

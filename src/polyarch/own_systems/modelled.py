@@ -4,50 +4,17 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping, Sequence
 from typing import Any
 
-from polyarch.core import Architecture, Job, Node, System, parameter, rpc
-from polyarch.core.records import Record
-from polyarch.own_systems.system import OwnSystem
+from polyarch.core import Node, parameter, rpc
+from polyarch.experiment.profile import Span
 from polyarch.own_systems.templates import Template
 from polyarch.own_systems.users import Answer, Asking, Requests, label
 
-__all__ = ["Learned", "Modelled", "Span", "modelled"]
+__all__ = ["ModelledRequests", "ModelledService", "ModelledUser", "name_of"]
 
 _PATIENCE = 10.0
 """The users' timeout in seconds, as in live runs."""
-
-
-class Span(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """The work of a service for a request."""
-
-    service: str
-    work: float = 0.0
-    """Core seconds."""
-    wait: float = 0.0
-    """Seconds of waiting for anything other than computation and calls to other services."""
-    connects: bool = False
-    """Whether its caller opens a connection first, which costs a round trip."""
-    calls: tuple[tuple[Span, ...], ...] = ()
-    """Calls to other services: groups in sequence, the calls of a group in parallel."""
-
-    def parts(self) -> list[tuple[str, float, float]]:
-        """By service, including nested calls: core seconds, and seconds of waiting."""
-        found = {self.service: (self.work, self.wait)}
-        for name, work, wait in (part for group in self.calls for call in group for part in call.parts()):
-            before = found.get(name, (0.0, 0.0))
-            found[name] = before[0] + work, before[1] + wait
-        return [(name, *both) for name, both in found.items()]
-
-
-class Learned(Record, frozen=True, kw_only=True):
-    """A kind of request, as measured."""
-
-    request: str
-    weight: float
-    """Its frequency relative to the other kinds."""
-    span: Span
 
 
 class ServiceCaller(Node):
@@ -117,48 +84,6 @@ class ModelledRequests(Requests):
         return None
 
 
-class Modelled(OwnSystem):
-    """Your own system, as measured."""
-
-    def __init__(self, own: OwnSystem, learned: Sequence[Learned]) -> None:
-        super().__init__(**own.values)
-        self.learned = learned
-
-    def build(self, system: System) -> None:
-        processes = {s.name: s.replicas for s in self.description.services if not s.completes}
-        for name, count in processes.items():
-            system.role(name, ModelledService(processes=processes), count=count)
-        spans = {one.request: one.span for one in self.learned}
-        system.clients(ModelledUser(processes=processes, spans=spans))
-
-
 def name_of(template: Template) -> str:
     """The name of a kind of request in a profile, on one line."""
     return " ".join(label(template).split())
-
-
-def modelled(
-    own: OwnSystem, job: Requests, learned: Sequence[Learned], parameters: Mapping[str, Any]
-) -> tuple[Architecture, Job]:
-    """The simulated system and its users.  ``parameters``: those of the measurement.  ``ValueError`` names
-    what was not measured."""
-    if not learned:
-        raise ValueError(f"--profile: that is no profile of {own.name}: polyarch calibrate {own.file}")
-    if own.setup != parameters.get("setup"):
-        raise ValueError(f"--profile knows the setup {parameters.get('setup')}, not {own.setup}")
-    known, wanted = {one.request: one for one in learned}, list(learned)
-    if job.ask:
-        asked = {name_of(template): template.weight for template in job.templates}
-        if unknown := next((name for name in asked if name not in known), None):
-            raise ValueError(
-                f"--profile: {unknown!r} was not measured: polyarch calibrate {own.file} --ask {unknown!r}"
-            )
-        wanted = [
-            Learned(request=name, weight=weight, span=known[name].span) for name, weight in asked.items()
-        ]
-    there = {service.name for service in own.description.services}
-    for name, *_ in (part for one in wanted for part in one.span.parts()):
-        if name not in there:
-            raise ValueError(f"--profile: {own.name} has no service {name}, which was measured")
-    ask = "\n".join(f"{one.weight:g} {one.request}" for one in wanted)
-    return Modelled(own, wanted), ModelledRequests(file=job.file, ask=ask)

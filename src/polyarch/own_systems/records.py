@@ -5,39 +5,10 @@ from __future__ import annotations
 from polyarch.components.wires import Rule
 from polyarch.core.records import Record
 
-__all__ = ["CLIENT", "Ended", "Exchange", "Rule", "Started", "State", "Usage"]
+__all__ = ["CLIENT", "Ended", "Rule", "Started", "State", "Usage"]
 
 CLIENT = "client"
 """The process name of the users' clients."""
-
-
-class Exchange(Record, frozen=True, array_like=True):
-    """A round trip: a client's request, and the server's answer."""
-
-    source: str
-    """The process that sends the request, or ``client``."""
-    target: str
-    """The process that answers."""
-    port: int
-    what: str
-    """``GET /users/7``, the first words of an SQL statement, or empty."""
-    start: float
-    """In seconds of the monotonic clock, like ``end``."""
-    end: float
-    """The time of the latest byte of the answer; 0: there is none yet."""
-    sent: int
-    """Bytes."""
-    received: int
-    status: int
-    """The HTTP status; 0: another protocol, or no answer."""
-    trace: str
-    """Part of the ``traceparent`` header, like ``parent``."""
-    parent: str
-    connection: int
-    """Its number."""
-    protocol: str = ""
-    """A protocol that multiplexes requests on a connection (``HTTP/2``) or is encrypted (``TLS``), so that
-    round trips do not correspond to requests.  Otherwise empty."""
 
 
 class Started(Record, frozen=True, kw_only=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import signal
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, get_args
 from weakref import WeakKeyDictionary
@@ -14,10 +14,12 @@ import psutil
 
 from polyarch.blocks.traffic.pay_per_use import METRICS
 from polyarch.components.base import Component as LiveComponent
-from polyarch.core import Architecture, Env, Http, Node, System, Verdict, parameter
+from polyarch.core import Architecture, Env, Http, Job, Node, System, Verdict, parameter
 from polyarch.core.messages import schema_of
 from polyarch.core.system import Component
+from polyarch.experiment.profile import Learned, Profile
 from polyarch.own_systems.description import Description, Service, front_of
+from polyarch.own_systems.modelled import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.reading import is_system_file
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
 from polyarch.own_systems.users import Requests, User, described
@@ -77,6 +79,58 @@ class OwnSystem(Architecture):
 
     async def observe(self, x: Any) -> tuple[dict[str, Any], list[Verdict]]:
         return await x.control.figures(), []
+
+    def modelled(self, job: Job, profile: Profile | None) -> tuple[Architecture, Job]:
+        if profile is None:
+            raise ValueError(
+                f"{self.name} can be simulated only after it was measured: polyarch calibrate {self.file}"
+            )
+        return modelled(self, cast("Requests", job), profile.requests, profile.parameters)
+
+
+class Modelled(OwnSystem):
+    """Your own system, as measured."""
+
+    def __init__(self, own: OwnSystem, learned: Sequence[Learned]) -> None:
+        super().__init__(**own.values)
+        self.learned = learned
+
+    def modelled(self, job: Job, profile: Profile | None) -> tuple[Architecture, Job]:
+        return self, job
+
+    def build(self, system: System) -> None:
+        processes = {s.name: s.replicas for s in self.description.services if not s.completes}
+        for name, count in processes.items():
+            system.role(name, ModelledService(processes=processes), count=count)
+        spans = {one.request: one.span for one in self.learned}
+        system.clients(ModelledUser(processes=processes, spans=spans))
+
+
+def modelled(
+    own: OwnSystem, job: Requests, learned: Sequence[Learned], parameters: Mapping[str, Any]
+) -> tuple[Architecture, Job]:
+    """The simulated system and its users.  ``parameters``: those of the measurement.  ``ValueError`` names
+    what was not measured."""
+    if not learned:
+        raise ValueError(f"--profile: that is no profile of {own.name}: polyarch calibrate {own.file}")
+    if own.setup != parameters.get("setup"):
+        raise ValueError(f"--profile knows the setup {parameters.get('setup')}, not {own.setup}")
+    known, wanted = {one.request: one for one in learned}, list(learned)
+    if job.ask:
+        asked = {name_of(template): template.weight for template in job.templates}
+        if unknown := next((name for name in asked if name not in known), None):
+            raise ValueError(
+                f"--profile: {unknown!r} was not measured: polyarch calibrate {own.file} --ask {unknown!r}"
+            )
+        wanted = [
+            Learned(request=name, weight=weight, span=known[name].span) for name, weight in asked.items()
+        ]
+    there = {service.name for service in own.description.services}
+    for name, *_ in (part for one in wanted for part in one.span.parts()):
+        if name not in there:
+            raise ValueError(f"--profile: {own.name} has no service {name}, which was measured")
+    ask = "\n".join(f"{one.weight:g} {one.request}" for one in wanted)
+    return Modelled(own, wanted), ModelledRequests(file=job.file, ask=ask)
 
 
 def is_system(name: str) -> bool:

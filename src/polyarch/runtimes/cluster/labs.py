@@ -17,9 +17,10 @@ from typing import Any, TypeVar
 import msgspec
 
 from polyarch.components.base import ComponentError
+from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.lab import Lab
-from polyarch.own_systems.records import Ended, Exchange, Rule, Started, State, Usage
+from polyarch.own_systems.records import Ended, Rule, Started, State, Usage
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import fingerprints
 from polyarch.runtimes.cluster.machines import RemoteMachine, Station

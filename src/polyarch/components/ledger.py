@@ -7,9 +7,9 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from polyarch.own_systems.records import Exchange
+from polyarch.core.records import Record
 
-__all__ = ["told"]
+__all__ = ["Exchange", "told"]
 
 _HTTP = re.compile(rb"([A-Z]{3,7}) (\S+) HTTP/1")
 _TRACE = re.compile(rb"\r\ntraceparent: *[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})", re.IGNORECASE)
@@ -23,6 +23,35 @@ _LOGS_IN = (b"\x04\xd2\x16\x2f", b"\0\3\0\0")
 _PASSWORD = re.compile(rb"p\0\0..[ -~\0]", re.DOTALL)
 _SECRETS = (b"AUTH", b"PASS", b"LOGIN")
 _SHARED = {b"PRI * HTTP/2": "HTTP/2", b"AMQP": "AMQP", b"\x16\x03": "TLS"}
+
+
+class Exchange(Record, frozen=True, array_like=True):
+    """A round trip: a client's request, and the server's answer."""
+
+    source: str
+    """The process that sends the request, or ``client``."""
+    target: str
+    """The process that answers."""
+    port: int
+    what: str
+    """``GET /users/7``, the first words of an SQL statement, or empty."""
+    start: float
+    """In seconds of the monotonic clock, like ``end``."""
+    end: float
+    """The time of the latest byte of the answer; 0: there is none yet."""
+    sent: int
+    """Bytes."""
+    received: int
+    status: int
+    """The HTTP status; 0: another protocol, or no answer."""
+    trace: str
+    """Part of the ``traceparent`` header, like ``parent``."""
+    parent: str
+    connection: int
+    """Its number."""
+    protocol: str = ""
+    """A protocol that multiplexes requests on a connection (``HTTP/2``) or is encrypted (``TLS``), so that
+    round trips do not correspond to requests.  Otherwise empty."""
 
 
 def told(exchange: Sequence[Any]) -> Exchange:
