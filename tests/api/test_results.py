@@ -12,8 +12,8 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.record import Latency, RunRecord
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import Latency, RunRecord
 
 
 @pytest.fixture(scope="module")

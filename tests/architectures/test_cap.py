@@ -13,7 +13,7 @@ from polyarch.core import Done, Random
 from polyarch.core.system import Architecture, System
 from polyarch.experiment.compare import compare
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.record import RunRecord
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.sides import Sides, sides_of
 from polyarch.faults.spec import Fault, over, parse

@@ -12,7 +12,7 @@ from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.blocks.stores.distributed_tables import DistributedTables
 from polyarch.core import Job
 from polyarch.experiment.performance import perform
-from polyarch.experiment.record import RunRecord
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.bank import BankJob

@@ -14,7 +14,7 @@ from polyarch.architectures.peer_to_peer.rumour_mongering import RumourMongering
 from polyarch.blocks.overlays.broadcast import BroadcastMember, News
 from polyarch.core import Architecture, Verdict
 from polyarch.core.control import Experimenter
-from polyarch.experiment.record import RunRecord
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.jobs.aggregate import Aggregate
 from polyarch.jobs.broadcast import Broadcast

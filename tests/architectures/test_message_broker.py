@@ -9,7 +9,7 @@ import pytest
 
 from polyarch.architectures.messaging.message_broker import MessageBroker
 from polyarch.experiment.performance import perform
-from polyarch.experiment.record import RunRecord
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.faults.spec import BadFault

@@ -6,7 +6,7 @@ from polyarch.architectures.agreement.sagas import Sagas
 from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture
 from polyarch.experiment.performance import perform
-from polyarch.experiment.record import RunRecord
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.bank import CONSERVED, BankJob

@@ -28,7 +28,7 @@ from polyarch.core import (
 from polyarch.core.control import Experimenter
 from polyarch.core.http import failure_of
 from polyarch.experiment.performance import perform
-from polyarch.experiment.record import RunRecord
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
 from polyarch.jobs.session import NOTHING_LOST, SessionJob, SessionLost

@@ -14,9 +14,9 @@ from polyarch.experiment import calibration, catalogue, request
 from polyarch.experiment.calibration import fitted
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.load import Load
-from polyarch.experiment.profile import Checked, Profile
-from polyarch.experiment.record import environment
 from polyarch.experiment.request import Conditions
+from polyarch.experiment.results.profile import Checked, Profile
+from polyarch.experiment.results.run import environment
 from polyarch.measure.fitting import least_squares
 from polyarch.runtimes.sim.calibrated import Costs, Machine
 

@@ -18,7 +18,7 @@ from polyarch.experiment.compare import compare
 from polyarch.experiment.load import Load
 from polyarch.experiment.outage import Outage
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.record import BlastRadius, Comparison
+from polyarch.experiment.results.run import BlastRadius, Comparison
 from polyarch.experiment.run import Question, Trial
 from polyarch.jobs.broadcast import Broadcast
 from polyarch.jobs.kv import Kv

@@ -21,7 +21,7 @@ import yaml
 import polyarch as pa
 from polyarch.experiment import catalogue, request
 from polyarch.experiment.manifests import Manifests, Target
-from polyarch.experiment.record import BlastRadius, Comparison, RunRecord
+from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
 
 STORE = Path(__file__).parent.parent.parent / "examples" / "store.py"
 

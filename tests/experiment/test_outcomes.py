@@ -9,7 +9,7 @@ from polyarch.core import Done, Refused, rpc
 from polyarch.core.system import NO_EXCEPTION, Verdict
 from polyarch.experiment.explore import check
 from polyarch.experiment.outcome import outage_of
-from polyarch.experiment.record import Operations, exit_code, worst
+from polyarch.experiment.results.run import Operations, exit_code, worst
 from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting
 

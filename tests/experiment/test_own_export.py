@@ -11,7 +11,7 @@ import yaml
 
 import polyarch as pa
 from polyarch.experiment.diagnosis import Diagnosis, Part
-from polyarch.experiment.record import BlastRadius
+from polyarch.experiment.results.run import BlastRadius
 
 COMPOSE = """
 services:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.experiment.files import write_file
+from polyarch.experiment.results.files import write_file
 
 
 def test_what_was_there_stays_until_the_new_text_is_complete(

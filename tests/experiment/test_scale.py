@@ -15,11 +15,11 @@ from polyarch.architectures.data.sharded import Sharded
 from polyarch.architectures.peer_to_peer.chord import ChordRing
 from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.core import Architecture, System, parameter, rpc
-from polyarch.experiment.record import Spread
+from polyarch.experiment.results.run import Spread
+from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.experiment.run import Question, Trial, run
 from polyarch.experiment.saturation import Effort, closed_loop, saturated
 from polyarch.experiment.scale import Scale, ScalePoint, fitted, scale, size_parameter
-from polyarch.experiment.utilisation import FULL, fullest
 from polyarch.jobs.compute import ComputeJob
 from polyarch.jobs.shop import ShopJob
 from polyarch.measure.scalability import usl

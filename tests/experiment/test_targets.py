@@ -8,8 +8,8 @@ import pytest
 
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.architectures.peer_to_peer.chord import ChordRing
-from polyarch.experiment.record import Cost, Environment, Latency, Operations, RunRecord, Verdict
-from polyarch.experiment.targets import Judged, judge, parse
+from polyarch.experiment.results.run import Cost, Environment, Latency, Operations, RunRecord, Verdict
+from polyarch.experiment.results.targets import Judged, judge, parse
 from polyarch.jobs.kv import Kv
 from polyarch.jobs.lookup import Lookup
 from polyarch.report.verdict import run_answer, targets

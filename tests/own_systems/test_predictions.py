@@ -13,9 +13,9 @@ from polyarch.core.placement import Place, one_way
 from polyarch.experiment import calibration, own_costs, request
 from polyarch.experiment.load import Load
 from polyarch.experiment.own_costs import _span
-from polyarch.experiment.profile import Checked, Learned, Profile, Span
-from polyarch.experiment.record import environment
 from polyarch.experiment.request import Conditions
+from polyarch.experiment.results.profile import Checked, Learned, Profile, Span
+from polyarch.experiment.results.run import environment
 from polyarch.own_systems.costs import RequestCost, Step
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine
 

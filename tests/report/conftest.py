@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from polyarch.experiment.record import (
+from polyarch.experiment.results.run import (
     BlastRadius,
     Comparison,
     Cost,

@@ -9,7 +9,7 @@ import pytest
 
 from polyarch.core import Measure
 from polyarch.experiment.questions import axis_of
-from polyarch.experiment.record import BlastRadius, Comparison, Cost, Operations, Spread, Verdict
+from polyarch.experiment.results.run import BlastRadius, Comparison, Cost, Operations, Spread, Verdict
 from polyarch.experiment.sweep import Sweep, SweepPoint
 from polyarch.report.effects import Balance, balance, distinct, effects, in_case, in_short
 from polyarch.report.sweep import complete, labels_of

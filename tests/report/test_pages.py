@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from polyarch.experiment.record import Comparison, Measure, loads
+from polyarch.experiment.results.run import Comparison, Measure, loads
 from polyarch.report import display  # noqa: F401  (so that records can be reported)
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.comparison import pictures

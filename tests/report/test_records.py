@@ -9,9 +9,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from polyarch.experiment import catalogue, record
-from polyarch.experiment.record import BadRecord, Comparison, Cost, Operations, RunRecord, Spread
-from polyarch.experiment.result import dumps, save
+from polyarch.experiment import catalogue
+from polyarch.experiment.results import run as record
+from polyarch.experiment.results.base import dumps, save
+from polyarch.experiment.results.run import BadRecord, Comparison, Cost, Operations, RunRecord, Spread
 
 from .conftest import make_card, make_run
 

@@ -7,7 +7,7 @@ import io
 import msgspec
 from rich.console import Console
 
-from polyarch.experiment.record import Churned, Comparison, Measure, Verdict
+from polyarch.experiment.results.run import Churned, Comparison, Measure, Verdict
 from polyarch.report.comparison import comparison_document, run_document
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import SATURATION, best, number

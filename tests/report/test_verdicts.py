@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from polyarch.experiment.record import (
+from polyarch.experiment.results.run import (
     BlastRadius,
     Comparison,
     Cost,

@@ -20,7 +20,7 @@ from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import diagnosed, held_against, in_words, judged, scaled
 from polyarch.core.job import Done, Job
 from polyarch.core.system import Architecture
-from polyarch.experiment import calibration, explore, request, targets
+from polyarch.experiment import calibration, explore, request
 from polyarch.experiment.compare import compare as _compare
 from polyarch.experiment.diagnosis import Costs, Diagnosis, diagnose
 from polyarch.experiment.errors import BadUse
@@ -30,13 +30,14 @@ from polyarch.experiment.forks import spread_over
 from polyarch.experiment.own_costs import OwnCalibration
 from polyarch.experiment.placing import Placed
 from polyarch.experiment.placing import place as _place
-from polyarch.experiment.profile import Profile
 from polyarch.experiment.question import Question
 from polyarch.experiment.questions import ComparisonRequest, contestants, scaling
 from polyarch.experiment.questions import vary as _vary
-from polyarch.experiment.record import Comparison, RunRecord
 from polyarch.experiment.recording import Recording, command_line
 from polyarch.experiment.request import Conditions, one_line
+from polyarch.experiment.results import targets
+from polyarch.experiment.results.profile import Profile
+from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.experiment.run import run as _run
 from polyarch.experiment.saturation import Effort
 from polyarch.experiment.scale import Scale

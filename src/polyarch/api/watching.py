@@ -14,9 +14,9 @@ import msgspec
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load import USUAL
 from polyarch.experiment.question import Question
-from polyarch.experiment.record import Comparison
 from polyarch.experiment.recording import Recording, Run, command_line
 from polyarch.experiment.request import Conditions
+from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.steering import LONGEST
 from polyarch.own_systems.system import OwnSystem
 

@@ -8,10 +8,10 @@ from typing import TypeVar
 import msgspec
 
 from polyarch.core.records import Record
-from polyarch.experiment import targets
 from polyarch.experiment.diagnosis import Diagnosis
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.record import Comparison, RunRecord
+from polyarch.experiment.results import targets
+from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.experiment.scale import Scale, ScalePoint
 from polyarch.report.diagnosis import diagnosis_sentences
 from polyarch.report.scale import scale_sentence

@@ -23,9 +23,9 @@ from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.compare import compare
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.questions import contestants
-from polyarch.experiment.record import Comparison
 from polyarch.experiment.request import check_file
-from polyarch.experiment.result import save, write_text
+from polyarch.experiment.results.base import save, write_text
+from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.sweep import Sweep
 from polyarch.laws.measured import cache_folder, keep, sources_behind
 from polyarch.report.claims import CLAIMS, Claim, OnMachine

@@ -17,7 +17,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.forks import spread_over
 from polyarch.experiment.request import check_file
 from polyarch.experiment.request import workers as checked
-from polyarch.experiment.result import save
+from polyarch.experiment.results.base import save
 from polyarch.laws.engine import Law, LawRecord, LawsRecord, check, select
 from polyarch.laws.measured import Measured, code_behind
 from polyarch.report.document import Cell, Document, Grid, Row

@@ -48,7 +48,7 @@ from polyarch.experiment import catalogue, request
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.questions import contestants
 from polyarch.experiment.request import check_file
-from polyarch.experiment.result import write_text
+from polyarch.experiment.results.base import write_text
 from polyarch.report import wiring
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import Watched

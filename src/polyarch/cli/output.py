@@ -32,7 +32,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.request import check_file, check_folder, unknown_option
-from polyarch.experiment.result import parts, save, write
+from polyarch.experiment.results.base import parts, save, write
 from polyarch.laws.engine import laws
 from polyarch.report.wiring import tree
 

@@ -11,7 +11,7 @@ import pytest
 from polyarch.core import Architecture, Job
 from polyarch.experiment.explore import CheckRecord, check, command, load
 from polyarch.experiment.random_faults import RANDOM_FAULTS
-from polyarch.experiment.record import never
+from polyarch.experiment.results.run import never
 from polyarch.experiment.schedule import Setting
 from polyarch.report.story import diagram, tell
 

@@ -29,9 +29,9 @@ from polyarch.core.placement import Placement
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.load import Load
 from polyarch.experiment.outcome import latency_of
-from polyarch.experiment.profile import Checked, Learned, Profile
 from polyarch.experiment.question import Question
-from polyarch.experiment.record import environment
+from polyarch.experiment.results.profile import Checked, Learned, Profile
+from polyarch.experiment.results.run import environment
 from polyarch.experiment.run import Trial
 from polyarch.experiment.saturation import Effort, Saturated, saturated, throughput
 from polyarch.measure.fitting import least_squares

@@ -32,8 +32,8 @@ from polyarch.experiment.outcome import latency_of, never_done
 from polyarch.experiment.own_costs import warm_up
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.question import Question
-from polyarch.experiment.record import BlastRadius, Consequences, RunRecord
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord
 from polyarch.experiment.run import FOUND, Trial, record_of
 from polyarch.own_systems.consequences import Answers, Work
 from polyarch.own_systems.costs import RequestCost, cost_of, service_of

@@ -21,14 +21,14 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
-from polyarch.experiment.files import write_file
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.performance import Result, Violation, perform
-from polyarch.experiment.record import Operations, by_kind, never
 from polyarch.experiment.recorder import Recorder
 from polyarch.experiment.recording import Run, Violated, assembled
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.run import Operations, by_kind, never
 from polyarch.experiment.schedule import Schedule, Setting, draw, typed
 from polyarch.experiment.shrink import ShrinkingStopped, shrink
 from polyarch.runtimes.loading import ImportPath

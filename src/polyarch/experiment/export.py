@@ -12,12 +12,12 @@ from polyarch.core import Architecture, Dns, System
 from polyarch.experiment import request
 from polyarch.experiment.diagnosis import Diagnosis
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.files import write_file
 from polyarch.experiment.manifests import Manifests, Target, asked_for
 from polyarch.experiment.own_manifests import OwnManifests
 from polyarch.experiment.question import Question
-from polyarch.experiment.record import BlastRadius, Comparison, Environment, RunRecord, environment, load
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
 from polyarch.own_systems.merged import overrides_of
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.local.deployed import GATEWAY, PORTS

@@ -24,7 +24,7 @@ import msgspec
 from polyarch.core import Done, Failure, Job, Node, Operation, Record, Task, Visit, rpc
 from polyarch.core.messages import schema_of
 from polyarch.core.wire import BASE
-from polyarch.experiment.utilisation import Utilisation
+from polyarch.experiment.results.utilisation import Utilisation
 from polyarch.measure.histogram import Histogram
 from polyarch.runtimes.loading import ImportPath
 

@@ -12,7 +12,7 @@ from polyarch.core.control import Control, Experimenter
 from polyarch.core.job import Done
 from polyarch.experiment.load import Load, LoadClient, LoadResult
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.record import BlastRadius
+from polyarch.experiment.results.run import BlastRadius
 from polyarch.experiment.run import Trial
 
 _STARTS = 40.0

@@ -17,8 +17,8 @@ from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
 from polyarch.experiment.calibration import Calibration
 from polyarch.experiment.load import Load
-from polyarch.experiment.profile import Learned, Span
 from polyarch.experiment.question import Question
+from polyarch.experiment.results.profile import Learned, Span
 from polyarch.experiment.run import Trial
 from polyarch.own_systems.costs import RequestCost, Step, cost_of, service_of
 from polyarch.own_systems.modelled import name_of

@@ -20,8 +20,8 @@ from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.question import Question, load_of
-from polyarch.experiment.record import Environment, environment
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import Environment, environment
 from polyarch.experiment.run import Trial
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import Network, Regional

@@ -16,8 +16,8 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.core import Done, Failure, Record, Request, Response, Verdict
-from polyarch.experiment.files import write_file
-from polyarch.experiment.record import Comparison
+from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.run import Comparison
 
 CALL, ANSWER, FAILURE, ONEWAY = range(4)
 """Kinds of messages."""

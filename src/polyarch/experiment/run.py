@@ -25,10 +25,10 @@ from polyarch.experiment.interrupts import InEvent, Interrupted, between_events,
 from polyarch.experiment.live_recorder import LiveRecorder, recorder_of, recording_of
 from polyarch.experiment.load import Load, LoadClient, LoadResult, advance
 from polyarch.experiment.question import Question, churn_of, faults_of, load_of, promised_by
-from polyarch.experiment.record import RunRecord, by_kind, environment, operations_of
 from polyarch.experiment.recorder import Recorder
+from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
+from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.sides import sides_of
-from polyarch.experiment.utilisation import averaged, watched
 from polyarch.faults.spec import Fault, inject, lasts, together
 from polyarch.measure.histogram import Histogram
 from polyarch.measure.machine import Elsewhere
@@ -41,7 +41,7 @@ from polyarch.runtimes.sim.restarts import restart_seconds
 from polyarch.runtimes.sim.session import clients_of
 
 if TYPE_CHECKING:
-    from polyarch.experiment.profile import Profile
+    from polyarch.experiment.results.profile import Profile
 
 T = TypeVar("T")
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 import dataclasses
 
 from polyarch.experiment.load import Load, LoadResult
+from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.experiment.run import Trial
-from polyarch.experiment.utilisation import FULL, fullest
 from polyarch.runtimes.base import SessionError
 
 _FEWEST = 4

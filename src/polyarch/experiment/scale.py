@@ -27,7 +27,8 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load import LoadResult
 from polyarch.experiment.outcome import cost_of, latency_of, outcomes_of
 from polyarch.experiment.question import Question
-from polyarch.experiment.record import (
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import (
     Cost,
     Environment,
     Latency,
@@ -37,11 +38,10 @@ from polyarch.experiment.record import (
     environment,
     placement,
 )
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.targets import Judged, decided
+from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
 from polyarch.experiment.run import Trial
 from polyarch.experiment.saturation import Effort, Saturated, closed_loop, saturated, throughput
-from polyarch.experiment.targets import Judged, decided
-from polyarch.experiment.utilisation import FULL, Utilisation, averaged, fullest
 from polyarch.measure.scalability import Usl, bottleneck, fit
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector

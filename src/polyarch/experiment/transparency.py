@@ -27,9 +27,9 @@ from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.question import Question, load_of
 from polyarch.experiment.questions import ComparisonRequest
-from polyarch.experiment.record import Environment, RunRecord, environment
 from polyarch.experiment.request import Chosen
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import Environment, RunRecord, environment
 from polyarch.experiment.run import Trial, record_of
 from polyarch.experiment.scale import size_parameter
 from polyarch.runtimes.base import SessionError

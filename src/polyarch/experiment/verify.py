@@ -17,7 +17,7 @@ from polyarch.checkers.histories import MODELS as MODELS  # re-exported, because
 from polyarch.checkers.histories import read_history
 from polyarch.checkers.linearizability import Outcome, check, explain
 from polyarch.core.text import encoding_of
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
 
 
 class Verified(ResultRecord):

@@ -23,4 +23,10 @@ own_systems.modelled:Span -> experiment.profile
 own_systems.modelled:Learned -> experiment.profile
 own_systems.modelled:Modelled -> own_systems.system
 own_systems.modelled:modelled -> own_systems.system
+experiment.result -> experiment.results.base
+experiment.record -> experiment.results.run
+experiment.targets -> experiment.results.targets
+experiment.utilisation -> experiment.results.utilisation
+experiment.profile -> experiment.results.profile
+experiment.files -> experiment.results.files
 """

@@ -7,7 +7,7 @@ import functools
 from typing import Any
 
 from polyarch.core import Node, parameter, rpc
-from polyarch.experiment.profile import Span
+from polyarch.experiment.results.profile import Span
 from polyarch.own_systems.templates import Template
 from polyarch.own_systems.users import Answer, Asking, Requests, label
 

@@ -17,7 +17,7 @@ from polyarch.components.base import Component as LiveComponent
 from polyarch.core import Architecture, Env, Http, Job, Node, System, Verdict, parameter
 from polyarch.core.messages import schema_of
 from polyarch.core.system import Component
-from polyarch.experiment.profile import Learned, Profile
+from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.own_systems.description import Description, Service, front_of
 from polyarch.own_systems.modelled import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.reading import is_system_file

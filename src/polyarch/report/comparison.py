@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 
 from polyarch.core.job import Measure
-from polyarch.experiment.record import BlastRadius, Comparison, RunRecord
+from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import (

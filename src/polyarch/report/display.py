@@ -18,10 +18,10 @@ from polyarch.experiment.diagnosis import Costs, Diagnosis
 from polyarch.experiment.explore import CheckRecord, Example, Replay, command, load, recorded, remake
 from polyarch.experiment.export import Exported
 from polyarch.experiment.placing import Placed
-from polyarch.experiment.profile import Profile
-from polyarch.experiment.record import Comparison, RunRecord, never
 from polyarch.experiment.recording import Recording
-from polyarch.experiment.result import ResultRecord, as_text, page, parts, write
+from polyarch.experiment.results.base import ResultRecord, as_text, page, parts, write
+from polyarch.experiment.results.profile import Profile
+from polyarch.experiment.results.run import Comparison, RunRecord, never
 from polyarch.experiment.scale import Scale
 from polyarch.experiment.sweep import Sweep
 from polyarch.experiment.transparency import Transparency

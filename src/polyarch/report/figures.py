@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from polyarch.core import Measure, Verdict
-from polyarch.experiment.record import (
+from polyarch.experiment.results.run import (
     BlastRadius,
     Churned,
     Comparison,
@@ -23,7 +23,7 @@ from polyarch.experiment.record import (
     RunRecord,
     Spread,
 )
-from polyarch.experiment.utilisation import MACHINE
+from polyarch.experiment.results.utilisation import MACHINE
 from polyarch.measure.machine import BUSY
 
 

@@ -11,8 +11,8 @@ from importlib.resources import files
 from pathlib import Path
 
 from polyarch.core.records import Record
-from polyarch.experiment.files import write_file
-from polyarch.experiment.result import dumps
+from polyarch.experiment.results.base import dumps
+from polyarch.experiment.results.files import write_file
 from polyarch.report.document import Cell, Document, Grid, Picture
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.experiment.profile import Profile
-from polyarch.experiment.record import Prediction, RunRecord
-from polyarch.experiment.utilisation import FULL, fullest
+from polyarch.experiment.results.profile import Profile
+from polyarch.experiment.results.run import Prediction, RunRecord
+from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import number, percent
 

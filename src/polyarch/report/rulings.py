@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from polyarch.experiment.record import Comparison, Spread
+from polyarch.experiment.results.run import Comparison, Spread
 from polyarch.experiment.sweep import Sweep
 from polyarch.report.effects import case_of, distinct, effects, failures, plain, weighed, written
 from polyarch.report.figures import number, several

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from polyarch.experiment.record import Spread
+from polyarch.experiment.results.run import Spread
+from polyarch.experiment.results.utilisation import in_words
 from polyarch.experiment.scale import Coefficient, Scale, ScaleLaw
-from polyarch.experiment.utilisation import in_words
 from polyarch.measure.scalability import usl
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture

@@ -14,7 +14,7 @@ import msgspec
 from polyarch.core import Architecture, Job
 from polyarch.experiment.catalogue import near
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.record import RunRecord, Spread
+from polyarch.experiment.results.run import RunRecord, Spread
 from polyarch.experiment.sweep import BreakEven, Sweep, SweepPoint
 from polyarch.measure.crossing import crossings
 from polyarch.report.charts import Axis, Line, lines

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 
 from polyarch.core.job import Measure
 from polyarch.core.system import NO_EXCEPTION
-from polyarch.experiment.record import BlastRadius, Comparison, RunRecord, never
-from polyarch.experiment.targets import Judged
-from polyarch.experiment.utilisation import FULL, fullest, in_words
+from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, never
+from polyarch.experiment.results.targets import Judged
+from polyarch.experiment.results.utilisation import FULL, fullest, in_words
 from polyarch.report.figures import (
     CLIENTS,
     PERCENTILES,

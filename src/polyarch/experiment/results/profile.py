@@ -9,8 +9,8 @@ import msgspec
 
 from polyarch.core.records import Record
 from polyarch.core.system import System
-from polyarch.experiment.record import Environment, Prediction
-from polyarch.experiment.result import ResultRecord
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import Environment, Prediction
 from polyarch.measure.machine import BUSY
 from polyarch.runtimes.sim.calibrated import Machine
 

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core.records import Record
-from polyarch.experiment.files import write_file
+from polyarch.experiment.results.files import write_file
 
 
 class ResultRecord(Record):

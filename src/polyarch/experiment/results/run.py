@@ -23,9 +23,9 @@ import msgspec
 
 from polyarch.core import Done, Measure, Record, Verdict
 from polyarch.core.system import NO_EXCEPTION
-from polyarch.experiment.result import ResultRecord
-from polyarch.experiment.targets import Judged, decided
-from polyarch.experiment.utilisation import Utilisation
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.targets import Judged, decided
+from polyarch.experiment.results.utilisation import Utilisation
 from polyarch.measure.machine import processors
 from polyarch.measure.rounds import differ
 from polyarch.runtimes.base import Host as Host

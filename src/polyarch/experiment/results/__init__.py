@@ -1,0 +1,5 @@
+"""What experiments produce: records and profiles, their files, and the targets that they are held against.
+
+``base`` is what every record can do, and ``run`` has the records of runs and comparisons.  ``utilisation``
+finds which part of a system is full.
+"""
