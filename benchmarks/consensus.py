@@ -34,7 +34,7 @@ from common import Spread, arguments, emit, environment, shown, spread
 from polyarch.architectures.agreement.raft import LEADER, Raft, RaftStore
 from polyarch.core import settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.run import Question, Trial
 from polyarch.jobs.kv import Kv

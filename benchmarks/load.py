@@ -34,7 +34,7 @@ from polyarch.core import (
 )
 from polyarch.core.control import Experimenter
 from polyarch.core.relay import caller
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.run import Question, Trial
 from polyarch.measure.histogram import Histogram

@@ -12,10 +12,10 @@ from polyarch.architectures.client_server.single_server import SingleServer
 from polyarch.core import Done, Random
 from polyarch.core.system import Architecture, System
 from polyarch.experiment.compare import compare
+from polyarch.experiment.load.partition_clients import Sides, sides_of
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.run import Question, run
-from polyarch.experiment.sides import Sides, sides_of
 from polyarch.faults.spec import Fault, over, parse
 from polyarch.jobs.kv import LINEARIZABLE, Kv
 from polyarch.report.verdict import sentence, sentences

@@ -13,7 +13,7 @@ import polyarch as pa
 from polyarch.experiment import calibration, catalogue, request
 from polyarch.experiment.calibration import fitted
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.request import Conditions
 from polyarch.experiment.results.profile import Checked, Profile
 from polyarch.experiment.results.run import environment

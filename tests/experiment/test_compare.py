@@ -15,7 +15,7 @@ from polyarch.architectures.peer_to_peer.static_peers import StaticPeers
 from polyarch.core import Refused, rpc
 from polyarch.core.job import Done
 from polyarch.experiment.compare import compare
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.outage import Outage
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import BlastRadius, Comparison

@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace as Simple
 from typing import Any
 
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.saturation import Effort, closed_loop
 
 

@@ -11,7 +11,7 @@ import pytest
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
 from polyarch.experiment import calibration, own_costs, request
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.own_costs import _span
 from polyarch.experiment.request import Conditions
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.load import USUAL
+from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.question import Question
 from polyarch.experiment.recording import Recording, Run, command_line
 from polyarch.experiment.request import Conditions

@@ -27,7 +27,7 @@ import msgspec
 from polyarch.core.control import Experimenter
 from polyarch.core.placement import Placement
 from polyarch.experiment.forks import spread_out
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.question import Question
 from polyarch.experiment.results.profile import Checked, Learned, Profile

@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from polyarch.experiment.interrupts import InEvent, Interrupted
-from polyarch.experiment.load import Load, LoadResult
+from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.outage import broken, damage
 from polyarch.experiment.outcome import latency_of, outcomes_of
 from polyarch.experiment.pace import LONGEST, Pace

@@ -26,7 +26,7 @@ from polyarch.core.job import Done
 from polyarch.core.records import Record
 from polyarch.core.retry import retry
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.load import Load, LoadResult
+from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.outage import WAYS, broken
 from polyarch.experiment.outcome import latency_of, never_done
 from polyarch.experiment.own_costs import warm_up

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from polyarch.core.control import Caused
 from polyarch.core.job import Done
-from polyarch.experiment.load import LoadResult
+from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.results.run import Cost, Latency, Operations
 from polyarch.measure.histogram import Histogram
 

@@ -16,7 +16,7 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
 from polyarch.experiment.calibration import Calibration
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.question import Question
 from polyarch.experiment.results.profile import Learned, Span
 from polyarch.experiment.run import Trial

@@ -12,9 +12,9 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Random, System, Verdict
 from polyarch.core.placement import CLIENT, Placement
-from polyarch.experiment.churn import BadChurn, Churn
-from polyarch.experiment.churn import parse as parse_churn
-from polyarch.experiment.load import USUAL, Load
+from polyarch.experiment.load.churn import BadChurn, Churn
+from polyarch.experiment.load.churn import parse as parse_churn
+from polyarch.experiment.load.generator import USUAL, Load
 from polyarch.experiment.recording import Run
 from polyarch.experiment.steering import Steering
 from polyarch.faults.spec import BadFault, Fault, changes_of, doable, parse

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from polyarch.experiment.load import Load, LoadResult
+from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.experiment.run import Trial
 from polyarch.runtimes.base import SessionError

@@ -24,7 +24,7 @@ from polyarch.core import Architecture, Record
 from polyarch.core.control import Caused
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.load import LoadResult
+from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.outcome import cost_of, latency_of, outcomes_of
 from polyarch.experiment.question import Question
 from polyarch.experiment.results.base import ResultRecord

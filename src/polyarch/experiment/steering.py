@@ -22,7 +22,7 @@ from polyarch.core import Done, Failure, Future, Record, Task
 from polyarch.core.control import Experimenter
 from polyarch.experiment.interrupts import look
 from polyarch.experiment.live_recorder import LiveRecorder
-from polyarch.experiment.load import USUAL, Load, LoadClient
+from polyarch.experiment.load.generator import USUAL, Load, LoadClient
 from polyarch.experiment.recorder import Recorder
 from polyarch.experiment.recording import Run, Taken, assembled
 from polyarch.faults.spec import CLIENT, LEADER, BadFault, Fault, changes_of, inject

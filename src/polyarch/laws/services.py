@@ -13,7 +13,7 @@ from polyarch.architectures.services.microservices import Microservices
 from polyarch.architectures.services.service_chain import ServiceChain
 from polyarch.core import DnsQuery, Node, System, gather, rpc, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.question import Question
 from polyarch.experiment.run import Trial
 from polyarch.jobs.compute import Compute, ComputeJob

@@ -15,7 +15,7 @@ from typing import Any
 from polyarch.core import Architecture, Job, Random, System, settle
 from polyarch.core.control import Experimenter
 from polyarch.core.node import fields_of
-from polyarch.experiment.load import Load
+from polyarch.experiment.load.generator import Load
 from polyarch.experiment.question import Question, load_of
 from polyarch.experiment.run import Trial, record_of
 from polyarch.jobs.lookup import Holder, Responsible

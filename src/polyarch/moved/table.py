@@ -29,4 +29,7 @@ experiment.targets -> experiment.results.targets
 experiment.utilisation -> experiment.results.utilisation
 experiment.profile -> experiment.results.profile
 experiment.files -> experiment.results.files
+experiment.load -> experiment.load.generator
+experiment.churn -> experiment.load.churn
+experiment.sides -> experiment.load.partition_clients
 """

@@ -19,7 +19,7 @@ import msgspec
 
 from polyarch.core import Done, Failure, Job, gather
 from polyarch.core.messages import schema_of
-from polyarch.experiment.load import Load, LoadClient
+from polyarch.experiment.load.generator import Load, LoadClient
 from polyarch.faults.spec import CLIENT, Fault
 from polyarch.measure.histogram import BEYOND
 
