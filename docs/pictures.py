@@ -15,7 +15,7 @@ from playwright.sync_api import sync_playwright
 
 import polyarch as pa
 from polyarch.experiment import explore
-from polyarch.experiment.recording import Recording, load_recording
+from polyarch.experiment.recording.format import Recording, load_recording
 from polyarch.report.view.page import write_recording
 
 DOCS = Path(__file__).parent

@@ -11,7 +11,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment import explore
-from polyarch.experiment.recording import Messages, Operations, Part, Recording, Run, load_recording
+from polyarch.experiment.recording.format import Messages, Operations, Part, Recording, Run, load_recording
 from polyarch.report.view.page import write_recording
 
 SCHEDULES = Path(__file__).parent.parent / "architectures" / "schedules"

@@ -8,8 +8,8 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment import explore, request
-from polyarch.experiment.recorder import Recorder
-from polyarch.experiment.recording import ANSWER, CALL, FAILURE, Run, load_recording
+from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
+from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.request import Conditions
 from polyarch.experiment.run import run
 from polyarch.report.view.page import page_of
@@ -115,7 +115,7 @@ def test_beyond_the_limit_whole_operations_are_left_out_and_failures_last(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     whole, trace = recorded("raft", "kv", "crash:leader@0.5-1")
-    monkeypatch.setattr("polyarch.experiment.recorder.LIMIT", 400)
+    monkeypatch.setattr("polyarch.experiment.recording.sim.LIMIT", 400)
     monkeypatch.setattr(Recorder.__init__, "__kwdefaults__", {"limit": 400})
     part, same = recorded("raft", "kv", "crash:leader@0.5-1")
     assert same == trace

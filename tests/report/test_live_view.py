@@ -21,7 +21,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.recording import Run, load_recording
+from polyarch.experiment.recording.format import Run, load_recording
 from polyarch.report.view.live import LivePage
 
 

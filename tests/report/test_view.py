@@ -17,7 +17,7 @@ import pytest
 
 from polyarch.core.system import Verdict
 from polyarch.experiment import explore, request
-from polyarch.experiment.recording import (
+from polyarch.experiment.recording.format import (
     CALL,
     Disturbance,
     Leads,

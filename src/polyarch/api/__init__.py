@@ -33,7 +33,7 @@ from polyarch.experiment.placing import place as _place
 from polyarch.experiment.question import Question
 from polyarch.experiment.questions import ComparisonRequest, contestants, scaling
 from polyarch.experiment.questions import vary as _vary
-from polyarch.experiment.recording import Recording, command_line
+from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.request import Conditions, one_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile

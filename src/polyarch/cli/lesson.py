@@ -25,7 +25,7 @@ from polyarch.cli.app import performed
 from polyarch.cli.view import show_page
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.recording import load_recording
+from polyarch.experiment.recording.format import load_recording
 from polyarch.report.view.page import write_recording
 
 COURSE = Path(str(files("polyarch"))) / "course"

@@ -13,7 +13,7 @@ from typing import Annotated, Literal
 import msgspec
 from cyclopts import Parameter as Option
 
-from polyarch.experiment.recording import load_recording
+from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.request import check_readable
 from polyarch.experiment.results.files import write_file
 from polyarch.report.view.page import write_recording

@@ -24,8 +24,8 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.performance import Result, Violation, perform
-from polyarch.experiment.recorder import Recorder
-from polyarch.experiment.recording import Run, Violated, assembled
+from polyarch.experiment.recording.format import Run, Violated, assembled
+from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Operations, by_kind, never

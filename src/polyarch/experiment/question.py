@@ -15,8 +15,8 @@ from polyarch.core.placement import CLIENT, Placement
 from polyarch.experiment.load.churn import BadChurn, Churn
 from polyarch.experiment.load.churn import parse as parse_churn
 from polyarch.experiment.load.generator import USUAL, Load
-from polyarch.experiment.recording import Run
-from polyarch.experiment.steering import Steering
+from polyarch.experiment.recording.format import Run
+from polyarch.experiment.recording.steering import Steering
 from polyarch.faults.spec import BadFault, Fault, changes_of, doable, parse
 
 

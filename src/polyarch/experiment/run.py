@@ -21,12 +21,12 @@ from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment import outcome
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
-from polyarch.experiment.live_recorder import LiveRecorder, recorder_of, recording_of
 from polyarch.experiment.load.churn import Churning
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult, advance
 from polyarch.experiment.load.partition_clients import sides_of
 from polyarch.experiment.question import Question, churn_of, faults_of, load_of, promised_by
-from polyarch.experiment.recorder import Recorder
+from polyarch.experiment.recording.live import LiveRecorder, recorder_of, recording_of
+from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.faults.spec import Fault, inject, lasts, together

@@ -32,4 +32,8 @@ experiment.files -> experiment.results.files
 experiment.load -> experiment.load.generator
 experiment.churn -> experiment.load.churn
 experiment.sides -> experiment.load.partition_clients
+experiment.recording -> experiment.recording.format
+experiment.recorder -> experiment.recording.sim
+experiment.live_recorder -> experiment.recording.live
+experiment.steering -> experiment.recording.steering
 """

@@ -18,7 +18,7 @@ from polyarch.experiment.diagnosis import Costs, Diagnosis
 from polyarch.experiment.explore import CheckRecord, Example, Replay, command, load, recorded, remake
 from polyarch.experiment.export import Exported
 from polyarch.experiment.placing import Placed
-from polyarch.experiment.recording import Recording
+from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import ResultRecord, as_text, page, parts, write
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord, never

@@ -15,7 +15,7 @@ from typing import Any
 from polyarch.core import Architecture, Done, Job
 from polyarch.experiment.explore import Example, replay
 from polyarch.experiment.performance import Result
-from polyarch.experiment.recording import ANSWER, CALL, FAILURE, in_words
+from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, in_words
 from polyarch.faults.spec import Fault
 from polyarch.report.figures import percent
 

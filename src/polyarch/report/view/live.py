@@ -20,8 +20,8 @@ from typing import Any
 
 import msgspec
 
-from polyarch.experiment.recording import Recording, Run
-from polyarch.experiment.steering import Order, Report, Steering
+from polyarch.experiment.recording.format import Recording, Run
+from polyarch.experiment.recording.steering import Order, Report, Steering
 from polyarch.report.view.page import band, for_script, framed, packaged, page_of
 from polyarch.report.view.telling import Happened, seconds, tell
 

@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from polyarch.experiment.recording import Recording, Run
+from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.report.view.telling import Happened, Incident, Told, seconds, tell

@@ -11,7 +11,7 @@ import heapq
 from collections.abc import Iterator
 from typing import Any
 
-from polyarch.experiment.recording import ANSWER, CALL, ONEWAY, Run
+from polyarch.experiment.recording.format import ANSWER, CALL, ONEWAY, Run
 
 _SIMULATED_BEGIN = 20_454 * 86_400
 """Start time of simulations in seconds since 1970: 1 January 2026."""

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 import msgspec
 
 from polyarch.experiment.outcome import silence
-from polyarch.experiment.recording import CALL, FAILURE, ONEWAY, Disturbance, Run, Violated
+from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run, Violated
 
 _TOGETHER = 20_000
 """Faults that begin within this many microseconds are described together."""

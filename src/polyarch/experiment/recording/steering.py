@@ -21,10 +21,10 @@ import msgspec
 from polyarch.core import Done, Failure, Future, Record, Task
 from polyarch.core.control import Experimenter
 from polyarch.experiment.interrupts import look
-from polyarch.experiment.live_recorder import LiveRecorder
 from polyarch.experiment.load.generator import USUAL, Load, LoadClient
-from polyarch.experiment.recorder import Recorder
-from polyarch.experiment.recording import Run, Taken, assembled
+from polyarch.experiment.recording.format import Run, Taken, assembled
+from polyarch.experiment.recording.live import LiveRecorder
+from polyarch.experiment.recording.sim import Recorder
 from polyarch.faults.spec import CLIENT, LEADER, BadFault, Fault, changes_of, inject
 
 LONGEST = 600.0

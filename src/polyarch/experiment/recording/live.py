@@ -20,8 +20,18 @@ from polyarch.core.wire import FAILURE as FAILED
 from polyarch.core.wire import ONEWAY as TOLD
 from polyarch.core.wire import REQUEST as ASKED
 from polyarch.experiment.load.generator import LoadClient
-from polyarch.experiment.recorder import LIMIT, SAMPLE, Powers, Recorder, thinned
-from polyarch.experiment.recording import ANSWER, CALL, FAILURE, ONEWAY, Part, Run, Sent, Taken, assembled
+from polyarch.experiment.recording.format import (
+    ANSWER,
+    CALL,
+    FAILURE,
+    ONEWAY,
+    Part,
+    Run,
+    Sent,
+    Taken,
+    assembled,
+)
+from polyarch.experiment.recording.sim import LIMIT, SAMPLE, Powers, Recorder, thinned
 from polyarch.experiment.results.run import RunRecord
 from polyarch.faults.spec import changes_of
 from polyarch.runtimes.base import Session

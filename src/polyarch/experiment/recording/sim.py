@@ -17,7 +17,7 @@ from typing import Any
 from polyarch.core import Done, Future, Refused, Task
 from polyarch.core.control import Control, Experimenter
 from polyarch.experiment.load.generator import LoadClient
-from polyarch.experiment.recording import (
+from polyarch.experiment.recording.format import (
     ANSWER,
     CALL,
     FAILURE,

@@ -1,0 +1,5 @@
+"""``--record`` and ``--view``: every message, operation and fault of a run.
+
+``format`` defines the file.  ``sim`` gives each event the message that caused it; ``live`` assembles what
+processes noted (``runtimes/local/observing.py``).  ``steering`` performs what is clicked on the live page.
+"""
