@@ -35,8 +35,8 @@ from polyarch.architectures.agreement.raft import LEADER, Raft, RaftStore
 from polyarch.core import settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.outcome import latency_of
-from polyarch.experiment.run import Question, Trial
+from polyarch.experiment.trial.aggregate import latency_of
+from polyarch.experiment.trial.trial import Question, Trial
 from polyarch.jobs.kv import Kv
 
 CLIENTS = (1, 8, 64)

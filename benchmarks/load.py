@@ -35,8 +35,8 @@ from polyarch.core import (
 from polyarch.core.control import Experimenter
 from polyarch.core.relay import caller
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.outcome import latency_of
-from polyarch.experiment.run import Question, Trial
+from polyarch.experiment.trial.aggregate import latency_of
+from polyarch.experiment.trial.trial import Question, Trial
 from polyarch.measure.histogram import Histogram
 
 STALL = 0.2

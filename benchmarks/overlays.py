@@ -48,7 +48,7 @@ from polyarch.core import Architecture, Failure, Refused, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.catalogue import architecture as named
 from polyarch.experiment.catalogue import architectures
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import Kv
 from polyarch.jobs.lookup import Census, Holder, Lookup, Responsible, census_of, holders
 from polyarch.runtimes.sim.agenda import no_collector

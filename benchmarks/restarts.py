@@ -19,7 +19,7 @@ from common import arguments, emit, environment, shown, spread
 from polyarch.core import Architecture, Node, Pool, System, rpc
 from polyarch.core.control import Experimenter
 from polyarch.experiment import catalogue
-from polyarch.experiment.run import Question, Trial
+from polyarch.experiment.trial.trial import Question, Trial
 from polyarch.measure.machine import Elsewhere
 from polyarch.runtimes import open_session
 from polyarch.runtimes.base import SessionError

@@ -7,7 +7,7 @@ import pytest
 from polyarch.architectures.agreement.bully import BullyElection
 from polyarch.blocks.coordination.electorate import Participant, agreed
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.election import Election, Views
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

@@ -15,7 +15,7 @@ from polyarch.experiment.compare import compare
 from polyarch.experiment.load.partition_clients import Sides, sides_of
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault, over, parse
 from polyarch.jobs.kv import LINEARIZABLE, Kv
 from polyarch.report.verdict import sentence, sentences

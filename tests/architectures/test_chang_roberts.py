@@ -10,7 +10,7 @@ from polyarch.architectures.agreement.chang_roberts import ChangRoberts, ChangRo
 from polyarch.blocks.coordination.electorate import ElectionClient, agreed
 from polyarch.core import System
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.election import Election
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

@@ -10,7 +10,7 @@ from polyarch.architectures.data.chunk_store import ChunkClient, ChunkServer, Ch
 from polyarch.architectures.data.chunk_store.placement import Placement, Policy
 from polyarch.core import Failure, Random, System, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.session import SimSession
 

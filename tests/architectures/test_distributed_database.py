@@ -13,8 +13,8 @@ from polyarch.blocks.stores.distributed_tables import DistributedTables
 from polyarch.core import Job
 from polyarch.experiment.performance import perform
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv
 from polyarch.jobs.session import SessionJob

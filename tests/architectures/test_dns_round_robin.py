@@ -22,7 +22,7 @@ from polyarch.core import DnsQuery, Failure, Unreachable, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.compare import compare
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes import open_session
 from polyarch.runtimes.local.dns_links import _Stream, _subnet, pack_query

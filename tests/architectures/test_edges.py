@@ -21,7 +21,7 @@ from polyarch.core import DnsQuery, Failure, Http, Request, Response, settle
 from polyarch.core.control import Experimenter
 from polyarch.core.regions import network
 from polyarch.experiment.request import Conditions, question
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.files import Files
 from polyarch.jobs.pages import Page, PagesJob, WebObject
 from polyarch.runtimes import open_session

@@ -13,7 +13,7 @@ from polyarch.blocks.overlays import graphs
 from polyarch.blocks.overlays.unstructured import Plan, RecentSearches, ask_all, links_held
 from polyarch.core import BadArguments, Failure, Random, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment import run as experiments
+from polyarch.experiment.trial import trial as experiments
 from polyarch.jobs.lookup import Holder, Lookup, NotFound, holders
 from polyarch.laws.engine import check, laws
 from polyarch.runtimes import open_session

@@ -15,7 +15,7 @@ from polyarch.blocks.overlays.broadcast import BroadcastMember, News
 from polyarch.core import Architecture, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.aggregate import Aggregate
 from polyarch.jobs.broadcast import Broadcast
 from polyarch.laws.epidemics import residue as residue_of

@@ -22,7 +22,7 @@ from polyarch.blocks.overlays.overlay import Peer
 from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments, Failure, Random, Refused, System, Verdict, rpc, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.lookup import Holder, Lookup
 from polyarch.runtimes import open_session
 from polyarch.runtimes.base import SessionError

@@ -9,7 +9,7 @@ import pytest
 from polyarch.architectures.agreement.logical_clocks import LogicalClocks, Observer, Process, line
 from polyarch.core import System
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.ordering import Event, Happenings, Ordering
 from polyarch.runtimes.sim.session import SimSession
 

@@ -10,8 +10,8 @@ import pytest
 from polyarch.architectures.messaging.message_broker import MessageBroker
 from polyarch.experiment.performance import perform
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import BadFault
 from polyarch.jobs.queue import NOTHING_LOST, ORDER_PER_KEY, TOTAL_ORDER
 from polyarch.jobs.queue import Queue as QueueJob

@@ -13,7 +13,7 @@ from polyarch.architectures.agreement.token_ring import Station, Token, TokenRin
 from polyarch.blocks.coordination.critical_section import Resource, SectionClient
 from polyarch.core import Architecture, Failure, Random, Refused, System, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.mutex import Mutex, Turn, Usage
 from polyarch.runtimes.sim.network import Constant, Network, Uniform
 from polyarch.runtimes.sim.session import SimSession

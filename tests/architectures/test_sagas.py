@@ -7,8 +7,8 @@ from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture
 from polyarch.experiment.performance import perform
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.bank import CONSERVED, BankJob
 
 

@@ -30,7 +30,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes import open_session
 from polyarch.runtimes.local import turn

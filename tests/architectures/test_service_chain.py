@@ -7,7 +7,7 @@ import pytest
 from polyarch.architectures.services.service_chain import ServiceChain
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes.sim.session import SimSession
 

@@ -10,8 +10,8 @@ from polyarch.architectures.clusters.service_mapping import Cache, Mapping, Repl
 from polyarch.core import Failure, System, gather
 from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import perform
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import LINEARIZABLE, Kv, Value
 from polyarch.runtimes.sim.session import SimSession
 

@@ -22,7 +22,7 @@ from polyarch.architectures.services.service_oriented import (
 )
 from polyarch.core import Failure, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.services import ServicesJob, Weather
 from polyarch.jobs.workload import almanac
 from polyarch.runtimes import open_session

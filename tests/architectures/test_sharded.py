@@ -12,8 +12,8 @@ from polyarch.architectures.data.sharded.regions import Map, Region, Span, evenl
 from polyarch.core import Refused, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import perform
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.session import SimSession

@@ -10,7 +10,7 @@ from polyarch.architectures.peer_to_peer.swim import State, Swim, SwimGroup
 from polyarch.core import Failure, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.membership import Membership
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

@@ -21,7 +21,7 @@ from polyarch.blocks.traffic.switch import Switch
 from polyarch.cli.serve import front_of
 from polyarch.core import Architecture, BadArguments, Broken, Failure, System, gather
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.session import SimSession

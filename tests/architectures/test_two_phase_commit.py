@@ -13,8 +13,8 @@ from polyarch.blocks.stores.accounts import UNOPENED, Aborted
 from polyarch.core import Refused, System, Timeout, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import Result, perform
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault
 from polyarch.jobs.bank import BankJob, Receipt, Statement
 from polyarch.runtimes.sim.session import SimSession

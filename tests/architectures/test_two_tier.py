@@ -9,8 +9,8 @@ from polyarch.architectures.tiers.two_tier import Desk, Form, Server, Split, Two
 from polyarch.core import BadArguments
 from polyarch.core.control import Experimenter
 from polyarch.experiment.performance import perform
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

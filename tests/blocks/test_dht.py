@@ -14,7 +14,7 @@ from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.overlays.storing import NotOwner, StoringPeer, Version
 from polyarch.core import Architecture, Failure, System, Timeout, gather, parameter, rpc, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import LINEARIZABLE, Kv
 from polyarch.jobs.lookup import Holder
 from polyarch.runtimes.sim.network import Constant, Network

@@ -256,7 +256,7 @@ def test_a_port_that_only_root_may_use_is_not_said_to_be_in_use(polyarch, monkey
     assert "port 80 is reserved for root: choose another" in complaint
 
 
-@pytest.mark.parametrize("library", ["msgspec", "cyclopts", "rich.markup", "polyarch.experiment.run"])
+@pytest.mark.parametrize("library", ["msgspec", "cyclopts", "rich.markup", "polyarch.experiment.trial.trial"])
 def test_an_interrupt_while_it_is_being_imported_is_one_line(library):
     program = f"""
 import signal, sys

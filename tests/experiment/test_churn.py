@@ -19,7 +19,7 @@ from polyarch.experiment.compare import compare
 from polyarch.experiment.load.churn import BadChurn, Sessions, parse
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.run import Question, Trial, run
+from polyarch.experiment.trial.trial import Question, Trial, run
 from polyarch.jobs.lookup import Lookup
 
 LAWS = [

@@ -19,7 +19,7 @@ from polyarch.experiment.load.generator import Load
 from polyarch.experiment.outage import Outage
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import BlastRadius, Comparison
-from polyarch.experiment.run import Question, Trial
+from polyarch.experiment.trial.trial import Question, Trial
 from polyarch.jobs.broadcast import Broadcast
 from polyarch.jobs.kv import Kv
 from polyarch.jobs.lookup import Lookup

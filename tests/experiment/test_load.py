@@ -10,8 +10,8 @@ from small_systems import Draw, Server, Well
 
 from polyarch.core import Refused, gather
 from polyarch.experiment.load.generator import Load, LoadResult
-from polyarch.experiment.outcome import latency_of
-from polyarch.experiment.run import Question, Trial, load_of, run
+from polyarch.experiment.trial.aggregate import latency_of
+from polyarch.experiment.trial.trial import Question, Trial, load_of, run
 from polyarch.faults.spec import changes_of
 
 

@@ -8,10 +8,10 @@ from small_systems import Draw, Well
 from polyarch.core import Done, Refused, rpc
 from polyarch.core.system import NO_EXCEPTION, Verdict
 from polyarch.experiment.explore import check
-from polyarch.experiment.outcome import outage_of
 from polyarch.experiment.results.run import Operations, exit_code, worst
-from polyarch.experiment.run import Question, run
 from polyarch.experiment.schedule import Setting
+from polyarch.experiment.trial.aggregate import outage_of
+from polyarch.experiment.trial.trial import Question, run
 
 DONE = {"put": Operations(attempted=3, ok=2, failed=1, unknown=0)}
 NEVER = {**DONE, "get": Operations(attempted=3, ok=0, failed=1, unknown=2)}

@@ -11,7 +11,7 @@ from polyarch.experiment import explore, request
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.request import Conditions
-from polyarch.experiment.run import run
+from polyarch.experiment.trial.trial import run
 from polyarch.report.view.page import page_of
 
 SCHEDULES = Path(__file__).parent.parent / "architectures" / "schedules"

@@ -18,7 +18,7 @@ from polyarch.core.control import Experimenter
 from polyarch.core.tasks import Task
 from polyarch.core.wire import BASE
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.run import Question, Trial, load_of, run
+from polyarch.experiment.trial.trial import Question, Trial, load_of, run
 from polyarch.faults.spec import BadFault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.base import SessionError

@@ -11,7 +11,7 @@ import pytest
 from polyarch.architectures.client_server.single_threaded import SingleThreaded, SingleThreadedServer
 from polyarch.blocks.traffic.servers import ComputeClient
 from polyarch.core import Random, System
-from polyarch.experiment.run import Question, run
+from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.compute import RIGHT, Compute, ComputeJob
 
 

@@ -28,7 +28,7 @@ from polyarch.experiment.recording.format import (
     Run,
 )
 from polyarch.experiment.request import Conditions
-from polyarch.experiment.run import run
+from polyarch.experiment.trial.trial import run
 from polyarch.report.view.page import page_of
 from polyarch.report.view.spans import otel, perfetto, spans
 from polyarch.report.view.telling import seconds, tell

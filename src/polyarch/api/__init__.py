@@ -30,7 +30,6 @@ from polyarch.experiment.forks import spread_over
 from polyarch.experiment.own_costs import OwnCalibration
 from polyarch.experiment.placing import Placed
 from polyarch.experiment.placing import place as _place
-from polyarch.experiment.question import Question
 from polyarch.experiment.questions import ComparisonRequest, contestants, scaling
 from polyarch.experiment.questions import vary as _vary
 from polyarch.experiment.recording.format import Recording, command_line
@@ -38,13 +37,14 @@ from polyarch.experiment.request import Conditions, one_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.experiment.run import run as _run
 from polyarch.experiment.saturation import Effort
 from polyarch.experiment.scale import Scale
 from polyarch.experiment.scale import scale as _scale
 from polyarch.experiment.sweep import Sweep, sweep
 from polyarch.experiment.transparency import Transparency
 from polyarch.experiment.transparency import transparency as _transparency
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import run as _run
 from polyarch.experiment.verify import MODELS, Verified
 from polyarch.experiment.verify import verify as _verify
 from polyarch.own_systems.system import OwnSystem, is_system, setups_of

@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, ParamSpec, TypeVar
 
 from polyarch.experiment.background import awaited_in_a_fork, in_a_fork, in_a_loop
-from polyarch.experiment.question import Question
+from polyarch.experiment.trial.spec import Question
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -13,11 +13,11 @@ import msgspec
 
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import USUAL
-from polyarch.experiment.question import Question
 from polyarch.experiment.recording.format import Recording, Run, command_line
 from polyarch.experiment.recording.steering import LONGEST
 from polyarch.experiment.request import Conditions
 from polyarch.experiment.results.run import Comparison
+from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
 
 if TYPE_CHECKING:

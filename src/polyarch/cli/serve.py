@@ -10,8 +10,8 @@ from typing import Any
 from polyarch.core import Component, Dns, Framed, Http, System
 from polyarch.core.node import config_of
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.question import Question
-from polyarch.experiment.run import Trial
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
 
 
 def serve(question: Question, port: int, duration: float | None, json: str | None) -> int:

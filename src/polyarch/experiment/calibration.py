@@ -28,12 +28,12 @@ from polyarch.core.control import Experimenter
 from polyarch.core.placement import Placement
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.outcome import latency_of
-from polyarch.experiment.question import Question
 from polyarch.experiment.results.profile import Checked, Learned, Profile
 from polyarch.experiment.results.run import environment
-from polyarch.experiment.run import Trial
 from polyarch.experiment.saturation import Effort, Saturated, saturated, throughput
+from polyarch.experiment.trial.aggregate import latency_of
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
 from polyarch.measure.fitting import least_squares
 from polyarch.measure.machine import BUSY, Elsewhere, processors
 from polyarch.runtimes.sim.agenda import no_collector

@@ -28,13 +28,13 @@ from polyarch.core.retry import retry
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.outage import WAYS, broken
-from polyarch.experiment.outcome import latency_of, never_done
 from polyarch.experiment.own_costs import warm_up
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.question import Question
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord
-from polyarch.experiment.run import FOUND, Trial, record_of
+from polyarch.experiment.trial.aggregate import latency_of, never_done
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import FOUND, Trial, record_of
 from polyarch.own_systems.consequences import Answers, Work
 from polyarch.own_systems.costs import RequestCost, cost_of, service_of
 from polyarch.own_systems.records import Ended

@@ -14,10 +14,10 @@ from polyarch.experiment.diagnosis import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.manifests import Manifests, Target, asked_for
 from polyarch.experiment.own_manifests import OwnManifests
-from polyarch.experiment.question import Question
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
+from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.merged import overrides_of
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.local.deployed import GATEWAY, PORTS

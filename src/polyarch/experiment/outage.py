@@ -13,7 +13,7 @@ from polyarch.core.job import Done
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.experiment.run import Trial
+from polyarch.experiment.trial.trial import Trial
 
 _STARTS = 40.0
 """Maximum seconds for the start of a process: a session waits for 30."""

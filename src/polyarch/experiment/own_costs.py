@@ -17,9 +17,9 @@ from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
 from polyarch.experiment.calibration import Calibration
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.question import Question
 from polyarch.experiment.results.profile import Learned, Span
-from polyarch.experiment.run import Trial
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.costs import RequestCost, Step, cost_of, service_of
 from polyarch.own_systems.modelled import name_of
 from polyarch.own_systems.records import CLIENT

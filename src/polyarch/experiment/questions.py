@@ -18,10 +18,10 @@ from polyarch.core import Architecture, Job
 from polyarch.experiment import catalogue, request
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.question import Question
 from polyarch.experiment.request import Chosen, Conditions, word
 from polyarch.experiment.scale import size_parameter
 from polyarch.experiment.sweep import Axis
+from polyarch.experiment.trial.spec import Question
 from polyarch.faults.spec import over
 
 _SECONDS = 1.8

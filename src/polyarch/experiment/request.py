@@ -27,10 +27,10 @@ from polyarch.core.placement import ISOLATION, Placement
 from polyarch.core.system import MOST_NODES, field_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.question import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.experiment.random_faults import RANDOM_FAULTS
 from polyarch.experiment.results.profile import Profile, read
 from polyarch.experiment.schedule import Setting
+from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.system import OwnSystem, is_system, settled
 from polyarch.runtimes import RUNTIMES

@@ -11,7 +11,7 @@ import dataclasses
 
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.utilisation import FULL, fullest
-from polyarch.experiment.run import Trial
+from polyarch.experiment.trial.trial import Trial
 from polyarch.runtimes.base import SessionError
 
 _FEWEST = 4

@@ -25,8 +25,6 @@ from polyarch.core.control import Caused
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import LoadResult
-from polyarch.experiment.outcome import cost_of, latency_of, outcomes_of
-from polyarch.experiment.question import Question
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import (
     Cost,
@@ -40,8 +38,10 @@ from polyarch.experiment.results.run import (
 )
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
-from polyarch.experiment.run import Trial
 from polyarch.experiment.saturation import Effort, Saturated, closed_loop, saturated, throughput
+from polyarch.experiment.trial.aggregate import cost_of, latency_of, outcomes_of
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
 from polyarch.measure.scalability import Usl, bottleneck, fit
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector

@@ -18,9 +18,9 @@ from polyarch.experiment.compare import compare
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.question import Question
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import RunRecord, Spread, placement, worst
+from polyarch.experiment.trial.spec import Question
 
 
 class Axis(Record, frozen=True, kw_only=True, omit_defaults=True):

@@ -23,15 +23,15 @@ from polyarch.core.records import Record
 from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.outage import broken, damage
-from polyarch.experiment.outcome import latency_of
 from polyarch.experiment.pace import Pace
-from polyarch.experiment.question import Question, load_of
 from polyarch.experiment.questions import ComparisonRequest
 from polyarch.experiment.request import Chosen
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Environment, RunRecord, environment
-from polyarch.experiment.run import Trial, record_of
 from polyarch.experiment.scale import size_parameter
+from polyarch.experiment.trial.aggregate import latency_of
+from polyarch.experiment.trial.spec import Question, load_of
+from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import LOOPBACK

@@ -14,8 +14,8 @@ from polyarch.architectures.services.service_chain import ServiceChain
 from polyarch.core import DnsQuery, Node, System, gather, rpc, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.question import Question
-from polyarch.experiment.run import Trial
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
 from polyarch.jobs.compute import Compute, ComputeJob
 from polyarch.jobs.kv import KeyValue
 from polyarch.jobs.shop import ShopJob

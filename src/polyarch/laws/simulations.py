@@ -16,8 +16,8 @@ from polyarch.core import Architecture, Job, Random, System, settle
 from polyarch.core.control import Experimenter
 from polyarch.core.node import fields_of
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.question import Question, load_of
-from polyarch.experiment.run import Trial, record_of
+from polyarch.experiment.trial.spec import Question, load_of
+from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.jobs.lookup import Holder, Responsible
 from polyarch.laws.matching import matching
 from polyarch.runtimes.sim.agenda import no_collector

@@ -36,4 +36,7 @@ experiment.recording -> experiment.recording.format
 experiment.recorder -> experiment.recording.sim
 experiment.live_recorder -> experiment.recording.live
 experiment.steering -> experiment.recording.steering
+experiment.question -> experiment.trial.spec
+experiment.run -> experiment.trial.trial
+experiment.outcome -> experiment.trial.aggregate
 """

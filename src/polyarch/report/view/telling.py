@@ -15,8 +15,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from polyarch.experiment.outcome import silence
 from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run, Violated
+from polyarch.experiment.trial.aggregate import silence
 
 _TOGETHER = 20_000
 """Faults that begin within this many microseconds are described together."""

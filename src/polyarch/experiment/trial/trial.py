@@ -19,16 +19,16 @@ from polyarch.core import Done, Failure, Random, System, Task, Verdict
 from polyarch.core.control import Caused, Experimenter
 from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
-from polyarch.experiment import outcome
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
 from polyarch.experiment.load.churn import Churning
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult, advance
 from polyarch.experiment.load.partition_clients import sides_of
-from polyarch.experiment.question import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.experiment.recording.live import LiveRecorder, recorder_of, recording_of
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
+from polyarch.experiment.trial import aggregate as outcome
+from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.faults.spec import Fault, inject, lasts, together
 from polyarch.measure.histogram import Histogram
 from polyarch.measure.machine import Elsewhere

@@ -1,0 +1,4 @@
+"""One architecture, deployed on one runtime: loaded, broken and judged.
+
+``spec`` holds the settings, ``trial`` runs them, and ``aggregate`` turns histories into figures.
+"""
