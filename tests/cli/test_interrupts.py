@@ -13,9 +13,10 @@ import pytest
 
 from polyarch.blocks.stores.files import FilesClient
 from polyarch.cli import output
-from polyarch.experiment import forks, interrupts, placing, sweep
+from polyarch.experiment import interrupts, placing, sweep
 from polyarch.experiment.trial import trial as run
 from polyarch.experiment.trial.trial import Trial
+from polyarch.experiment.workers import pool as forks
 
 CTRL_C = f"import os, signal; os.kill({os.getpid()}, signal.SIGINT)"
 """By a node, which may be in another process."""

@@ -41,7 +41,7 @@ def test_the_first_seed_that_fails_is_the_same_and_own_files_are_sent_along(
 
 def test_what_a_job_raises_is_raised_here(ray_nodes: Any, tmp_path: Path) -> None:
     program = """
-        from polyarch.experiment.forks import spread_out, spread_over
+        from polyarch.experiment.workers.pool import spread_out, spread_over
 
         def half(number):
             if number % 2:
@@ -63,7 +63,7 @@ def test_what_a_job_raises_is_raised_here(ray_nodes: Any, tmp_path: Path) -> Non
 def test_a_cluster_elsewhere_is_reached_by_its_client_port(ray_nodes: Any, tmp_path: Path) -> None:
     host = os.environ["RAY_ADDRESS"].partition(":")[0]
     program = f"""
-        from polyarch.experiment.forks import spread_out
+        from polyarch.experiment.workers.pool import spread_out
         from polyarch.runtimes.base import SessionError
         there = "ray://{host}:{ray_nodes.client_port}"
         for _ in range(2):  # the first releases the processors

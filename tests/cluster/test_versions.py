@@ -8,7 +8,7 @@ import sys
 import msgspec
 import pytest
 
-from polyarch.experiment.ray_workers import Worker
+from polyarch.experiment.workers.ray import Worker
 from polyarch.runtimes.cluster.outpost import Order
 from polyarch.runtimes.cluster.tunnel import Peer
 

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from polyarch.cli.main import main
-from polyarch.experiment import forks
 from polyarch.experiment.catalogue import UnknownName
-from polyarch.experiment.forks import spread_out
+from polyarch.experiment.workers import pool as forks
+from polyarch.experiment.workers.pool import spread_out
 from polyarch.laws import engine, measured
 from polyarch.laws.engine import Expected, Law, at_least, between, check, exactly, relative, within
 from polyarch.laws.measured import Measured, code_behind

@@ -26,7 +26,6 @@ from polyarch.experiment.diagnosis import Costs, Diagnosis, diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.explore import CheckRecord, Replay
 from polyarch.experiment.export import Exported, OwnPlan, Plan
-from polyarch.experiment.forks import spread_over
 from polyarch.experiment.own_costs import OwnCalibration
 from polyarch.experiment.placing import Placed
 from polyarch.experiment.placing import place as _place
@@ -47,6 +46,7 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.experiment.verify import MODELS, Verified
 from polyarch.experiment.verify import verify as _verify
+from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import OwnSystem, is_system, setups_of
 from polyarch.own_systems.users import Requests
 from polyarch.report import display  # noqa: F401  (so that records know how they are shown)

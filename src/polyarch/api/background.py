@@ -6,8 +6,8 @@ import functools
 from collections.abc import Callable, Coroutine
 from typing import Any, ParamSpec, TypeVar
 
-from polyarch.experiment.background import awaited_in_a_fork, in_a_fork, in_a_loop
 from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.workers.background import awaited_in_a_fork, in_a_fork, in_a_loop
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -26,7 +26,6 @@ import msgspec
 
 from polyarch.core.control import Experimenter
 from polyarch.core.placement import Placement
-from polyarch.experiment.forks import spread_out
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Checked, Learned, Profile
 from polyarch.experiment.results.run import environment
@@ -34,6 +33,7 @@ from polyarch.experiment.saturation import Effort, Saturated, saturated, through
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.experiment.workers.pool import spread_out
 from polyarch.measure.fitting import least_squares
 from polyarch.measure.machine import BUSY, Elsewhere, processors
 from polyarch.runtimes.sim.agenda import no_collector

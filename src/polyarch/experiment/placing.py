@@ -16,13 +16,13 @@ from polyarch.core.placement import Place, Placement
 from polyarch.core.records import Record
 from polyarch.core.regions import names
 from polyarch.core.system import System
-from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Environment, environment
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial
+from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import Network, Regional
 

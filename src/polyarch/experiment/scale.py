@@ -22,7 +22,6 @@ import msgspec
 
 from polyarch.core import Architecture, Record
 from polyarch.core.control import Caused
-from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.results.base import ResultRecord
@@ -42,6 +41,7 @@ from polyarch.experiment.saturation import Effort, Saturated, closed_loop, satur
 from polyarch.experiment.trial.aggregate import cost_of, latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.experiment.workers.pool import spread_out
 from polyarch.measure.scalability import Usl, bottleneck, fit
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector

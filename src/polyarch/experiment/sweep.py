@@ -15,12 +15,12 @@ import msgspec
 
 from polyarch.core import Measure, Record
 from polyarch.experiment.compare import compare
-from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import RunRecord, Spread, placement, worst
 from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.workers.pool import spread_out
 
 
 class Axis(Record, frozen=True, kw_only=True, omit_defaults=True):

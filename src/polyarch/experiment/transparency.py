@@ -20,7 +20,6 @@ from typing import Literal, get_args
 
 from polyarch.core import Architecture
 from polyarch.core.records import Record
-from polyarch.experiment.forks import spread_out
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.outage import broken, damage
 from polyarch.experiment.pace import Pace
@@ -32,6 +31,7 @@ from polyarch.experiment.scale import size_parameter
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial, record_of
+from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import LOOPBACK

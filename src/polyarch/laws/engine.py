@@ -28,7 +28,7 @@ import polyarch.laws
 from polyarch.core.records import Record
 from polyarch.core.system import Parameter
 from polyarch.experiment.catalogue import UnknownName, defining_modules, near
-from polyarch.experiment.forks import spread_out
+from polyarch.experiment.workers.pool import spread_out
 from polyarch.laws.matching import matching
 from polyarch.laws.measured import Measured
 

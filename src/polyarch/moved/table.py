@@ -39,4 +39,7 @@ experiment.steering -> experiment.recording.steering
 experiment.question -> experiment.trial.spec
 experiment.run -> experiment.trial.trial
 experiment.outcome -> experiment.trial.aggregate
+experiment.forks -> experiment.workers.pool
+experiment.ray_workers -> experiment.workers.ray
+experiment.background -> experiment.workers.background
 """

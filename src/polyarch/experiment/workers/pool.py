@@ -80,7 +80,7 @@ def hear(pipes: Iterable[Pipe]) -> Iterator[tuple[Pipe, Any]]:
 @contextlib.contextmanager
 def _cluster(address: str, function: Callable[[Any], Any], jobs: Sequence[Any]) -> Iterator[tuple[Pipe, int]]:
     """The pipe to the workers on a Ray cluster, and the number of jobs that it takes concurrently."""
-    from polyarch.experiment.ray_workers import serve  # rarely needed
+    from polyarch.experiment.workers.ray import serve  # rarely needed
 
     with forks(1, serve(address, function, jobs)) as (pipe,):
         ((_, count),) = hear([pipe])
