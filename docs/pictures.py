@@ -14,7 +14,7 @@ from typing import Any
 from playwright.sync_api import sync_playwright
 
 import polyarch as pa
-from polyarch.experiment import explore
+from polyarch.experiment.check import search as explore
 from polyarch.experiment.recording.format import Recording, load_recording
 from polyarch.report.view.page import write_recording
 

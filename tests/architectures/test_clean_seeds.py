@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from polyarch.experiment import catalogue
-from polyarch.experiment.explore import explore
-from polyarch.experiment.schedule import Setting
+from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.search import explore
 
 SEEDS = int(os.environ.get("POLYARCH_SEEDS", "10"))
 QUICK = {"servers": 3, "election_timeout": 0.1, "heartbeat": 0.03}

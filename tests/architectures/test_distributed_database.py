@@ -11,9 +11,9 @@ from polyarch.architectures.data.distributed_database import DistributedDatabase
 from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.blocks.stores.distributed_tables import DistributedTables
 from polyarch.core import Job
-from polyarch.experiment.performance import perform
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv

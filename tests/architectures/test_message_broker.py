@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from polyarch.architectures.messaging.message_broker import MessageBroker
-from polyarch.experiment.performance import perform
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import BadFault
 from polyarch.jobs.queue import NOTHING_LOST, ORDER_PER_KEY, TOTAL_ORDER

@@ -5,9 +5,9 @@ from __future__ import annotations
 from polyarch.architectures.agreement.sagas import Sagas
 from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture
-from polyarch.experiment.performance import perform
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.bank import CONSERVED, BankJob
 

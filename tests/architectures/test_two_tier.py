@@ -8,8 +8,8 @@ import pytest
 from polyarch.architectures.tiers.two_tier import Desk, Form, Server, Split, TwoTier
 from polyarch.core import BadArguments
 from polyarch.core.control import Experimenter
-from polyarch.experiment.performance import perform
-from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.network import Constant, Network

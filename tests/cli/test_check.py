@@ -17,7 +17,8 @@ from typing import Any
 import psutil
 import pytest
 
-from polyarch.experiment import explore, shrink
+from polyarch.experiment.check import search as explore
+from polyarch.experiment.check import shrink
 
 EARLY = Path(__file__).parent / "early.py"
 COMMAND = [sys.executable, "-c", "from polyarch.cli.main import main; main()"]

@@ -7,9 +7,9 @@ from small_systems import Draw, Well
 
 from polyarch.core import Done, Refused, rpc
 from polyarch.core.system import NO_EXCEPTION, Verdict
-from polyarch.experiment.explore import check
+from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.search import check
 from polyarch.experiment.results.run import Operations, exit_code, worst
-from polyarch.experiment.schedule import Setting
 from polyarch.experiment.trial.aggregate import outage_of
 from polyarch.experiment.trial.trial import Question, run
 

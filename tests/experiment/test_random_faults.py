@@ -12,10 +12,10 @@ from polyarch.architectures.agreement.raft import Raft, RaftStore
 from polyarch.architectures.client_server.single_server import SingleServer
 from polyarch.core import Random, Refused
 from polyarch.core.control import Experimenter
-from polyarch.experiment.explore import check, explore, load, remake, replay
-from polyarch.experiment.performance import perform
-from polyarch.experiment.random_faults import ONCE_LED, RANDOM_FAULTS, FaultGenerator
-from polyarch.experiment.schedule import Setting, draw
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.nemesis import ONCE_LED, RANDOM_FAULTS, FaultGenerator
+from polyarch.experiment.check.schedule import Setting, draw
+from polyarch.experiment.check.search import check, explore, load, remake, replay
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.session import SimSession

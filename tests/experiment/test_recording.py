@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment import explore, request
+from polyarch.experiment import request
+from polyarch.experiment.check import search as explore
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.request import Conditions

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.experiment.performance import perform
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.schedule import draw
 from polyarch.experiment.request import Conditions, setting
-from polyarch.experiment.schedule import draw
 
 PINNED = Path(__file__).with_name("trace_hashes.json")
 ARCHITECTURES = "raft", "chord", "two_phase_commit", "microservices"

@@ -16,7 +16,8 @@ import msgspec
 import pytest
 
 from polyarch.core.system import Verdict
-from polyarch.experiment import explore, request
+from polyarch.experiment import request
+from polyarch.experiment.check import search as explore
 from polyarch.experiment.recording.format import (
     CALL,
     Disturbance,

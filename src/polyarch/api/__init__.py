@@ -20,11 +20,14 @@ from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import diagnosed, held_against, in_words, judged, scaled
 from polyarch.core.job import Done, Job
 from polyarch.core.system import Architecture
-from polyarch.experiment import calibration, explore, request
+from polyarch.experiment import calibration, request
+from polyarch.experiment.check import search as explore
+from polyarch.experiment.check.history import MODELS, Verified
+from polyarch.experiment.check.history import verify as _verify
+from polyarch.experiment.check.search import CheckRecord, Replay
 from polyarch.experiment.compare import compare as _compare
 from polyarch.experiment.diagnosis import Costs, Diagnosis, diagnose
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.explore import CheckRecord, Replay
 from polyarch.experiment.export import Exported, OwnPlan, Plan
 from polyarch.experiment.own_costs import OwnCalibration
 from polyarch.experiment.placing import Placed
@@ -44,8 +47,6 @@ from polyarch.experiment.transparency import Transparency
 from polyarch.experiment.transparency import transparency as _transparency
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import run as _run
-from polyarch.experiment.verify import MODELS, Verified
-from polyarch.experiment.verify import verify as _verify
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import OwnSystem, is_system, setups_of
 from polyarch.own_systems.users import Requests

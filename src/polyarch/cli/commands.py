@@ -16,8 +16,8 @@ from polyarch.cli.serve import serve as serve_
 from polyarch.cli.summary import check_summary
 from polyarch.cli.view import show_address
 from polyarch.experiment import request
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.random_faults import RANDOM_FAULTS
 from polyarch.experiment.request import Conditions
 
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from polyarch.core import Architecture, Job
-from polyarch.experiment.explore import CheckRecord, check, command, load
-from polyarch.experiment.random_faults import RANDOM_FAULTS
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.search import CheckRecord, check, command, load
 from polyarch.experiment.results.run import never
-from polyarch.experiment.schedule import Setting
 from polyarch.report.story import diagram, tell
 
 

@@ -26,10 +26,10 @@ from polyarch.core import Architecture, Job, Random, System
 from polyarch.core.placement import ISOLATION, Placement
 from polyarch.core.system import MOST_NODES, field_of
 from polyarch.experiment import catalogue
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.random_faults import RANDOM_FAULTS
 from polyarch.experiment.results.profile import Profile, read
-from polyarch.experiment.schedule import Setting
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.system import OwnSystem, is_system, settled

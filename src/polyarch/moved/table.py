@@ -42,4 +42,10 @@ experiment.outcome -> experiment.trial.aggregate
 experiment.forks -> experiment.workers.pool
 experiment.ray_workers -> experiment.workers.ray
 experiment.background -> experiment.workers.background
+experiment.schedule -> experiment.check.schedule
+experiment.random_faults -> experiment.check.nemesis
+experiment.performance -> experiment.check.execute
+experiment.shrink -> experiment.check.shrink
+experiment.explore -> experiment.check.search
+experiment.verify -> experiment.check.history
 """

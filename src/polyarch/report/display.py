@@ -14,8 +14,9 @@ from rich.markup import escape
 from rich.segment import Segment
 from rich.text import Text
 
+from polyarch.experiment.check.history import Verified
+from polyarch.experiment.check.search import CheckRecord, Example, Replay, command, load, recorded, remake
 from polyarch.experiment.diagnosis import Costs, Diagnosis
-from polyarch.experiment.explore import CheckRecord, Example, Replay, command, load, recorded, remake
 from polyarch.experiment.export import Exported
 from polyarch.experiment.placing import Placed
 from polyarch.experiment.recording.format import Recording
@@ -25,7 +26,6 @@ from polyarch.experiment.results.run import Comparison, RunRecord, never
 from polyarch.experiment.scale import Scale
 from polyarch.experiment.sweep import Sweep
 from polyarch.experiment.transparency import Transparency
-from polyarch.experiment.verify import Verified
 from polyarch.report import story
 from polyarch.report.comparison import comparison_document, environment, run_document
 from polyarch.report.diagnosis import costs_document, diagnosis_document

@@ -13,8 +13,8 @@ from html import escape
 from typing import Any
 
 from polyarch.core import Architecture, Done, Job
-from polyarch.experiment.explore import Example, replay
-from polyarch.experiment.performance import Result
+from polyarch.experiment.check.execute import Result
+from polyarch.experiment.check.search import Example, replay
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, in_words
 from polyarch.faults.spec import Fault
 from polyarch.report.figures import percent

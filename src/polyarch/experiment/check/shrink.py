@@ -14,9 +14,9 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
-from polyarch.experiment.performance import Result, perform
-from polyarch.experiment.random_faults import waits
-from polyarch.experiment.schedule import Schedule
+from polyarch.experiment.check.execute import Result, perform
+from polyarch.experiment.check.nemesis import waits
+from polyarch.experiment.check.schedule import Schedule
 from polyarch.faults.spec import Fault
 
 

@@ -19,8 +19,8 @@ from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.core.tasks import Future, Task, running_task
 from polyarch.core.wire import BASE
-from polyarch.experiment.random_faults import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
-from polyarch.experiment.schedule import PlannedVisit, Schedule
+from polyarch.experiment.check.nemesis import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
+from polyarch.experiment.check.schedule import PlannedVisit, Schedule
 from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
 from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
 from polyarch.runtimes.hints import expect

@@ -14,7 +14,7 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Operation, Random, Record, Refused, System
 from polyarch.core.messages import schema_of
-from polyarch.experiment.random_faults import RANDOM_FAULTS, UNSYNCED, FaultGenerator
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS, UNSYNCED, FaultGenerator
 from polyarch.faults.spec import KINDS, LEADER, OTHERS, Fault
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.loading import ImportPath

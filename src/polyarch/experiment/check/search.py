@@ -21,15 +21,15 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
+from polyarch.experiment.check.execute import Result, Violation, perform
+from polyarch.experiment.check.schedule import Schedule, Setting, draw, typed
+from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.performance import Result, Violation, perform
 from polyarch.experiment.recording.format import Run, Violated, assembled
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Operations, by_kind, never
-from polyarch.experiment.schedule import Schedule, Setting, draw, typed
-from polyarch.experiment.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector, ns
