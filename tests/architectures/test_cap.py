@@ -11,10 +11,10 @@ from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.architectures.client_server.single_server import SingleServer
 from polyarch.core import Done, Random
 from polyarch.core.system import Architecture, System
-from polyarch.experiment.compare import compare
 from polyarch.experiment.load.partition_clients import Sides, sides_of
-from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import RunRecord
+from polyarch.experiment.studies.compare import compare
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault, over, parse
 from polyarch.jobs.kv import LINEARIZABLE, Kv

@@ -20,8 +20,8 @@ from polyarch.architectures.clusters.dns_round_robin import (
 )
 from polyarch.core import DnsQuery, Failure, Unreachable, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.compare import compare
-from polyarch.experiment.pace import Pace
+from polyarch.experiment.studies.compare import compare
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes import open_session

@@ -12,8 +12,8 @@ from polyarch.cli.answer import Seen, _print, question_of
 from polyarch.experiment import answers, catalogue, request
 from polyarch.experiment.answers import answers_of
 from polyarch.experiment.answers.shown import Shown
-from polyarch.experiment.questions import ComparisonRequest, contestants, vary
 from polyarch.experiment.request import Conditions
+from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.report.figures import CHURN, FIGURES
 
 COMMON = {figure.name for figure in (*CHURN, *FIGURES)}

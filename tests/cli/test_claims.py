@@ -11,8 +11,8 @@ import pytest
 from polyarch import api
 from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.questions import ComparisonRequest, contestants, vary
 from polyarch.experiment.request import Conditions, job
+from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.report import claims
 from polyarch.report.claims import CLAIMS, Claim, OnMachine
 from polyarch.report.rulings import grows, stays

@@ -13,7 +13,9 @@ import pytest
 
 from polyarch.blocks.stores.files import FilesClient
 from polyarch.cli import output
-from polyarch.experiment import interrupts, placing, sweep
+from polyarch.experiment import interrupts
+from polyarch.experiment.studies import placement as placing
+from polyarch.experiment.studies import sweep
 from polyarch.experiment.trial import trial as run
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers import pool as forks

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from polyarch.experiment import request
-from polyarch.experiment.questions import ComparisonRequest, axis_of, contestants
 from polyarch.experiment.request import Conditions
+from polyarch.experiment.studies.plans import ComparisonRequest, axis_of, contestants
 
 
 def test_a_sweep_writes_a_table_a_record_and_a_page_and_says_where_the_break_even_is(polyarch, tmp_path):

@@ -15,10 +15,10 @@ from polyarch.architectures.peer_to_peer.chord import ChordRing
 from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.core import Architecture, Refused, System, parameter, rpc
 from polyarch.core.randomness import Random
-from polyarch.experiment.compare import compare
 from polyarch.experiment.load.churn import BadChurn, Sessions, parse
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.pace import Pace
+from polyarch.experiment.studies.compare import compare
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Question, Trial, run
 from polyarch.jobs.lookup import Lookup
 

@@ -14,11 +14,11 @@ from polyarch.architectures.peer_to_peer.multicast import Multicast
 from polyarch.architectures.peer_to_peer.static_peers import StaticPeers
 from polyarch.core import Refused, rpc
 from polyarch.core.job import Done
-from polyarch.experiment.compare import compare
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.outage import Outage
-from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import BlastRadius, Comparison
+from polyarch.experiment.studies.compare import compare
+from polyarch.experiment.studies.outage import Outage
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Question, Trial
 from polyarch.jobs.broadcast import Broadcast
 from polyarch.jobs.kv import Kv

@@ -11,7 +11,7 @@ from polyarch.core import System
 from polyarch.core.control import Experimenter
 from polyarch.core.placement import Place, Placement
 from polyarch.experiment import catalogue
-from polyarch.experiment.placing import search
+from polyarch.experiment.studies.placement import search
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.session import SimSession
 

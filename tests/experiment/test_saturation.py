@@ -6,7 +6,7 @@ from types import SimpleNamespace as Simple
 from typing import Any
 
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.saturation import Effort, closed_loop
+from polyarch.experiment.studies.saturation import Effort, closed_loop
 
 
 def test_a_system_that_too_many_clients_overload_is_not_measured_for_longer_than_it_takes_to_see_that() -> (

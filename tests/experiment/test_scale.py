@@ -17,8 +17,8 @@ from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.core import Architecture, System, parameter, rpc
 from polyarch.experiment.results.run import Spread
 from polyarch.experiment.results.utilisation import FULL, fullest
-from polyarch.experiment.saturation import Effort, closed_loop, saturated
-from polyarch.experiment.scale import Scale, ScalePoint, fitted, scale, size_parameter
+from polyarch.experiment.studies.saturation import Effort, closed_loop, saturated
+from polyarch.experiment.studies.scale import Scale, ScalePoint, fitted, scale, size_parameter
 from polyarch.experiment.trial.trial import Question, Trial, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.jobs.shop import ShopJob

@@ -11,8 +11,8 @@ from small_systems import Draw, Well
 
 from polyarch.core import System
 from polyarch.core.system import Verdict
-from polyarch.experiment.pace import Pace
-from polyarch.experiment.sweep import Axis, Sweep, sweep
+from polyarch.experiment.studies.sweep import Axis, Sweep, sweep
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Question
 from polyarch.report import display  # noqa: F401  (so that records can be shown)
 from polyarch.report.document import Cell

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.transparency import KINDS, Noticed, hiding
+from polyarch.experiment.studies.transparency import KINDS, Noticed, hiding
 
 
 def test_replicas_hide_moves_and_crashes_that_a_single_server_cannot_hide() -> None:

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from polyarch.core import Measure
-from polyarch.experiment.questions import axis_of
 from polyarch.experiment.results.run import BlastRadius, Comparison, Cost, Operations, Spread, Verdict
-from polyarch.experiment.sweep import Sweep, SweepPoint
+from polyarch.experiment.studies.plans import axis_of
+from polyarch.experiment.studies.sweep import Sweep, SweepPoint
 from polyarch.report.effects import Balance, balance, distinct, effects, in_case, in_short
 from polyarch.report.sweep import complete, labels_of
 

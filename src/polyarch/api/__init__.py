@@ -20,31 +20,32 @@ from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import diagnosed, held_against, in_words, judged, scaled
 from polyarch.core.job import Done, Job
 from polyarch.core.system import Architecture
-from polyarch.experiment import calibration, request
+from polyarch.experiment import request
 from polyarch.experiment.check import search as explore
 from polyarch.experiment.check.history import MODELS, Verified
 from polyarch.experiment.check.history import verify as _verify
 from polyarch.experiment.check.search import CheckRecord, Replay
-from polyarch.experiment.compare import compare as _compare
 from polyarch.experiment.diagnosis import Costs, Diagnosis, diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.export import Exported, OwnPlan, Plan
 from polyarch.experiment.own_costs import OwnCalibration
-from polyarch.experiment.placing import Placed
-from polyarch.experiment.placing import place as _place
-from polyarch.experiment.questions import ComparisonRequest, contestants, scaling
-from polyarch.experiment.questions import vary as _vary
 from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.request import Conditions, one_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.experiment.saturation import Effort
-from polyarch.experiment.scale import Scale
-from polyarch.experiment.scale import scale as _scale
-from polyarch.experiment.sweep import Sweep, sweep
-from polyarch.experiment.transparency import Transparency
-from polyarch.experiment.transparency import transparency as _transparency
+from polyarch.experiment.studies import calibration
+from polyarch.experiment.studies.compare import compare as _compare
+from polyarch.experiment.studies.placement import Placed
+from polyarch.experiment.studies.placement import place as _place
+from polyarch.experiment.studies.plans import ComparisonRequest, contestants, scaling
+from polyarch.experiment.studies.plans import vary as _vary
+from polyarch.experiment.studies.saturation import Effort
+from polyarch.experiment.studies.scale import Scale
+from polyarch.experiment.studies.scale import scale as _scale
+from polyarch.experiment.studies.sweep import Sweep, sweep
+from polyarch.experiment.studies.transparency import Transparency
+from polyarch.experiment.studies.transparency import transparency as _transparency
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.experiment.workers.pool import spread_over

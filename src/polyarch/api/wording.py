@@ -12,7 +12,7 @@ from polyarch.experiment.diagnosis import Diagnosis
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.experiment.scale import Scale, ScalePoint
+from polyarch.experiment.studies.scale import Scale, ScalePoint
 from polyarch.report.diagnosis import diagnosis_sentences
 from polyarch.report.scale import scale_sentence
 from polyarch.report.verdict import answer, sentences

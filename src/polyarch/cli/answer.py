@@ -22,7 +22,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.request import check_file
 from polyarch.experiment.results.base import save
 from polyarch.experiment.results.run import Comparison, worst
-from polyarch.experiment.sweep import Sweep
+from polyarch.experiment.studies.sweep import Sweep
 from polyarch.report.effects import balance, effects, in_short
 from polyarch.report.sweep import figures_grid
 from polyarch.report.table import grid_lines

@@ -20,13 +20,13 @@ from polyarch.cli.topics import topics
 from polyarch.core.records import Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.answers.shown import Shown
-from polyarch.experiment.compare import compare
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.questions import contestants
 from polyarch.experiment.request import check_file
 from polyarch.experiment.results.base import save, write_text
 from polyarch.experiment.results.run import Comparison
-from polyarch.experiment.sweep import Sweep
+from polyarch.experiment.studies.compare import compare
+from polyarch.experiment.studies.plans import contestants
+from polyarch.experiment.studies.sweep import Sweep
 from polyarch.laws.measured import cache_folder, keep, sources_behind
 from polyarch.report.claims import CLAIMS, Claim, OnMachine
 from polyarch.report.figures import counted, several

@@ -46,9 +46,9 @@ from polyarch.cli.topics import question_of, topics
 from polyarch.cli.view import view_
 from polyarch.experiment import catalogue, request
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.questions import contestants
 from polyarch.experiment.request import check_file
 from polyarch.experiment.results.base import write_text
+from polyarch.experiment.studies.plans import contestants
 from polyarch.report import wiring
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import Watched

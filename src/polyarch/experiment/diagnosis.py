@@ -27,11 +27,11 @@ from polyarch.core.records import Record
 from polyarch.core.retry import retry
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
-from polyarch.experiment.outage import WAYS, broken
 from polyarch.experiment.own_costs import warm_up
-from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord
+from polyarch.experiment.studies.outage import WAYS, broken
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.aggregate import latency_of, never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import FOUND, Trial, record_of

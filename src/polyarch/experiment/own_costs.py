@@ -15,9 +15,9 @@ import psutil
 from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
-from polyarch.experiment.calibration import Calibration
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Learned, Span
+from polyarch.experiment.studies.calibration import Calibration
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.costs import RequestCost, Step, cost_of, service_of

@@ -8,7 +8,7 @@ from polyarch.architectures.hybrid.edges import Edges
 from polyarch.core import Random
 from polyarch.core.control import Experimenter
 from polyarch.core.placement import Place, Placement
-from polyarch.experiment.placing import Regions, search
+from polyarch.experiment.studies.placement import Regions, search
 from polyarch.jobs.pages import Pages, WebObject
 from polyarch.laws.engine import COMPUTED, Expected, Law, exactly, within
 from polyarch.laws.simulations import simulated

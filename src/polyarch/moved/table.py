@@ -48,4 +48,14 @@ experiment.performance -> experiment.check.execute
 experiment.shrink -> experiment.check.shrink
 experiment.explore -> experiment.check.search
 experiment.verify -> experiment.check.history
+experiment.questions -> experiment.studies.plans
+experiment.compare -> experiment.studies.compare
+experiment.sweep -> experiment.studies.sweep
+experiment.scale -> experiment.studies.scale
+experiment.saturation -> experiment.studies.saturation
+experiment.outage -> experiment.studies.outage
+experiment.pace -> experiment.studies.timing
+experiment.placing -> experiment.studies.placement
+experiment.transparency -> experiment.studies.transparency
+experiment.calibration -> experiment.studies.calibration
 """

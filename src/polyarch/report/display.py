@@ -18,14 +18,14 @@ from polyarch.experiment.check.history import Verified
 from polyarch.experiment.check.search import CheckRecord, Example, Replay, command, load, recorded, remake
 from polyarch.experiment.diagnosis import Costs, Diagnosis
 from polyarch.experiment.export import Exported
-from polyarch.experiment.placing import Placed
 from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import ResultRecord, as_text, page, parts, write
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord, never
-from polyarch.experiment.scale import Scale
-from polyarch.experiment.sweep import Sweep
-from polyarch.experiment.transparency import Transparency
+from polyarch.experiment.studies.placement import Placed
+from polyarch.experiment.studies.scale import Scale
+from polyarch.experiment.studies.sweep import Sweep
+from polyarch.experiment.studies.transparency import Transparency
 from polyarch.report import story
 from polyarch.report.comparison import comparison_document, environment, run_document
 from polyarch.report.diagnosis import costs_document, diagnosis_document

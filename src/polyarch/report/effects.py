@@ -14,7 +14,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from polyarch.experiment.results.run import Comparison, RunRecord, Spread
-from polyarch.experiment.sweep import Sweep
+from polyarch.experiment.studies.sweep import Sweep
 from polyarch.report.figures import Figure, differ, figures_of, number, several
 from polyarch.report.sweep import figures_of_sweep, labels_of
 

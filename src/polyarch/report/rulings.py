@@ -12,7 +12,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 
 from polyarch.experiment.results.run import Comparison, Spread
-from polyarch.experiment.sweep import Sweep
+from polyarch.experiment.studies.sweep import Sweep
 from polyarch.report.effects import case_of, distinct, effects, failures, plain, weighed, written
 from polyarch.report.figures import number, several
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from polyarch.experiment.results.run import Spread
 from polyarch.experiment.results.utilisation import in_words
-from polyarch.experiment.scale import Coefficient, Scale, ScaleLaw
+from polyarch.experiment.studies.scale import Coefficient, Scale, ScaleLaw
 from polyarch.measure.scalability import usl
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture

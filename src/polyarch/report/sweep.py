@@ -15,7 +15,7 @@ from polyarch.core import Architecture, Job
 from polyarch.experiment.catalogue import near
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.run import RunRecord, Spread
-from polyarch.experiment.sweep import BreakEven, Sweep, SweepPoint
+from polyarch.experiment.studies.sweep import BreakEven, Sweep, SweepPoint
 from polyarch.measure.crossing import crossings
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture, Row

@@ -37,7 +37,7 @@ from polyarch.experiment.results.run import (
 )
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
-from polyarch.experiment.saturation import Effort, Saturated, closed_loop, saturated, throughput
+from polyarch.experiment.studies.saturation import Effort, Saturated, closed_loop, saturated, throughput
 from polyarch.experiment.trial.aggregate import cost_of, latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial

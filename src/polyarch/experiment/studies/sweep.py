@@ -14,11 +14,11 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Measure, Record
-from polyarch.experiment.compare import compare
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import RunRecord, Spread, placement, worst
+from polyarch.experiment.studies.compare import compare
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_out
 

@@ -11,8 +11,8 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from polyarch.core.control import Control, Experimenter
 from polyarch.core.job import Done
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult
-from polyarch.experiment.pace import Pace
 from polyarch.experiment.results.run import BlastRadius
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Trial
 
 _STARTS = 40.0

@@ -17,10 +17,10 @@ import msgspec
 from polyarch.core import Architecture, Job
 from polyarch.experiment import catalogue, request
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.pace import Pace
 from polyarch.experiment.request import Chosen, Conditions, word
-from polyarch.experiment.scale import size_parameter
-from polyarch.experiment.sweep import Axis
+from polyarch.experiment.studies.scale import size_parameter
+from polyarch.experiment.studies.sweep import Axis
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.spec import Question
 from polyarch.faults.spec import over
 

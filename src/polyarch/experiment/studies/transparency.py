@@ -21,13 +21,13 @@ from typing import Literal, get_args
 from polyarch.core import Architecture
 from polyarch.core.records import Record
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.outage import broken, damage
-from polyarch.experiment.pace import Pace
-from polyarch.experiment.questions import ComparisonRequest
 from polyarch.experiment.request import Chosen
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Environment, RunRecord, environment
-from polyarch.experiment.scale import size_parameter
+from polyarch.experiment.studies.outage import broken, damage
+from polyarch.experiment.studies.plans import ComparisonRequest
+from polyarch.experiment.studies.scale import size_parameter
+from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial, record_of

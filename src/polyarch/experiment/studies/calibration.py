@@ -29,7 +29,7 @@ from polyarch.core.placement import Placement
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Checked, Learned, Profile
 from polyarch.experiment.results.run import environment
-from polyarch.experiment.saturation import Effort, Saturated, saturated, throughput
+from polyarch.experiment.studies.saturation import Effort, Saturated, saturated, throughput
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial

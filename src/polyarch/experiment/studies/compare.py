@@ -19,11 +19,11 @@ import msgspec
 
 from polyarch.experiment.interrupts import InEvent, Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
-from polyarch.experiment.outage import broken, damage
-from polyarch.experiment.pace import LONGEST, Pace
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, Spread, placement
 from polyarch.experiment.results.utilisation import averaged
-from polyarch.experiment.saturation import Effort, Saturated, closed_loop, saturated
+from polyarch.experiment.studies.outage import broken, damage
+from polyarch.experiment.studies.saturation import Effort, Saturated, closed_loop, saturated
+from polyarch.experiment.studies.timing import LONGEST, Pace
 from polyarch.experiment.trial.aggregate import latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import STOPPING, Trial, record_of
