@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 import polyarch as pa
-from polyarch.experiment import catalogue, request
+from polyarch.experiment import catalogue
+from polyarch.experiment.settings import resolve as request
 from polyarch.jobs.kv import Kv
 
 Raft: Any = catalogue.architecture("raft")

@@ -9,7 +9,7 @@ import pytest
 from polyarch.architectures.hybrid.peer_storage import PeerStorage, StoragePeer
 from polyarch.core import Done, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.request import job_of
+from polyarch.experiment.settings.resolve import job_of
 from polyarch.jobs.archive import ArchiveJob
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.session import SimSession

@@ -9,10 +9,11 @@ import pytest
 from rich.console import Console
 
 from polyarch.cli.answer import Seen, _print, question_of
-from polyarch.experiment import answers, catalogue, request
+from polyarch.experiment import answers, catalogue
 from polyarch.experiment.answers import answers_of
 from polyarch.experiment.answers.shown import Shown
-from polyarch.experiment.request import Conditions
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.report.figures import CHURN, FIGURES
 

@@ -6,8 +6,8 @@ import pytest
 
 from polyarch.core import Architecture
 from polyarch.experiment import catalogue
-from polyarch.experiment.own_file import may_define
-from polyarch.experiment.request import OPTIONS
+from polyarch.experiment.prescan import may_define
+from polyarch.experiment.settings.resolve import OPTIONS
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import pytest
 from polyarch import api
 from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import Conditions, job
+from polyarch.experiment.settings.resolve import Conditions, job
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.report import claims
 from polyarch.report.claims import CLAIMS, Claim, OnMachine

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from polyarch.experiment import request
-from polyarch.experiment.request import Conditions
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, axis_of, contestants
 
 

@@ -10,12 +10,13 @@ import pytest
 from msgspec.structs import replace
 
 import polyarch as pa
-from polyarch.experiment import catalogue, request
+from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.request import Conditions
 from polyarch.experiment.results.profile import Checked, Profile
 from polyarch.experiment.results.run import environment
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.studies import calibration
 from polyarch.experiment.studies.calibration import fitted
 from polyarch.measure.fitting import least_squares

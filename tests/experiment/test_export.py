@@ -19,9 +19,10 @@ import pytest
 import yaml
 
 import polyarch as pa
-from polyarch.experiment import catalogue, request
+from polyarch.experiment import catalogue
 from polyarch.experiment.manifests import Manifests, Target
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
+from polyarch.experiment.settings import resolve as request
 
 STORE = Path(__file__).parent.parent.parent / "examples" / "store.py"
 

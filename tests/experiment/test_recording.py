@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment import request
 from polyarch.experiment.check import search as explore
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
 from polyarch.experiment.recording.sim import Recorder
-from polyarch.experiment.request import Conditions
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.trial.trial import run
 from polyarch.report.view.page import page_of
 

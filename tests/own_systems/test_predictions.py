@@ -10,12 +10,13 @@ import pytest
 
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
-from polyarch.experiment import own_costs, request
+from polyarch.experiment import own_costs
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.own_costs import _span
-from polyarch.experiment.request import Conditions
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span
 from polyarch.experiment.results.run import environment
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.studies import calibration
 from polyarch.own_systems.costs import RequestCost, Step
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine

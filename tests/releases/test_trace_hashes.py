@@ -14,7 +14,7 @@ import pytest
 
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.schedule import draw
-from polyarch.experiment.request import Conditions, setting
+from polyarch.experiment.settings.resolve import Conditions, setting
 
 PINNED = Path(__file__).with_name("trace_hashes.json")
 ARCHITECTURES = "raft", "chord", "two_phase_commit", "microservices"

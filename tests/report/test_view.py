@@ -16,7 +16,6 @@ import msgspec
 import pytest
 
 from polyarch.core.system import Verdict
-from polyarch.experiment import request
 from polyarch.experiment.check import search as explore
 from polyarch.experiment.recording.format import (
     CALL,
@@ -28,7 +27,8 @@ from polyarch.experiment.recording.format import (
     Recording,
     Run,
 )
-from polyarch.experiment.request import Conditions
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.trial.trial import run
 from polyarch.report.view.page import page_of
 from polyarch.report.view.spans import otel, perfetto, spans

@@ -20,7 +20,6 @@ from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import diagnosed, held_against, in_words, judged, scaled
 from polyarch.core.job import Done, Job
 from polyarch.core.system import Architecture
-from polyarch.experiment import request
 from polyarch.experiment.check import search as explore
 from polyarch.experiment.check.history import MODELS, Verified
 from polyarch.experiment.check.history import verify as _verify
@@ -30,10 +29,11 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.export import Exported, OwnPlan, Plan
 from polyarch.experiment.own_costs import OwnCalibration
 from polyarch.experiment.recording.format import Recording, command_line
-from polyarch.experiment.request import Conditions, one_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions, one_line
 from polyarch.experiment.studies import calibration
 from polyarch.experiment.studies.compare import compare as _compare
 from polyarch.experiment.studies.placement import Placed

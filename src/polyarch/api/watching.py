@@ -15,8 +15,8 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.recording.format import Recording, Run, command_line
 from polyarch.experiment.recording.steering import LONGEST
-from polyarch.experiment.request import Conditions
 from polyarch.experiment.results.run import Comparison
+from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
 

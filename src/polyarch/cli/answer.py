@@ -19,9 +19,9 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.answers import QUESTIONS, answers_of
 from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import check_file
 from polyarch.experiment.results.base import save
 from polyarch.experiment.results.run import Comparison, worst
+from polyarch.experiment.settings.resolve import check_file
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.report.effects import balance, effects, in_short
 from polyarch.report.sweep import figures_grid

@@ -21,9 +21,9 @@ from polyarch.core.records import Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import check_file
 from polyarch.experiment.results.base import save, write_text
 from polyarch.experiment.results.run import Comparison
+from polyarch.experiment.settings.resolve import check_file
 from polyarch.experiment.studies.compare import compare
 from polyarch.experiment.studies.plans import contestants
 from polyarch.experiment.studies.sweep import Sweep

@@ -15,10 +15,10 @@ from polyarch.cli.output import answer
 from polyarch.cli.serve import serve as serve_
 from polyarch.cli.summary import check_summary
 from polyarch.cli.view import show_address
-from polyarch.experiment import request
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import Conditions
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Conditions
 
 
 def run_(

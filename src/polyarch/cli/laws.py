@@ -14,9 +14,9 @@ from rich.table import Table
 from polyarch.cli import options, output
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import check_file
-from polyarch.experiment.request import workers as checked
 from polyarch.experiment.results.base import save
+from polyarch.experiment.settings.resolve import check_file
+from polyarch.experiment.settings.resolve import workers as checked
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.laws.engine import Law, LawRecord, LawsRecord, check, select
 from polyarch.laws.measured import Measured, code_behind

@@ -44,10 +44,11 @@ from polyarch.cli.laws import laws_
 from polyarch.cli.lesson import lesson_, new_, solved
 from polyarch.cli.topics import question_of, topics
 from polyarch.cli.view import view_
-from polyarch.experiment import catalogue, request
+from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import check_file
 from polyarch.experiment.results.base import write_text
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import check_file
 from polyarch.experiment.studies.plans import contestants
 from polyarch.report import wiring
 from polyarch.runtimes.base import SessionError

@@ -31,8 +31,8 @@ from polyarch.core.messages import schema_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.request import check_file, check_folder, unknown_option
 from polyarch.experiment.results.base import parts, save, write
+from polyarch.experiment.settings.resolve import check_file, check_folder, unknown_option
 from polyarch.laws.engine import laws
 from polyarch.report.wiring import tree
 

@@ -14,9 +14,9 @@ from polyarch import machines
 from polyarch.cli import output
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import check_file, make
 from polyarch.experiment.results.base import ResultRecord, save
 from polyarch.experiment.results.run import Environment, environment
+from polyarch.experiment.settings.resolve import check_file, make
 from polyarch.machines.topic import Found, Topic, Value
 from polyarch.report.document import Grid
 from polyarch.report.figures import number

@@ -25,7 +25,7 @@ import polyarch.architectures
 import polyarch.course
 import polyarch.jobs
 from polyarch.core import Architecture, Job
-from polyarch.experiment.own_file import may_define
+from polyarch.experiment.prescan import may_define
 from polyarch.runtimes.loading import load_file
 
 T = TypeVar("T")

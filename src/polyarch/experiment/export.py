@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from polyarch.core import Architecture, Dns, System
-from polyarch.experiment import request
 from polyarch.experiment.diagnosis import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.manifests import Manifests, Target, asked_for
@@ -17,6 +16,7 @@ from polyarch.experiment.own_manifests import OwnManifests
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
+from polyarch.experiment.settings import resolve as request
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.merged import overrides_of
 from polyarch.own_systems.system import OwnSystem

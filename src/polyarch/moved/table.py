@@ -58,4 +58,6 @@ experiment.pace -> experiment.studies.timing
 experiment.placing -> experiment.studies.placement
 experiment.transparency -> experiment.studies.transparency
 experiment.calibration -> experiment.studies.calibration
+experiment.request -> experiment.settings.resolve
+experiment.own_file -> experiment.prescan
 """

@@ -15,9 +15,10 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
-from polyarch.experiment import catalogue, request
+from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.request import Chosen, Conditions, word
+from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.resolve import Chosen, Conditions, word
 from polyarch.experiment.studies.scale import size_parameter
 from polyarch.experiment.studies.sweep import Axis
 from polyarch.experiment.studies.timing import Pace

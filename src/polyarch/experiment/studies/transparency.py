@@ -21,9 +21,9 @@ from typing import Literal, get_args
 from polyarch.core import Architecture
 from polyarch.core.records import Record
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.request import Chosen
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Environment, RunRecord, environment
+from polyarch.experiment.settings.resolve import Chosen
 from polyarch.experiment.studies.outage import broken, damage
 from polyarch.experiment.studies.plans import ComparisonRequest
 from polyarch.experiment.studies.scale import size_parameter
