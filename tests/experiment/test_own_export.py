@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 import polyarch as pa
-from polyarch.experiment.diagnosis import Diagnosis, Part
+from polyarch.diagnosis.diagnose import Diagnosis, Part
 from polyarch.experiment.results.run import BlastRadius
 
 COMPOSE = """

@@ -10,15 +10,15 @@ import pytest
 
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
-from polyarch.experiment import own_costs
+from polyarch.diagnosis import calibrate as own_costs
+from polyarch.diagnosis.calibrate import _span
+from polyarch.diagnosis.costs import RequestCost, Step
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.own_costs import _span
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span
 from polyarch.experiment.results.run import environment
 from polyarch.experiment.settings import resolve as request
 from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.studies import calibration
-from polyarch.own_systems.costs import RequestCost, Step
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine
 
 SERVER = Path(__file__).with_name("server.py")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.experiment.diagnosis import Diagnosis
+from polyarch.diagnosis.diagnose import Diagnosis
 
 
 class Examined:

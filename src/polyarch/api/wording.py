@@ -8,7 +8,7 @@ from typing import TypeVar
 import msgspec
 
 from polyarch.core.records import Record
-from polyarch.experiment.diagnosis import Diagnosis
+from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.run import Comparison, RunRecord

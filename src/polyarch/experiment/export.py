@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from polyarch.core import Architecture, Dns, System
-from polyarch.experiment.diagnosis import Diagnosis
+from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.manifests import Manifests, Target, asked_for
 from polyarch.experiment.own_manifests import OwnManifests

@@ -60,4 +60,8 @@ experiment.transparency -> experiment.studies.transparency
 experiment.calibration -> experiment.studies.calibration
 experiment.request -> experiment.settings.resolve
 experiment.own_file -> experiment.prescan
+experiment.diagnosis -> diagnosis.diagnose
+experiment.own_costs -> diagnosis.calibrate
+own_systems.costs -> diagnosis.costs
+own_systems.consequences -> diagnosis.consequences
 """

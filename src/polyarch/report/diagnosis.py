@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from polyarch.experiment.diagnosis import Costs, Diagnosis
+from polyarch.diagnosis.costs import RequestCost
+from polyarch.diagnosis.diagnose import Costs, Diagnosis
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.own_systems.costs import RequestCost
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
 from polyarch.report.verdict import targets

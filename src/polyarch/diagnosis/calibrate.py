@@ -15,12 +15,12 @@ import psutil
 from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.costs import RequestCost, Step, cost_of, service_of
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Learned, Span
 from polyarch.experiment.studies.calibration import Calibration
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.costs import RequestCost, Step, cost_of, service_of
 from polyarch.own_systems.modelled import name_of
 from polyarch.own_systems.records import CLIENT
 from polyarch.own_systems.system import OwnSystem, modelled

@@ -25,9 +25,11 @@ from polyarch.core.errors import Failure
 from polyarch.core.job import Done
 from polyarch.core.records import Record
 from polyarch.core.retry import retry
+from polyarch.diagnosis.calibrate import warm_up
+from polyarch.diagnosis.consequences import Answers, Work
+from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
-from polyarch.experiment.own_costs import warm_up
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord
 from polyarch.experiment.studies.outage import WAYS, broken
@@ -35,8 +37,6 @@ from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.aggregate import latency_of, never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import FOUND, Trial, record_of
-from polyarch.own_systems.consequences import Answers, Work
-from polyarch.own_systems.costs import RequestCost, cost_of, service_of
 from polyarch.own_systems.records import Ended
 from polyarch.own_systems.users import CONFIRMED, ONCE, refusal
 from polyarch.runtimes.base import SessionError
