@@ -19,8 +19,8 @@ import pytest
 import yaml
 
 import polyarch as pa
+from polyarch.deploy.architectures import Manifests, Target
 from polyarch.experiment import catalogue
-from polyarch.experiment.manifests import Manifests, Target
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
 from polyarch.experiment.settings import resolve as request
 

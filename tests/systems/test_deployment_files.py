@@ -9,9 +9,9 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Architecture
+from polyarch.deploy.architectures import Manifests, Target
+from polyarch.deploy.plan import check_exportable
 from polyarch.experiment import catalogue
-from polyarch.experiment.export import check_exportable
-from polyarch.experiment.manifests import Manifests, Target
 from polyarch.experiment.settings import resolve as request
 
 pytestmark = pytest.mark.systems

@@ -20,6 +20,7 @@ from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import diagnosed, held_against, in_words, judged, scaled
 from polyarch.core.job import Done, Job
 from polyarch.core.system import Architecture
+from polyarch.deploy.plan import Exported, OwnPlan, Plan
 from polyarch.diagnosis.calibrate import OwnCalibration
 from polyarch.diagnosis.diagnose import Costs, Diagnosis, diagnose
 from polyarch.experiment.check import search as explore
@@ -27,7 +28,6 @@ from polyarch.experiment.check.history import MODELS, Verified
 from polyarch.experiment.check.history import verify as _verify
 from polyarch.experiment.check.search import CheckRecord, Replay
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.export import Exported, OwnPlan, Plan
 from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile

@@ -64,4 +64,7 @@ experiment.diagnosis -> diagnosis.diagnose
 experiment.own_costs -> diagnosis.calibrate
 own_systems.costs -> diagnosis.costs
 own_systems.consequences -> diagnosis.consequences
+experiment.export -> deploy.plan
+experiment.manifests -> deploy.architectures
+experiment.own_manifests -> deploy.services
 """

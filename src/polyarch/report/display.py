@@ -14,10 +14,10 @@ from rich.markup import escape
 from rich.segment import Segment
 from rich.text import Text
 
+from polyarch.deploy.plan import Exported
 from polyarch.diagnosis.diagnose import Costs, Diagnosis
 from polyarch.experiment.check.history import Verified
 from polyarch.experiment.check.search import CheckRecord, Example, Replay, command, load, recorded, remake
-from polyarch.experiment.export import Exported
 from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import ResultRecord, as_text, page, parts, write
 from polyarch.experiment.results.profile import Profile

@@ -13,8 +13,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from polyarch.deploy.architectures import Target, asked_for, manifest, reservations, yaml_text
 from polyarch.diagnosis.diagnose import Diagnosis
-from polyarch.experiment.manifests import Target, asked_for, manifest, reservations, yaml_text
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.merged import Sources
 

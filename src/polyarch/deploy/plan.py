@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from polyarch.core import Architecture, Dns, System
+from polyarch.deploy.architectures import Manifests, Target, asked_for
+from polyarch.deploy.services import OwnManifests
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.manifests import Manifests, Target, asked_for
-from polyarch.experiment.own_manifests import OwnManifests
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
