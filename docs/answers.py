@@ -15,8 +15,8 @@ from pathlib import Path
 
 from polyarch.cli.answer import Seen, answered
 from polyarch.cli.claims import compared
+from polyarch.evidence.answers import answers_of
 from polyarch.experiment import catalogue
-from polyarch.experiment.answers import answers_of
 from polyarch.report.document import Cell, Grid
 from polyarch.report.sweep import figures_grid
 

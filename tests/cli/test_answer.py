@@ -9,9 +9,10 @@ import pytest
 from rich.console import Console
 
 from polyarch.cli.answer import Seen, _print, question_of
-from polyarch.experiment import answers, catalogue
-from polyarch.experiment.answers import answers_of
-from polyarch.experiment.answers.shown import Shown
+from polyarch.evidence import answers
+from polyarch.evidence.answers import answers_of
+from polyarch.evidence.answers.spec import Shown
+from polyarch.experiment import catalogue
 from polyarch.experiment.settings import resolve as request
 from polyarch.experiment.settings.resolve import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary

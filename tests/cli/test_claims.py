@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from polyarch import api
-from polyarch.experiment.answers.shown import Shown
+from polyarch.evidence import claims
+from polyarch.evidence.answers.spec import Shown
+from polyarch.evidence.claims import CLAIMS, Claim, OnMachine
+from polyarch.evidence.rulings import grows, stays
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.resolve import Conditions, job
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
-from polyarch.report import claims
-from polyarch.report.claims import CLAIMS, Claim, OnMachine
-from polyarch.report.rulings import grows, stays
 
 SHOWN = Shown(
     "", "lookup", "ring_overlay", "nodes=4,16", ("links",), {"formation": "converged", "duration": "0.6"}

@@ -10,8 +10,8 @@ import pytest
 from markdown_it import MarkdownIt
 
 from polyarch.cli.answer import question_of
+from polyarch.evidence.answers import answers_of
 from polyarch.experiment import catalogue
-from polyarch.experiment.answers import answers_of
 
 ROOT = Path(__file__).parent.parent.parent
 PAGES = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "src/polyarch/course").glob("*.md")]

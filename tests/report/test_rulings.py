@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from polyarch.machines.topic import Found
-from polyarch.report.rulings import (
+from polyarch.evidence.rulings import (
     Case,
     Rule,
     at_least,
@@ -23,6 +22,7 @@ from polyarch.report.rulings import (
     stops_without,
     survives,
 )
+from polyarch.machines.topic import Found
 
 from .conftest import make_card
 from .test_effects import FRONT, PAYMENTS, SERVER, STOCK, shops, swept

@@ -15,9 +15,9 @@ from polyarch.cli import options, output
 from polyarch.cli.topics import answer_topic, topics
 from polyarch.core import Architecture
 from polyarch.core.records import Record
+from polyarch.evidence.answers import QUESTIONS, answers_of
+from polyarch.evidence.answers.spec import Shown
 from polyarch.experiment import catalogue
-from polyarch.experiment.answers import QUESTIONS, answers_of
-from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save
 from polyarch.experiment.results.run import Comparison, worst

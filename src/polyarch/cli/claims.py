@@ -18,8 +18,10 @@ from polyarch import api
 from polyarch.cli import options, output
 from polyarch.cli.topics import topics
 from polyarch.core.records import Record
+from polyarch.evidence.answers.spec import Shown
+from polyarch.evidence.claims import CLAIMS, Claim, OnMachine
+from polyarch.evidence.rulings import evidence, ruled
 from polyarch.experiment import catalogue
-from polyarch.experiment.answers.shown import Shown
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save, write_text
 from polyarch.experiment.results.run import Comparison
@@ -28,9 +30,7 @@ from polyarch.experiment.studies.compare import compare
 from polyarch.experiment.studies.plans import contestants
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.laws.measured import cache_folder, keep, sources_behind
-from polyarch.report.claims import CLAIMS, Claim, OnMachine
 from polyarch.report.figures import counted, several
-from polyarch.report.rulings import evidence, ruled
 from polyarch.report.sweep import complete
 from polyarch.runtimes.base import SessionError
 

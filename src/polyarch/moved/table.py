@@ -67,4 +67,20 @@ own_systems.consequences -> diagnosis.consequences
 experiment.export -> deploy.plan
 experiment.manifests -> deploy.architectures
 experiment.own_manifests -> deploy.services
+experiment.answers.agreement -> evidence.answers.agreement
+experiment.answers.client_server -> evidence.answers.client_server
+experiment.answers.clusters -> evidence.answers.clusters
+experiment.answers.data -> evidence.answers.data
+experiment.answers.hybrid -> evidence.answers.hybrid
+experiment.answers.messaging -> evidence.answers.messaging
+experiment.answers.mobility -> evidence.answers.mobility
+experiment.answers.peer_to_peer -> evidence.answers.peer_to_peer
+experiment.answers.services -> evidence.answers.services
+experiment.answers.shared_work -> evidence.answers.shared_work
+experiment.answers.tiers -> evidence.answers.tiers
+experiment.answers.work_units -> evidence.answers.work_units
+experiment.answers.shown -> evidence.answers.spec
+experiment.answers -> evidence.answers
+report.claims -> evidence.claims
+report.rulings -> evidence.rulings
 """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.experiment.answers.shown import CRASHING, DEAD, FILES, STABLE, Shown
+from polyarch.evidence.answers.spec import CRASHING, DEAD, FILES, STABLE, Shown
 
 _GONE = {"size": "8", "pieces": "32", "duration": "99"}
 

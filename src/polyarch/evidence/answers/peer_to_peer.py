@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.experiment.answers.shown import CRASHES, CRASHING, DEAD, SIZES, STABLE, Shown
+from polyarch.evidence.answers.spec import CRASHES, CRASHING, DEAD, SIZES, STABLE, Shown
 
 
 def _structured(name: str) -> tuple[Shown, ...]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.experiment.answers.shown import FILES, Shown, beside
+from polyarch.evidence.answers.spec import FILES, Shown, beside
 
 _SERVERS = (
     Shown(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.experiment.answers.shown import Shown
+from polyarch.evidence.answers.spec import Shown
 
 _SHORT = {"duration": "15", "rounds": "2"}
 _TIMED = {"clients": "1", "duration": "60", "rounds": "5"}

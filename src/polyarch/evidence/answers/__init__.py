@@ -16,8 +16,8 @@ import sys
 from collections.abc import Sequence
 
 from polyarch.core import Architecture
+from polyarch.evidence.answers.spec import Shown, beside
 from polyarch.experiment import catalogue
-from polyarch.experiment.answers.shown import Shown, beside
 
 QUESTIONS = {
     "agreement": "What does agreement cost, and what does it give?",

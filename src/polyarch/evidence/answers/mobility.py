@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.experiment.answers.shown import Shown
+from polyarch.evidence.answers.spec import Shown
 
 _WAYS = [
     f"mobile_code:paradigm={way}"

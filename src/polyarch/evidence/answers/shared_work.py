@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.experiment.answers.shown import Shown
+from polyarch.evidence.answers.spec import Shown
 
 _REDUCE = (
     Shown(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.experiment.answers.shown import Shown, beside
+from polyarch.evidence.answers.spec import Shown, beside
 
 ANSWERS: dict[str, Sequence[Shown]] = {
     "replicated": (

@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from polyarch.experiment.answers.shown import Shown, beside
-from polyarch.report.rulings import (
+from polyarch.evidence.answers.spec import Shown, beside
+from polyarch.evidence.rulings import (
     at_least,
     at_most,
     containers_against_machines,
