@@ -18,7 +18,7 @@ from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
 from polyarch.experiment.settings import resolve as request
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.merged import overrides_of
+from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.local.deployed import GATEWAY, PORTS
 

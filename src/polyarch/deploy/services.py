@@ -16,7 +16,7 @@ from typing import Any
 from polyarch.deploy.architectures import Target, asked_for, manifest, reservations, yaml_text
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.merged import Sources
+from polyarch.own_systems.readers.compose_merge import Sources
 
 _SECRET = re.compile(r"PASS|SECRET|TOKEN|CREDENTIAL|_KEY|DSN|DATABASE_URL", re.I)
 """Environment variables whose values go into a Secret."""

@@ -83,4 +83,16 @@ experiment.answers.shown -> evidence.answers.spec
 experiment.answers -> evidence.answers
 report.claims -> evidence.claims
 report.rulings -> evidence.rulings
+own_systems.reading -> own_systems.readers.detect
+own_systems.compose -> own_systems.readers.compose
+own_systems.merged -> own_systems.readers.compose_merge
+own_systems.dockerfile -> own_systems.readers.dockerfile
+own_systems.procfile -> own_systems.readers.procfile
+own_systems.documents -> own_systems.readers.located_yaml
+own_systems.variables -> own_systems.readers.variables
+own_systems.images -> own_systems.readers.images
+own_systems.nginx -> own_systems.readers.nginx
+own_systems.files -> own_systems.readers.container_paths
+own_systems.programs -> own_systems.readers.commands
+own_systems.users:described -> own_systems.readers.detect
 """

@@ -3,7 +3,7 @@ put under load, disturbed, and compared in other setups."""
 
 TYPE_CHECKING = False  # for type checkers it is true
 if TYPE_CHECKING:
-    from polyarch.own_systems.reading import is_system_file, read, read_command
+    from polyarch.own_systems.readers.detect import is_system_file, read, read_command
 
 __all__ = ["is_system_file", "read", "read_command"]
 
@@ -12,6 +12,6 @@ def __getattr__(name: str) -> object:
     """Import names on first use: ``enter.py`` runs without any installed package."""
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from polyarch.own_systems import reading
+    from polyarch.own_systems.readers import detect as reading
 
     return getattr(reading, name)

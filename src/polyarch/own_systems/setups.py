@@ -14,10 +14,10 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.images import NotInstalled, nginx_program
-from polyarch.own_systems.nginx import FOLDERS
-from polyarch.own_systems.programs import split
-from polyarch.own_systems.variables import interpolate
+from polyarch.own_systems.readers.commands import split
+from polyarch.own_systems.readers.images import NotInstalled, nginx_program
+from polyarch.own_systems.readers.nginx import FOLDERS
+from polyarch.own_systems.readers.variables import interpolate
 
 __all__ = ["SETUPS", "Setup", "change", "kept_for", "with_replicas"]
 

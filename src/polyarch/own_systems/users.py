@@ -7,7 +7,6 @@ import functools
 import hashlib
 import itertools
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -18,8 +17,7 @@ from polyarch.core.errors import failure_from_wire
 from polyarch.core.job import Done, Visit
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.reading import read, read_command
+from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.requests import Template, arrivals, guessed, requests
 
 __all__ = [
@@ -30,7 +28,6 @@ __all__ = [
     "Asking",
     "Requests",
     "User",
-    "described",
     "names_of",
     "refusal",
 ]
@@ -43,12 +40,6 @@ _PATIENCE = 10.0
 """The users' timeout in seconds."""
 KEPT = 4_000
 """Maximum number of characters of a body in histories."""
-
-
-@functools.lru_cache
-def described(source: str) -> Description:
-    """The system described by a file, or by ``$`` and a command line."""
-    return read_command(shlex.split(source[2:])) if source.startswith("$ ") else read(source)
 
 
 def asked(text: str, file: str) -> list[Template]:

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from polyarch.own_systems.files import Files
+from polyarch.own_systems.readers.container_paths import Files
 
 __all__ = ["Start", "search_path", "split"]
 

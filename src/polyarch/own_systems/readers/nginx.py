@@ -6,8 +6,8 @@ import mimetypes
 import re
 from collections.abc import Mapping
 
-from polyarch.own_systems.documents import Notes, Place
-from polyarch.own_systems.files import Files
+from polyarch.own_systems.readers.container_paths import Files
+from polyarch.own_systems.readers.located_yaml import Notes, Place
 
 __all__ = ["FOLDERS", "nginx_files"]
 

@@ -14,12 +14,12 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.own_systems.description import Description, Health, Service, Volume
-from polyarch.own_systems.dockerfile import Image, read_dockerfile
-from polyarch.own_systems.documents import Map, Notes, Place, place_of
-from polyarch.own_systems.images import Container, NotInstalled, Program, find_product
-from polyarch.own_systems.merged import OURS, Sources
-from polyarch.own_systems.programs import Start, search_path, split
-from polyarch.own_systems.variables import read_variables
+from polyarch.own_systems.readers.commands import Start, search_path, split
+from polyarch.own_systems.readers.compose_merge import OURS, Sources
+from polyarch.own_systems.readers.dockerfile import Image, read_dockerfile
+from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
+from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
+from polyarch.own_systems.readers.variables import read_variables
 
 __all__ = ["read_compose"]
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import msgspec
 
 from polyarch.own_systems.description import Description, Note, Service
-from polyarch.own_systems.programs import Start, search_path, split
-from polyarch.own_systems.variables import read_variables
+from polyarch.own_systems.readers.commands import Start, search_path, split
+from polyarch.own_systems.readers.variables import read_variables
 
 __all__ = ["PROCESS", "read_command_line", "read_procfile"]
 

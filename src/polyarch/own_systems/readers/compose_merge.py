@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from polyarch.own_systems.documents import Map, Notes, Override, Place, Text, load, merge, place_of
-from polyarch.own_systems.variables import interpolate, read_variables
+from polyarch.own_systems.readers.located_yaml import Map, Notes, Override, Place, Text, load, merge, place_of
+from polyarch.own_systems.readers.variables import interpolate, read_variables
 
 __all__ = ["OURS", "Sources", "overrides_of"]
 

@@ -10,9 +10,9 @@ import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from polyarch.own_systems.documents import Notes, Place
-from polyarch.own_systems.files import Files
-from polyarch.own_systems.variables import interpolate
+from polyarch.own_systems.readers.container_paths import Files
+from polyarch.own_systems.readers.located_yaml import Notes, Place
+from polyarch.own_systems.readers.variables import interpolate
 
 __all__ = ["Image", "read_dockerfile"]
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
+import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -11,7 +13,7 @@ import msgspec
 
 from polyarch.own_systems.description import Description, Note
 
-__all__ = ["is_system_file", "read", "read_command"]
+__all__ = ["described", "is_system_file", "read", "read_command"]
 
 _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
@@ -43,10 +45,10 @@ def read(source: str | Path, environment: Mapping[str, str] | None = None) -> De
     path = Path(source)
     environment = os.environ if environment is None else environment
     if _PROCFILE.fullmatch(path.name):
-        from polyarch.own_systems.procfile import read_procfile
+        from polyarch.own_systems.readers.procfile import read_procfile
 
         return _renamed(read_procfile(path, environment))
-    from polyarch.own_systems.compose import read_compose
+    from polyarch.own_systems.readers.compose import read_compose
 
     return _renamed(read_compose(path, environment))
 
@@ -73,6 +75,12 @@ def _renamed(found: Description) -> Description:
 
 def read_command(words: Sequence[str], environment: Mapping[str, str] | None = None) -> Description:
     """A system of one service: ``read_command(("uvicorn", "main:app", "--port", "8000"))``."""
-    from polyarch.own_systems.procfile import read_command_line
+    from polyarch.own_systems.readers.procfile import read_command_line
 
     return read_command_line(words, os.environ if environment is None else environment)
+
+
+@functools.lru_cache
+def described(source: str) -> Description:
+    """The system described by a file, or by ``$`` and a command line."""
+    return read_command(shlex.split(source[2:])) if source.startswith("$ ") else read(source)

@@ -18,9 +18,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from polyarch.components.base import installed_postgresql
-from polyarch.own_systems.documents import Notes, Place
-from polyarch.own_systems.files import Files
-from polyarch.own_systems.nginx import nginx_files
+from polyarch.own_systems.readers.container_paths import Files
+from polyarch.own_systems.readers.located_yaml import Notes, Place
+from polyarch.own_systems.readers.nginx import nginx_files
 
 __all__ = ["Container", "NotInstalled", "Program", "find_product", "nginx_program"]
 
