@@ -50,7 +50,7 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import OwnSystem, is_system, setups_of
-from polyarch.own_systems.users import Requests
+from polyarch.own_systems.workload.job import Requests
 from polyarch.report import display  # noqa: F401  (so that records know how they are shown)
 from polyarch.report.sweep import complete, figure_named
 

@@ -24,8 +24,8 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.modelled import name_of
 from polyarch.own_systems.records import CLIENT
 from polyarch.own_systems.system import OwnSystem, modelled
-from polyarch.own_systems.templates import Template
-from polyarch.own_systems.users import Requests, label, operation
+from polyarch.own_systems.workload.job import Requests, label, operation
+from polyarch.own_systems.workload.templates import Template
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.calibrated import GUESS, Costs
 

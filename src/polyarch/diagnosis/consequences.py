@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from polyarch.core.job import Done
-from polyarch.own_systems.users import KEPT, names_of
+from polyarch.own_systems.workload.job import KEPT, names_of
 
 Fields = dict[str, Any]
 

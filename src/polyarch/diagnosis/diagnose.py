@@ -38,7 +38,7 @@ from polyarch.experiment.trial.aggregate import latency_of, never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import FOUND, Trial, record_of
 from polyarch.own_systems.records import Ended
-from polyarch.own_systems.users import CONFIRMED, ONCE, refusal
+from polyarch.own_systems.workload.job import CONFIRMED, ONCE, refusal
 from polyarch.runtimes.base import SessionError
 
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0

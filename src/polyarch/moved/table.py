@@ -95,4 +95,10 @@ own_systems.nginx -> own_systems.readers.nginx
 own_systems.files -> own_systems.readers.container_paths
 own_systems.programs -> own_systems.readers.commands
 own_systems.users:described -> own_systems.readers.detect
+own_systems.users -> own_systems.workload.job
+own_systems.requests -> own_systems.workload.sources
+own_systems.templates -> own_systems.workload.templates
+own_systems.openapi -> own_systems.workload.openapi
+own_systems.recordings -> own_systems.workload.har_and_logs
+own_systems.routes -> own_systems.workload.routes
 """

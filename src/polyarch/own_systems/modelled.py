@@ -8,8 +8,8 @@ from typing import Any
 
 from polyarch.core import Node, parameter, rpc
 from polyarch.experiment.results.profile import Span
-from polyarch.own_systems.templates import Template
-from polyarch.own_systems.users import Answer, Asking, Requests, label
+from polyarch.own_systems.workload.job import Answer, Asking, Requests, label
+from polyarch.own_systems.workload.templates import Template
 
 __all__ = ["ModelledRequests", "ModelledService", "ModelledUser", "name_of"]
 

@@ -22,7 +22,7 @@ from polyarch.own_systems.description import Description, Service, front_of
 from polyarch.own_systems.modelled import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system_file
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
-from polyarch.own_systems.users import Requests, User
+from polyarch.own_systems.workload.job import Requests, User
 
 if TYPE_CHECKING:
     from polyarch.own_systems.lab import Lab

@@ -9,7 +9,7 @@ from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.templates import Template
+from polyarch.own_systems.workload.templates import Template
 
 __all__ = ["from_openapi"]
 

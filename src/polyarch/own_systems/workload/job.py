@@ -18,7 +18,7 @@ from polyarch.core.job import Done, Visit
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.requests import Template, arrivals, guessed, requests
+from polyarch.own_systems.workload.sources import Template, arrivals, guessed, requests
 
 __all__ = [
     "CONFIRMED",

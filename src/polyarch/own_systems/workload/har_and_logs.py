@@ -16,7 +16,7 @@ import msgspec
 
 from polyarch.core.http import Request
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.templates import Template
+from polyarch.own_systems.workload.templates import Template
 
 __all__ = ["arrivals", "from_har", "from_log", "is_log"]
 

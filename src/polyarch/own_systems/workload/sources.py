@@ -11,10 +11,10 @@ import msgspec
 import yaml
 
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.openapi import from_openapi
-from polyarch.own_systems.recordings import arrivals, from_har, from_log, is_log
-from polyarch.own_systems.routes import guessed
-from polyarch.own_systems.templates import Asked, Template, template
+from polyarch.own_systems.workload.har_and_logs import arrivals, from_har, from_log, is_log
+from polyarch.own_systems.workload.openapi import from_openapi
+from polyarch.own_systems.workload.routes import guessed
+from polyarch.own_systems.workload.templates import Asked, Template, template
 
 __all__ = ["Asked", "Template", "arrivals", "guessed", "requests", "template"]
 
