@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.lab import Lab
+from polyarch.own_systems.sandbox.client import Lab
 from polyarch.supervise.guardian import Janitor
 
 

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import uvloop
 
 from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.lab import Lab
+from polyarch.own_systems.sandbox.client import Lab
 from polyarch.supervise.guardian import Janitor
 
 T = TypeVar("T")

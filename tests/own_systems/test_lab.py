@@ -18,7 +18,7 @@ from labs import SERVER, Here, ask, script, service
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Volume
-from polyarch.own_systems.lab import Lab, Rule
+from polyarch.own_systems.sandbox.client import Lab, Rule
 
 pytestmark = pytest.mark.local
 

@@ -6,7 +6,7 @@ import pytest
 from dnslib import RCODE, DNSRecord
 from labs import Here, script
 
-from polyarch.own_systems.names import answer
+from polyarch.own_systems.sandbox.dns import answer
 
 PLACES = {"users": "10.201.0.1", "db.shop": "10.201.0.2"}
 

@@ -12,7 +12,7 @@ import uvloop
 
 from polyarch.components.ledger import Exchange, told
 from polyarch.components.wires import Wire, Wires
-from polyarch.own_systems.records import Rule
+from polyarch.own_systems.sandbox.messages import Rule
 
 pytestmark = pytest.mark.local
 

@@ -21,8 +21,8 @@ from polyarch.experiment.results.profile import Learned, Span
 from polyarch.experiment.studies.calibration import Calibration
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.modelled import name_of
-from polyarch.own_systems.records import CLIENT
+from polyarch.own_systems.model import name_of
+from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.system import OwnSystem, modelled
 from polyarch.own_systems.workload.job import Requests, label, operation
 from polyarch.own_systems.workload.templates import Template

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 
 from polyarch.components.ledger import Exchange
 from polyarch.core.records import Record
-from polyarch.own_systems.records import CLIENT
+from polyarch.own_systems.sandbox.messages import CLIENT
 
 __all__ = ["Call", "RequestCost", "Step", "cost_of", "service_of"]
 

@@ -37,7 +37,7 @@ from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.aggregate import latency_of, never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import FOUND, Trial, record_of
-from polyarch.own_systems.records import Ended
+from polyarch.own_systems.sandbox.messages import Ended
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE, refusal
 from polyarch.runtimes.base import SessionError
 

@@ -101,4 +101,17 @@ own_systems.templates -> own_systems.workload.templates
 own_systems.openapi -> own_systems.workload.openapi
 own_systems.recordings -> own_systems.workload.har_and_logs
 own_systems.routes -> own_systems.workload.routes
+own_systems.lab -> own_systems.sandbox.client
+own_systems.laboratory -> own_systems.sandbox.server
+own_systems.program -> own_systems.sandbox.main
+own_systems.instances -> own_systems.sandbox.processes
+own_systems.networks -> own_systems.sandbox.networks
+own_systems.names -> own_systems.sandbox.dns
+own_systems.views -> own_systems.sandbox.filesystem
+own_systems.ports -> own_systems.sandbox.shared_network
+own_systems.outside -> own_systems.sandbox.egress
+own_systems.records -> own_systems.sandbox.messages
+own_systems.functions -> own_systems.sandbox.metering
+own_systems.modelled -> own_systems.model
+own_systems.together -> own_systems.monolith_main
 """

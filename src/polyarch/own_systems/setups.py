@@ -241,7 +241,7 @@ def together(description: Description, front: str) -> Description:
         for service, _, words in scripts
     ]
     needs = {n: goal for script in scripts for n, goal in script.service.needs.items() if n not in names}
-    program = Path(__file__).with_name("together.py")
+    program = Path(__file__).with_name("monolith_main.py")
     others = [name for one in told for name in one["names"] if name != last.name]
     whole = msgspec.structs.replace(
         last, command=(scripts[-1].python, str(program), json.dumps(told)), needs=needs,

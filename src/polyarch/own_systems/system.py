@@ -19,13 +19,13 @@ from polyarch.core.messages import schema_of
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.own_systems.description import Description, Service, front_of
-from polyarch.own_systems.modelled import ModelledRequests, ModelledService, ModelledUser, name_of
+from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system_file
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
 from polyarch.own_systems.workload.job import Requests, User
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.lab import Lab
+    from polyarch.own_systems.sandbox.client import Lab
     from polyarch.supervise.guardian import Janitor
 
 __all__ = ["OwnSystem", "front_of", "is_system", "settled", "setups_of"]
@@ -197,7 +197,7 @@ laboratories: WeakKeyDictionary[Janitor, asyncio.Task[Lab]] = WeakKeyDictionary(
 
 def laboratory(janitor: Janitor, description: Description) -> asyncio.Task[Lab]:
     """The laboratory in which the services of a run are executed."""
-    from polyarch.own_systems.lab import Lab
+    from polyarch.own_systems.sandbox.client import Lab
 
     if janitor not in laboratories:
         opening = Lab.open(janitor, janitor.folder / "laboratory", description)

@@ -19,8 +19,8 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.lab import Lab
-from polyarch.own_systems.records import Ended, Rule, Started, State, Usage
+from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, State, Usage
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import fingerprints
 from polyarch.runtimes.cluster.machines import RemoteMachine, Station

@@ -16,7 +16,7 @@ import psutil
 from polyarch.components.base import ComponentError, Place
 from polyarch.core import Architecture, Record, System
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.lab import Lab
+from polyarch.own_systems.sandbox.client import Lab
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import Source, check_project, write
 from polyarch.runtimes.cluster.tunnel import Peer, Tunnel

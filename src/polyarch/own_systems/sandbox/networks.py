@@ -14,7 +14,7 @@ import sys
 from collections.abc import Container, Sequence
 from typing import NamedTuple
 
-from polyarch.own_systems.names import SERVER
+from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.supervise import kernel
 
 __all__ = ["Network", "Ports", "Sockets", "ignore", "listen"]

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Description, Service, Volume
-from polyarch.own_systems.names import SERVER
+from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.supervise import kernel
 
 __all__ = ["make_view", "make_volumes"]

@@ -19,12 +19,12 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.functions import Meter
-from polyarch.own_systems.instances import BINDS, Instance
-from polyarch.own_systems.names import SERVER, answer
-from polyarch.own_systems.networks import Network, ignore, listen, prepare
-from polyarch.own_systems.records import CLIENT, Ended, Rule, Started, State
-from polyarch.own_systems.views import make_view, make_volumes
+from polyarch.own_systems.sandbox.dns import SERVER, answer
+from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes
+from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
+from polyarch.own_systems.sandbox.metering import Meter
+from polyarch.own_systems.sandbox.networks import Network, ignore, listen, prepare
+from polyarch.own_systems.sandbox.processes import BINDS, Instance
 from polyarch.supervise import kernel
 from polyarch.supervise.binds import hear_binds
 from polyarch.supervise.guardian import Janitor

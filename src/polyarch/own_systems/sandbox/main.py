@@ -1,6 +1,6 @@
 """The laboratory's program: it finds out which namespaces are permitted, and runs the laboratory in them.
 
-    python -m polyarch.own_systems.program FOLDER [ports]
+    python -m polyarch.own_systems.sandbox.main FOLDER [ports]
 
 It consists of three processes.  The first remains in the machine's network, and makes connections for the
 others.  The second waits for the third, which is the first process of the new namespaces: when it ends, the
@@ -19,9 +19,9 @@ import msgspec
 import uvloop
 
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.laboratory import DESCRIPTION, Laboratory
-from polyarch.own_systems.outside import Outside
-from polyarch.own_systems.ports import PortsLaboratory
+from polyarch.own_systems.sandbox.egress import Outside
+from polyarch.own_systems.sandbox.server import DESCRIPTION, Laboratory
+from polyarch.own_systems.sandbox.shared_network import PortsLaboratory
 from polyarch.supervise import kernel
 
 __all__ = ["main"]

@@ -15,9 +15,9 @@ from typing import Any
 import msgspec
 
 from polyarch.own_systems.description import Service
-from polyarch.own_systems.instances import Instance
-from polyarch.own_systems.laboratory import PUBLIC, USER, Laboratory
-from polyarch.own_systems.networks import Ports, Sockets, listen
+from polyarch.own_systems.sandbox.networks import Ports, Sockets, listen
+from polyarch.own_systems.sandbox.processes import Instance
+from polyarch.own_systems.sandbox.server import PUBLIC, USER, Laboratory
 from polyarch.supervise.janitor import descendants
 from polyarch.supervise.ports import free_port
 from polyarch.supervise.strangers import is_stranger

@@ -18,8 +18,8 @@ import psutil
 from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange, told
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.laboratory import DESCRIPTION, DOOR, PUBLIC, receive, send
-from polyarch.own_systems.records import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC, receive, send
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import parents
 
@@ -70,7 +70,7 @@ class Lab:
                 sys.executable,
                 "-P",
                 "-m",
-                "polyarch.own_systems.program",
+                "polyarch.own_systems.sandbox.main",
                 folder,
                 *mode,
             ]

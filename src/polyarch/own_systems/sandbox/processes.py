@@ -17,8 +17,8 @@ import msgspec
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
-from polyarch.own_systems.networks import Ports
-from polyarch.own_systems.records import Ended, State
+from polyarch.own_systems.sandbox.messages import Ended, State
+from polyarch.own_systems.sandbox.networks import Ports
 from polyarch.supervise.enter import ENTER
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import descendants
