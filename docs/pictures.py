@@ -14,7 +14,7 @@ from typing import Any
 from playwright.sync_api import sync_playwright
 
 import polyarch as pa
-from polyarch.experiment.check import search as explore
+from polyarch.experiment.check import search
 from polyarch.experiment.recording.format import Recording, load_recording
 from polyarch.report.view.page import write_recording
 
@@ -48,8 +48,8 @@ def main() -> None:
             file = Path(folder, f"{name}.json")
             pa.run(**asked, on="sim", seed=1, record=file)
             recorded(page, load_recording(file), name)
-        schedule = explore.load(GONE)
-        run = explore.recorded(schedule, explore.remake(schedule))
+        schedule = search.load(GONE)
+        run = search.recorded(schedule, search.remake(schedule))
         recorded(page, Recording((run,)), "write-is-gone")
         live(page)
         browser.close()

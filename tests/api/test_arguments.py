@@ -9,7 +9,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment import catalogue
-from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.errors import BadUse
 from polyarch.jobs.kv import Kv
 
 Raft: Any = catalogue.architecture("raft")
@@ -101,7 +101,7 @@ def test_so_it_is_of_every_function(ask: Any, says: str) -> None:
 def test_options_are_translated_wherever_they_stand_in_a_sentence() -> None:
     line = "chord: --replicas 10: with --successors 8 it keeps 9; use --on sim, or --per-process N"
     python = "chord: replicas=10: with successors=8 it keeps 9; use on='sim', or per_process=N"
-    assert str(request.BadUse(line)) == python
+    assert str(BadUse(line)) == python
 
 
 def test_a_file_of_ones_own_is_given_by_its_path(tmp_path: Path) -> None:

@@ -20,7 +20,8 @@ from polyarch.blocks.web.origin import Origin
 from polyarch.core import DnsQuery, Failure, Http, Request, Response, settle
 from polyarch.core.control import Experimenter
 from polyarch.core.regions import network
-from polyarch.experiment.settings.resolve import Conditions, question
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.resolve import question
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.files import Files
 from polyarch.jobs.pages import Page, PagesJob, WebObject

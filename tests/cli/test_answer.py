@@ -13,8 +13,8 @@ from polyarch.evidence import answers
 from polyarch.evidence.answers import answers_of
 from polyarch.evidence.answers.spec import Shown
 from polyarch.experiment import catalogue
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.report.figures import CHURN, FIGURES
 
@@ -27,7 +27,7 @@ def test_every_architecture_has_a_question_and_comparisons_that_can_be_asked_for
     assert question_of(kind).endswith("?")
     for shown in answers_of(kind):
         assert shown.asks.count("?") == 1, "it asks; what comes of it is measured"
-        job, given = request.job(shown.job), shown.keywords
+        job, given = resolve.job(shown.job), shown.keywords
         who = contestants(job.kind, shown.who)
         kinds = [contestant.kind for contestant in who]
         load = {key: given.pop(key) for key in Conditions.__dataclass_fields__ if key in given}

@@ -17,8 +17,7 @@ from typing import Any
 import psutil
 import pytest
 
-from polyarch.experiment.check import search as explore
-from polyarch.experiment.check import shrink
+from polyarch.experiment.check import search, shrink
 
 EARLY = Path(__file__).parent / "early.py"
 COMMAND = [sys.executable, "-c", "from polyarch.cli.main import main; main()"]
@@ -307,7 +306,7 @@ def test_a_violation_that_cannot_be_saved_is_shown_all_the_same(
     def full(file: Path, content: bytes) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(explore, "write_file", full)
+    monkeypatch.setattr(search, "write_file", full)
     code, out, _ = polyarch("check", EARLY, "--workers", 1)
     assert code == 1
     assert "Found with seed" in out

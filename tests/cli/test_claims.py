@@ -14,7 +14,8 @@ from polyarch.evidence.answers.spec import Shown
 from polyarch.evidence.claims import CLAIMS, Claim, OnMachine
 from polyarch.evidence.rulings import grows, stays
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.settings.resolve import Conditions, job
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.resolve import job
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 
 SHOWN = Shown(

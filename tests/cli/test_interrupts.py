@@ -18,7 +18,7 @@ from polyarch.experiment.studies import placement as placing
 from polyarch.experiment.studies import sweep
 from polyarch.experiment.trial import trial as run
 from polyarch.experiment.trial.trial import Trial
-from polyarch.experiment.workers import pool as forks
+from polyarch.experiment.workers import pool
 
 CTRL_C = f"import os, signal; os.kill({os.getpid()}, signal.SIGINT)"
 """By a node, which may be in another process."""
@@ -115,7 +115,7 @@ def test_scaling_shows_the_sizes_that_were_measured(
         if self.question.architecture.values["cores"] == 4:
             signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr(forks, "cores", lambda: 1)
+    monkeypatch.setattr(pool, "cores", lambda: 1)
     monkeypatch.setattr(Trial, "phase", interrupted)
     file = tmp_path / "record.json"
     code, out, err = polyarch(
@@ -137,7 +137,7 @@ def test_a_sweep_shows_the_values_that_were_measured(
         made.append(round_)
         return compared(asked, round_)
 
-    monkeypatch.setattr(forks, "cores", lambda: 1)
+    monkeypatch.setattr(pool, "cores", lambda: 1)
     monkeypatch.setattr(sweep, "_compared", interrupted)
     file = tmp_path / "record.json"
     code, out, err = polyarch(

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, axis_of, contestants
 
 
@@ -136,7 +136,7 @@ def test_values_are_numbers_where_they_can_be(values, ordered, places, unit):
     ("rate", "varied", "operations"), [(100, "", 400), (20, "nodes", 120), (1000, "", 600)]
 )
 def test_each_round_has_the_operations_that_p90_needs(rate, varied, operations):
-    lookup, conditions = request.job("lookup"), Conditions(rate=rate)
+    lookup, conditions = resolve.job("lookup"), Conditions(rate=rate)
     who = contestants(lookup.kind, "chord")
     asked = ComparisonRequest(
         job=lookup, contestants=who, conditions=conditions, parameters={"nodes": 4}, varied=varied

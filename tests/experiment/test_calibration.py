@@ -15,8 +15,8 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Checked, Profile
 from polyarch.experiment.results.run import environment
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies import calibration
 from polyarch.experiment.studies.calibration import fitted
 from polyarch.measure.fitting import least_squares
@@ -54,7 +54,7 @@ def test_no_cost_is_negative() -> None:
 
 
 def test_costs_that_a_system_really_has_are_found_again() -> None:
-    question = request.question("single_server", "kv", Conditions(on="local"), {})
+    question = resolve.question("single_server", "kv", Conditions(on="local"), {})
     loads = [Load(duration=0.3, rate=rate, name=f"{rate}") for rate in (200.0, 800.0)]
     loads.append(Load(duration=0.2, clients=32, account=0))
     real = list(calibration._simulated(question, SLOW, loads))
@@ -73,7 +73,7 @@ def test_a_curved_function_is_fitted_in_a_few_steps() -> None:
 
 
 def test_flushes_compete_with_messages_for_the_cores() -> None:
-    question = request.question("raft", "kv", Conditions(on="local"), {})
+    question = resolve.question("raft", "kv", Conditions(on="local"), {})
     idle, busy = (
         calibration._simulated(question, replace(SLOW, flush_work=work), [Load(duration=0.3, clients=8)])[0]
         for work in (0.0, SLOW.flush)

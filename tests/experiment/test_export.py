@@ -22,7 +22,7 @@ import polyarch as pa
 from polyarch.deploy.architectures import Manifests, Target
 from polyarch.experiment import catalogue
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
-from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings import resolve
 
 STORE = Path(__file__).parent.parent.parent / "examples" / "store.py"
 
@@ -34,7 +34,7 @@ def files_of(
     architecture = kind(**parameters)
     roles = [*architecture.system().roles, "api"]
     requests = {role: {"cpu": "50m", "memory": "30M"} for role in roles}
-    job = request.job_of(kind).make({})
+    job = resolve.job_of(kind).make({})
     return Manifests(architecture, job, kind.name, requests, tolerates).files(to)
 
 

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import search as explore
+from polyarch.experiment.check import search
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
 from polyarch.experiment.recording.sim import Recorder
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import run
 from polyarch.report.view.page import page_of
 
@@ -21,7 +21,7 @@ SCHEDULES = Path(__file__).parent.parent / "architectures" / "schedules"
 def recorded(architecture: str, job: str, *faults: str, **parameters: object) -> tuple[Run, str | None]:
     """The recording of a short run, and its trace hash."""
     conditions = Conditions(on="sim", seed=1, duration=2.0, rate=40.0, faults=faults)
-    question = request.question(architecture, job, conditions, parameters)
+    question = resolve.question(architecture, job, conditions, parameters)
     runs: list[Run] = []
     question.recording = runs.append
     record = run(question)
@@ -48,7 +48,7 @@ def check_causes(made: Run) -> None:
 
 
 def test_a_recorded_run_is_the_same_run() -> None:
-    question = request.question(
+    question = resolve.question(
         "raft", "kv", Conditions(on="sim", seed=1, duration=2.0, rate=40.0, faults="crash:leader@0.5-1"), {}
     )
     made, trace = recorded("raft", "kv", "crash:leader@0.5-1")
@@ -139,8 +139,8 @@ def test_beyond_the_limit_whole_operations_are_left_out_and_failures_last(
 
 
 def test_a_schedule_that_breaks_a_promise_is_recorded_to_the_moment_when_it_shows() -> None:
-    example = explore.load(SCHEDULES / "primary_backup-sync_before_answer.json")
-    made = explore.recorded(example, explore.remake(example))
+    example = search.load(SCHEDULES / "primary_backup-sync_before_answer.json")
+    made = search.recorded(example, search.remake(example))
     check_causes(made)
     assert made.violated is not None
     assert made.violated.promise == example.violation.kind

@@ -12,7 +12,7 @@ import pytest
 
 from polyarch.cli.main import main
 from polyarch.experiment.catalogue import UnknownName
-from polyarch.experiment.workers import pool as forks
+from polyarch.experiment.workers import pool
 from polyarch.experiment.workers.pool import spread_out
 from polyarch.laws import engine, measured
 from polyarch.laws.engine import Expected, Law, at_least, between, check, exactly, relative, within
@@ -238,7 +238,7 @@ def test_ctrl_c_shows_what_was_found_and_the_next_time_goes_on_from_there(
         return law.measure(seed, n=n)
 
     law = engine.laws()["RA-13"]
-    monkeypatch.setattr(forks, "cores", lambda: 1)
+    monkeypatch.setattr(pool, "cores", lambda: 1)
     monkeypatch.setitem(engine.laws(), "RA-13", dataclasses.replace(law, measure=interrupted))
     code, out, err = polyarch("RA-06", "RA-13")
     assert code == 130

@@ -16,8 +16,8 @@ from polyarch.diagnosis.costs import RequestCost, Step
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span
 from polyarch.experiment.results.run import environment
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies import calibration
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine
 
@@ -96,7 +96,7 @@ def test_what_was_not_measured_is_one_line(project: Path, options: dict[str, Any
 
 def test_a_service_that_requests_do_not_need_is_known_too(project: Path) -> None:
     given = Conditions(profile=project / "profile.json")
-    question = request.question(project / "Procfile", None, given, {})
+    question = resolve.question(project / "Procfile", None, given, {})
     machine = question.options.pop("profile").machine
     loads = [Load(duration=1.0, rate=50.0, name="some"), Load(duration=0.3, clients=4, account=0)]
     seen = list(calibration._simulated(question, machine, loads))

@@ -14,7 +14,8 @@ import pytest
 
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.schedule import draw
-from polyarch.experiment.settings.resolve import Conditions, setting
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.resolve import setting
 
 PINNED = Path(__file__).with_name("trace_hashes.json")
 ARCHITECTURES = "raft", "chord", "two_phase_commit", "microservices"

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from polyarch.core.system import Verdict
-from polyarch.experiment.check import search as explore
+from polyarch.experiment.check import search
 from polyarch.experiment.recording.format import (
     CALL,
     Disturbance,
@@ -27,8 +27,8 @@ from polyarch.experiment.recording.format import (
     Recording,
     Run,
 )
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import run
 from polyarch.report.view.page import page_of
 from polyarch.report.view.spans import otel, perfetto, spans
@@ -41,7 +41,7 @@ SCHEDULES = ROOT / "tests" / "architectures" / "schedules"
 @cache
 def recorded(architecture: str, job: str, fault: str = "") -> Run:
     conditions = Conditions(on="sim", seed=1, duration=3.0, rate=40.0, faults=fault or ())
-    question = request.question(architecture, job, conditions, {})
+    question = resolve.question(architecture, job, conditions, {})
     runs: list[Run] = []
     question.recording = runs.append
     run(question)
@@ -128,8 +128,8 @@ def test_slower_is_said_only_if_the_figures_can_tell() -> None:
     ],
 )
 def test_a_broken_promise_is_a_title_that_states_the_problem(schedule: str, headline: str) -> None:
-    example = explore.load(SCHEDULES / f"{schedule}.json")
-    told = tell(explore.recorded(example, explore.remake(example)))
+    example = search.load(SCHEDULES / f"{schedule}.json")
+    told = tell(search.recorded(example, search.remake(example)))
     assert told.headline == headline
     assert f"Broken promise: {example.violation.kind}." in told.note
 

@@ -12,7 +12,7 @@ from polyarch.core import Architecture
 from polyarch.deploy.architectures import Manifests, Target
 from polyarch.deploy.plan import check_exportable
 from polyarch.experiment import catalogue
-from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings import resolve
 
 pytestmark = pytest.mark.systems
 
@@ -37,7 +37,7 @@ def exported(kind: type[Architecture], to: Target, folder: Path) -> bool:
         return False
     requests = {role: {"cpu": "50m", "memory": "30M"} for role in [*system.roles, "api"]}
     tolerates = dict.fromkeys(system.roles, True)
-    made = Manifests(architecture, request.job_of(kind).make({}), kind.name, requests, tolerates)
+    made = Manifests(architecture, resolve.job_of(kind).make({}), kind.name, requests, tolerates)
     (folder / f"{kind.name}.yaml").write_text(str(made.files(to)[f"{to}.yaml"]))
     return True
 

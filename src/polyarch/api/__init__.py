@@ -23,7 +23,7 @@ from polyarch.core.system import Architecture
 from polyarch.deploy.plan import Exported, OwnPlan, Plan
 from polyarch.diagnosis.calibrate import OwnCalibration
 from polyarch.diagnosis.diagnose import Costs, Diagnosis, diagnose
-from polyarch.experiment.check import search as explore
+from polyarch.experiment.check import search
 from polyarch.experiment.check.history import MODELS, Verified
 from polyarch.experiment.check.history import verify as _verify
 from polyarch.experiment.check.search import CheckRecord, Replay
@@ -32,8 +32,11 @@ from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions, one_line
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import workers as parse_workers
+from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
+from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.studies import calibration
 from polyarch.experiment.studies.compare import compare as _compare
 from polyarch.experiment.studies.placement import Placed
@@ -119,8 +122,8 @@ def run(
             disk_sync=disk_sync, per_process=per_process, place=place, isolation=isolation,
             profile=profile,
         )  # fmt: skip
-        question = request.question(architecture, job, conditions, parameters)
-        request.check_file("--record", record)
+        question = resolve.question(architecture, job, conditions, parameters)
+        check_file("--record", record)
         own = isinstance(question.architecture, OwnSystem) and question.runtime != "sim"
         if quick and not own:
             raise BadUse("--quick needs your own system: a Compose file or a Procfile")
@@ -230,19 +233,19 @@ def compare(
             elif not architectures:
                 architectures, gaps = setups_of(str(job))
             job = Requests
-        wanted = request.job(job)
+        wanted = resolve.job(job)
         asked = ComparisonRequest(
             job=wanted, contestants=contestants(wanted.kind, architectures), conditions=conditions,
             parameters=parameters, rounds=rounds, kills=kills and vary is None,
             saturate=saturate,
         )  # fmt: skip
         expected = targets.parse(expect, wanted.kind, [c.kind for c in asked.contestants])
-        computing = request.workers(workers)
+        computing = parse_workers(workers)
         if vary is None and figure is not None:
             raise BadUse("--figure goes with --vary")
         if vary is not None and record is not None:
             raise BadUse("--record goes with a single comparison, without --vary")
-        request.check_file("--record", record)
+        check_file("--record", record)
         if vary is None:
             questions, pace = asked.questions()
             for question in questions[1:] if gaps is not None else ():
@@ -322,11 +325,11 @@ def scale(
             handler_cost=handler_cost, disk_sync=disk_sync, per_process=per_process, place=place,
             isolation=isolation, profile=profile,
         )  # fmt: skip
-        request.integer("rounds", rounds, most=1000)
+        integer("rounds", rounds, most=1000)
         parameter, questions = scaling(architecture, job, nodes, of, conditions, parameters)
         first = next(iter(questions.values()))
         expected = targets.parse(expect, type(first.job), [type(first.architecture)])
-        computing = request.workers(workers)
+        computing = parse_workers(workers)
 
     effort = Effort(rounds=rounds, clients=clients, seconds=duration or 1.0)
     if (runtime := on or "sim") != "sim":
@@ -362,7 +365,7 @@ def place(
     """
     with one_line():
         conditions = Conditions(on="sim", seed=seed, rate=rate, duration=duration)
-        question = request.question(architecture, job, conditions, parameters)
+        question = resolve.question(architecture, job, conditions, parameters)
         return _place(*reporting([question], progress))
 
 
@@ -382,7 +385,7 @@ def transparency(
     Each change is applied to each architecture under the same load, with ``duration`` seconds for each test.
     """
     with one_line():
-        wanted = request.job(job)
+        wanted = resolve.job(job)
         asked = ComparisonRequest(
             job=wanted, contestants=contestants(wanted.kind, architectures),
             conditions=Conditions(on=on, seed=seed, duration=duration, rate=rate),
@@ -408,7 +411,7 @@ def calibrate(
     """
     with one_line():
         conditions = Conditions(on="local", seed=seed, per_process=per_process)
-        question = request.question(architecture, job, conditions, parameters)
+        question = resolve.question(architecture, job, conditions, parameters)
         if not busy:
             calibration.check_quiet()
 
@@ -441,7 +444,7 @@ def export(
     after another was killed (``measured``: the record of such a run).
     """
     with one_line():
-        asked = request.question(architecture, job, Conditions(on="local", duration=3.0), parameters)
+        asked = resolve.question(architecture, job, Conditions(on="local", duration=3.0), parameters)
     if isinstance(asked.architecture, OwnSystem):
         with one_line():
             own = OwnPlan(asked, to, output, measured, force)
@@ -489,24 +492,24 @@ def check(
     """
     with one_line():
         conditions = Conditions(seed=seed, duration=duration, clients=clients, rate=rate, faults=faults)
-        request.integer("seeds", seeds)
-        computing = request.workers(workers)
-        request.check_folder("--folder", folder)
-        request.check_file("--record", record)
-        setting = request.setting(architecture, job, conditions, random, parameters)
+        integer("seeds", seeds)
+        computing = parse_workers(workers)
+        check_folder("--folder", folder)
+        check_file("--record", record)
+        setting = resolve.setting(architecture, job, conditions, random, parameters)
 
-    def tell(phase: str, tally: explore.Tally) -> None:
+    def tell(phase: str, tally: search.Tally) -> None:
         speed = f" {tally.seeds / tally.seconds:.0f} seeds/s" if tally.seconds > 0.5 else ""
         if progress is not None:
             progress(phase + (speed if phase == "exploring" else ""), min(seeds, tally.seeds), seeds)
 
-    found, example = explore.check(
+    found, example = search.check(
         setting, seeds, first=seed, workers=computing, folder=Path(folder), progress=tell
     )
     if record is not None and example is not None:
-        run = explore.recorded(example, (setting.architecture, setting.job))
+        run = search.recorded(example, (setting.architecture, setting.job))
         file = found.violation.file if found.violation is not None else None
-        again = explore.command(file or "FILE", example)
+        again = search.command(file or "FILE", example)
         Recording((msgspec.structs.replace(run, command=again),)).save(record)
     return found
 
@@ -518,10 +521,10 @@ def replay(file: str | Path, *own: str | Path) -> Replay:
     name (they are executed): a schedule that you received cannot make Polyarch execute other code.
     """
     with one_line():
-        request.check_readable(file)
-        example = explore.load(Path(file))
-        made = explore.remake(example, [Path(name) for name in own])
-    result = explore.replay(example, made)
+        check_readable(file)
+        example = search.load(Path(file))
+        made = search.remake(example, [Path(name) for name in own])
+    result = search.replay(example, made)
     return Replay(
         str(file), example.architecture, example.job, example.is_run(result), result.trace_hash,
         example.trace_hash, tuple(f"{v.kind}: {v.detail}" for v in result.violations),
@@ -543,9 +546,9 @@ def verify(
     undecided.
     """
     with one_line():
-        request.integer("budget", budget, most=2**63)
+        integer("budget", budget, most=2**63)
         if isinstance(history, str | Path):
-            request.check_readable(history)
+            check_readable(history)
             history = Path(history)
         wanted = "register" if model == "cas-register" else model  # Knossos's name for it
         if wanted not in (None, *MODELS):

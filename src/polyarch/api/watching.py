@@ -16,7 +16,7 @@ from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.recording.format import Recording, Run, command_line
 from polyarch.experiment.recording.steering import LONGEST
 from polyarch.experiment.results.run import Comparison
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
 

@@ -21,7 +21,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save
 from polyarch.experiment.results.run import Comparison, worst
-from polyarch.experiment.settings.resolve import check_file
+from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.report.effects import balance, effects, in_short
 from polyarch.report.sweep import figures_grid

@@ -25,7 +25,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save, write_text
 from polyarch.experiment.results.run import Comparison
-from polyarch.experiment.settings.resolve import check_file
+from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.studies.compare import compare
 from polyarch.experiment.studies.plans import contestants
 from polyarch.experiment.studies.sweep import Sweep

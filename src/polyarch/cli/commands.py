@@ -17,8 +17,9 @@ from polyarch.cli.summary import check_summary
 from polyarch.cli.view import show_address
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Conditions
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.options import profile as read_profile
 
 
 def run_(
@@ -58,7 +59,7 @@ def run_(
     parameters = {**parameters, **({"ask": "\n".join(ask)} if ask else {})}
     if serve:
         conditions = Conditions(**vars(dataclasses.replace(load, on=load.on or "local")))
-        question = request.question(architecture, job, conditions, parameters)
+        question = resolve.question(architecture, job, conditions, parameters)
         for name, given in ("record", record), ("view", view):
             if given:
                 raise BadUse(f"--{name} goes with a load, not with --serve")
@@ -66,7 +67,7 @@ def run_(
     if port:
         raise BadUse("--port goes with --serve")
     if "," in (load.isolation or ""):  # with itself
-        job = job or request.job_of(request.architecture(architecture).kind).name
+        job = job or resolve.job_of(resolve.architecture(architecture).kind).name
         return answer(
             api.compare,
             job,
@@ -202,12 +203,12 @@ def calibrate_(
     It runs live for a minute.  Then ``--profile FILE`` makes simulations cost the same, and they say by how
     much they may be off: ``polyarch compare kv raft,chain --on sim --profile raft-kv.profile.json``.
     """
-    chosen = request.architecture(architecture, job)
-    wanted = request.job_of(chosen.kind, job)
+    chosen = resolve.architecture(architecture, job)
+    wanted = resolve.job_of(chosen.kind, job)
     called = Path(chosen.name).stem if "file" in chosen.settings else f"{chosen.kind.name}-{wanted.kind.name}"
     file = output or Path(f"{called}.profile.json")
     if file.exists():
-        request.profile(file)  # replace an existing file only if it is a profile
+        read_profile(file)  # replace an existing file only if it is a profile
     given = {"seed": seed, "busy": busy}
     return answer(api.calibrate, architecture, job, options=given, parameters=parameters, json=str(file))
 

@@ -15,8 +15,8 @@ from polyarch.cli import options, output
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save
-from polyarch.experiment.settings.resolve import check_file
-from polyarch.experiment.settings.resolve import workers as checked
+from polyarch.experiment.settings.options import workers as checked
+from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.laws.engine import Law, LawRecord, LawsRecord, check, select
 from polyarch.laws.measured import Measured, code_behind

@@ -47,8 +47,8 @@ from polyarch.cli.view import view_
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import write_text
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import check_file
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.studies.plans import contestants
 from polyarch.report import wiring
 from polyarch.runtimes.base import SessionError
@@ -84,7 +84,7 @@ def show(
 ) -> int:
     """Show how an architecture is wired, its parameters, and what it promises."""
     kind = catalogue.architecture(architecture)
-    request.built(kind(), kind.name)
+    resolve.built(kind(), kind.name)
     if svg is not None:
         check_file("--svg", svg)
         write_text(svg, wiring.svg(kind().system(), f"{kind.name}: how it is wired"))
@@ -171,7 +171,7 @@ def _named(tokens: list[str]) -> list[Any]:
     with contextlib.suppress(ValueError):
         if tokens[0] in ("run", "check", "scale", "place", "export", "calibrate") and names:
             named.append(catalogue.architecture(names[0]))
-            named.append(request.job_of(named[0], names[1] if len(names) > 1 else None).kind)
+            named.append(resolve.job_of(named[0], names[1] if len(names) > 1 else None).kind)
         elif tokens[0] == "answer" and names and names[0] in topics():
             named.append(topics()[names[0]])
         elif tokens[0] == "compare" and names:
@@ -205,8 +205,8 @@ def _misread(error: cyclopts.CycloptsError, line: str, tokens: list[str]) -> str
             return f"{tokens[0]} needs {'an' if name[0] in 'AEIOU' else 'a'} {name}{hint}"
         named = _named(tokens)
         own = {p.option for kind in named for p in kind.parameters.values()}
-        if name.replace("_", "-") not in own | set(request.OPTIONS):
-            return request.unknown_option(name, named)
+        if name.replace("_", "-") not in own | set(resolve.OPTIONS):
+            return resolve.unknown_option(name, named)
         return f"--{name} needs a value{hint}"
     if isinstance(error, cyclopts.UnusedCliTokensError):
         return f"unexpected argument: {' '.join(error.unused_tokens or [])!r}" + hint

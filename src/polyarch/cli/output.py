@@ -32,7 +32,8 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import parts, save, write
-from polyarch.experiment.settings.resolve import check_file, check_folder, unknown_option
+from polyarch.experiment.settings.paths import check_file, check_folder
+from polyarch.experiment.settings.resolve import unknown_option
 from polyarch.laws.engine import laws
 from polyarch.report.wiring import tree
 

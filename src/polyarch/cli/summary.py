@@ -18,7 +18,7 @@ from rich.markup import escape
 from polyarch.cli import output
 from polyarch.cli.app import performed
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.settings.resolve import check_readable
+from polyarch.experiment.settings.paths import check_readable
 
 _COMMAND = re.compile(r"    polyarch ((?:run|scale|compare) .*--expect.*)")
 

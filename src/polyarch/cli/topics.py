@@ -16,7 +16,8 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord, save
 from polyarch.experiment.results.run import Environment, environment
-from polyarch.experiment.settings.resolve import check_file, make
+from polyarch.experiment.settings.paths import check_file
+from polyarch.experiment.settings.resolve import make
 from polyarch.machines.topic import Found, Topic, Value
 from polyarch.report.document import Grid
 from polyarch.report.figures import number

@@ -15,7 +15,7 @@ from cyclopts import Parameter as Option
 
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results.files import write_file
-from polyarch.experiment.settings.resolve import check_readable
+from polyarch.experiment.settings.paths import check_readable
 from polyarch.report.view.page import write_recording
 from polyarch.report.view.spans import otel, perfetto
 

@@ -16,7 +16,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
-from polyarch.experiment.settings import resolve as request
+from polyarch.experiment.settings.paths import check_folder, check_readable
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.system import OwnSystem
@@ -94,7 +94,7 @@ def folder_for(output: str | Path | None, name: str, to: Target, force: bool) ->
     if to not in ("compose", "kubernetes"):
         raise BadUse(f"--to takes compose or kubernetes, not {to!r}")
     folder = Path(output or f"{name}-{to}")
-    request.check_folder("--output", folder)
+    check_folder("--output", folder)
     if not force and folder.exists() and any(folder.iterdir()):
         raise BadUse(f"{folder} is not empty: --force replaces files in it")
     return folder
@@ -119,7 +119,7 @@ class OwnPlan:
         self.found: Diagnosis | None = None
         self.measured = "while each service was killed on this machine"
         if measured is not None:
-            request.check_readable(measured, "--from ")
+            check_readable(measured, "--from ")
             self.found = load(Path(measured), Diagnosis)
             theirs = sorted(part.name for part in self.found.parts)
             ours = sorted(service.name for service in self.description.services if not service.completes)
@@ -173,7 +173,7 @@ class Plan:
             self.measured = f"in {measured}"
 
     def _read(self, file: Path) -> None:
-        request.check_readable(file, "--from ")
+        check_readable(file, "--from ")
         runs: tuple[RunRecord, ...]
         try:
             runs = (load(file, RunRecord),)

@@ -114,4 +114,13 @@ own_systems.records -> own_systems.sandbox.messages
 own_systems.functions -> own_systems.sandbox.metering
 own_systems.modelled -> own_systems.model
 own_systems.together -> own_systems.monolith_main
+experiment.settings.resolve:check_file -> experiment.settings.paths
+experiment.settings.resolve:check_folder -> experiment.settings.paths
+experiment.settings.resolve:check_readable -> experiment.settings.paths
+experiment.settings.resolve:MOST_CLIENTS -> experiment.settings.options
+experiment.settings.resolve:Conditions -> experiment.settings.options
+experiment.settings.resolve:profile -> experiment.settings.options
+experiment.settings.resolve:integer -> experiment.settings.options
+experiment.settings.resolve:workers -> experiment.settings.options
+experiment.settings.resolve:positive -> experiment.settings.options
 """

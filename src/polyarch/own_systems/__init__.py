@@ -12,6 +12,6 @@ def __getattr__(name: str) -> object:
     """Import names on first use: ``enter.py`` runs without any installed package."""
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from polyarch.own_systems.readers import detect as reading
+    from polyarch.own_systems.readers import detect
 
-    return getattr(reading, name)
+    return getattr(detect, name)

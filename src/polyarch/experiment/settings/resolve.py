@@ -9,47 +9,36 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import importlib.util
 import math
 import os
 import re
 import sys
 import traceback
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from numbers import Integral, Real
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-import msgspec
-
 from polyarch.core import Architecture, Job, Random, System
-from polyarch.core.placement import ISOLATION, Placement
 from polyarch.core.system import MOST_NODES, field_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.results.profile import Profile, read
+from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, hint_at_unit
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.system import OwnSystem, is_system, settled
-from polyarch.runtimes import RUNTIMES
-from polyarch.runtimes.hints import say, takes
+from polyarch.runtimes.hints import takes
 from polyarch.runtimes.loading import runs_are_asked_for
-from polyarch.runtimes.sim.network import Network
-from polyarch.runtimes.sim.options import HANDLER_COST, parse_bandwidth, parse_latency, parse_seconds
 
 K = TypeVar("K", bound=Architecture | Job)
 
 MOST_PROCESSES = 1000
 """Maximum number of processes in a live run on one machine."""
-MOST_CLIENTS = 100_000
 MOST_OPERATIONS = 10_000_000
 """Maximum number of operations in a history, which is checked as a whole."""
 _LONG = 600.0
 """A live load of more seconds may be a mistake, so its duration is announced."""
-_MOST_OF_ANYTHING = 10_000_000
-"""The upper bound of parameters that state none."""
 
 OPTIONS = (
     "on", "seed", "duration", "rate", "clients", "fault", "faults", "churn", "trace", "speedup", "serve",
@@ -58,9 +47,6 @@ OPTIONS = (
     "workers", "progress", "help", "expect", "full", "place", "isolation", "profile",
 )  # fmt: skip
 """Reserved names: no parameter of an architecture or a job may have them."""
-
-
-# -- errors --------------------------------------------------------------------------------------------
 
 
 @contextlib.contextmanager
@@ -218,179 +204,9 @@ def make(kind: Callable[..., Any], values: Mapping[str, Any]) -> Any:
         value = getattr(made, p.name)
         if isinstance(value, float) and not math.isfinite(value):
             raise BadUse(f"--{p.option} takes {p.wanted}, not {value!r}")
-        if isinstance(made, Architecture) and p.most is None and p.type is int and value > _MOST_OF_ANYTHING:
-            raise BadUse(f"--{p.option} takes an integer of at most {_MOST_OF_ANYTHING:,}, not {value:,}")
+        if isinstance(made, Architecture) and p.most is None and p.type is int and value > MOST_OF_ANYTHING:
+            raise BadUse(f"--{p.option} takes an integer of at most {MOST_OF_ANYTHING:,}, not {value:,}")
     return made
-
-
-# -- runtime and load ----------------------------------------------------------
-
-
-@dataclasses.dataclass(frozen=True, kw_only=True)
-class Conditions:
-    """Settings that every run has, named as on the command line; ``None``: the default."""
-
-    on: str | None = None
-    seed: int = 0
-    duration: float | None = None
-    rate: float | None = None
-    clients: int | None = None
-    faults: str | Sequence[str] = ()
-    churn: str | Sequence[str] = ()
-    trace: str | Path | None = None
-    speedup: float | None = None
-    latency: str | None = None
-    bandwidth: float | str | None = None
-    handler_cost: str | None = None
-    disk_sync: str | None = None
-    per_process: int = 1
-    place: str | None = None
-    isolation: str | None = None
-    profile: str | Path | None = None
-
-    def __post_init__(self) -> None:
-        """Check ranges and combinations."""
-        if self.on not in (None, *RUNTIMES):
-            *others, last = RUNTIMES
-            raise BadUse(f"--on takes {', '.join(others)} or {last}, not {self.on!r}")
-        if self.on == "cluster":
-            _check_ray("--on cluster")
-        if self.isolation is not None:
-            if self.isolation not in ISOLATION:
-                raise BadUse(f"--isolation takes one of {', '.join(ISOLATION)}, not {self.isolation!r}")
-            if self.on == "sim":
-                raise BadUse("--isolation is for real processes: use --on local")
-            object.__setattr__(self, "on", self.on or "local")
-        checked: dict[str, Any] = {
-            "faults": _words("fault", self.faults),
-            "churn": _words("churn", self.churn),
-        }
-        for name, most in (
-            ("seed", 2**63 - 1),
-            ("clients", MOST_CLIENTS),
-            ("per_process", _MOST_OF_ANYTHING),
-        ):
-            if (value := getattr(self, name)) is not None:
-                checked[name] = integer(name.replace("_", "-"), value, 0 if name == "seed" else 1, most)
-        for name in ("duration", "rate", "speedup"):
-            if (value := getattr(self, name)) is not None:
-                checked[name] = positive(name, value)
-        for name, value in checked.items():
-            object.__setattr__(self, name, value)
-        if self.speedup is not None and self.trace is None:
-            raise BadUse("--speedup goes with --trace FILE")
-        if self.trace is not None:
-            check_readable(self.trace, "--trace: ", again=True)
-
-    def runtime(self, job: type[Job], made: Iterable[Architecture]) -> str:
-        """The runtime, if none is given: live, if it cannot be simulated.  A profile implies a simulation."""
-        if self.profile is not None:
-            return self.on or "sim"
-        return self.on or ("local" if any(one.only_live for one in made) else job.runtime)
-
-    def session(self, runtime: str, job: type[Job]) -> dict[str, Any]:
-        """The options of a session for this job."""
-        options: dict[str, Any] = {"per_process": self.per_process}
-        latency = job.latency if self.latency is None and runtime == "sim" else self.latency
-        simulated = {
-            "latency": latency, "handler-cost": self.handler_cost, "disk-sync": self.disk_sync,
-        }  # fmt: skip
-        bandwidth = None if self.bandwidth is None else parse_bandwidth(str(self.bandwidth))
-        given = {name: value for name, value in simulated.items() if value is not None}
-        if self.place is not None:
-            placement = options["placement"] = Placement.parse(str(self.place))
-            if runtime == "local" and self.place == "each":
-                raise BadUse(f"--place each needs several machines, and {runtime} has one: use --on sim")
-            if placement.places and runtime == "sim" and not str(latency or "regions").startswith("regions"):
-                raise BadUse(f"--place {self.place} names regions: give --latency regions, or none")
-            if placement.places and runtime == "sim":
-                given.setdefault("latency", "regions")
-        if self.isolation is not None:
-            placement = options.get("placement", Placement())
-            options["placement"] = msgspec.structs.replace(placement, isolation=self.isolation)
-        if self.profile is not None:
-            given["profile"] = str(self.profile)
-        if runtime != "sim":
-            if given:
-                raise BadUse(f"--{next(iter(given))} describes a simulation: use --on sim")
-            return {**options, "bandwidth": bandwidth}
-        network = options["network"] = Network(bandwidth=bandwidth)
-        options["handler_cost"] = HANDLER_COST
-        if self.profile is not None:
-            for name in ("handler-cost", "disk-sync"):
-                if name in given:
-                    raise BadUse(f"--{name} cannot be combined with --profile, which contains that")
-            options["profile"] = profile(given.pop("profile"))
-            if self.place is None and self.latency is None:  # as it was measured
-                options["placement"] = Placement("one", together=True)
-        for name, value in given.items():
-            text = str(value)
-            if name == "latency":
-                network.latency = parse_latency(text)
-            else:
-                options[name.replace("-", "_")] = parse_seconds(text, f"--{name}")
-            _hint_at_unit(f"--{name}", text)
-        return options
-
-
-def profile(file: str | Path) -> Profile:
-    """Read a profile written by ``polyarch calibrate``."""
-    check_readable(file, "--profile: ")
-    return read(file)
-
-
-def integer(name: str, value: Any, least: int = 1, most: int = _MOST_OF_ANYTHING) -> int:
-    """The integer given for an option."""
-    if isinstance(value, bool) or not isinstance(value, Integral):
-        raise BadUse(f"--{name} takes an integer, not {value!r}")
-    if not least <= int(value) <= most:
-        wanted = f"of at least {least}" if int(value) < least else f"of at most {most:,}"
-        raise BadUse(f"--{name} takes an integer {wanted}, not {value:,}")
-    return int(value)
-
-
-def workers(given: Any) -> int | str | None:
-    """The value of ``--workers``, for ``forks.spread_over``."""
-    if not isinstance(given, str) or given.isdigit():
-        return None if given is None else integer("workers", int(given) if isinstance(given, str) else given)
-    if given != "ray" and not re.fullmatch(r"ray://[^/\s]+:\d+", given):
-        raise BadUse(f"--workers takes a number, ray or ray://HOST:PORT, not {given!r}")
-    _check_ray(f"--workers {given}")
-    return given
-
-
-def _check_ray(option: str) -> None:
-    if importlib.util.find_spec("ray") is None or importlib.util.find_spec("cryptography") is None:
-        raise BadUse(f"{option} needs Ray: pip install 'polyarch[cluster]'")
-
-
-def positive(name: str, value: Any, unit: str = "a number") -> float:
-    """The positive number given for an option."""
-    if isinstance(value, bool) or not isinstance(value, Real) or not 0 < float(value) < 1e9:
-        given = f"{value:g}" if isinstance(value, Real) else repr(value)
-        raise BadUse(f"--{name} takes {unit} above 0, not {given}")
-    return float(value)
-
-
-def _words(name: str, value: Any) -> tuple[str, ...]:
-    """Faults and churn can be given as one string or several."""
-    if value is None:
-        return ()
-    several = tuple(value) if isinstance(value, Sequence) and not isinstance(value, str) else (value,)
-    for one in several:
-        if not isinstance(one, str):
-            raise BadUse(f"--{name} takes words such as {_SUCH_AS[name]!r}, not {one!r}")
-    return several
-
-
-_SUCH_AS = {"fault": "crash:server-0@2-4", "churn": "poisson:1"}
-
-
-def _hint_at_unit(option: str, word: str) -> None:
-    """Warn if a time without a unit, which means seconds, was probably meant as milliseconds."""
-    bare = re.match(r"(?:exp:|lognormal:|delay:|)([0-9.]+)(?:$|[:-])", word)
-    if bare and float(bare[1]) >= 1:
-        say(f"{option} {word}: {bare[1]} means {bare[1]} s; write {bare[1]}ms for milliseconds")
 
 
 # -- questions ------------------------------------------------------------------------------------------
@@ -478,7 +294,7 @@ def check_question(question: Question) -> None:
         takes(load.duration, "live, the load takes")
     for text in question.faults:
         if text.startswith("delay:"):
-            _hint_at_unit("--fault", text)
+            hint_at_unit("--fault", text)
 
 
 def _reason(error: Exception) -> str:
@@ -524,46 +340,3 @@ def _kinds(given: str | Sequence[str]) -> tuple[str, ...]:
             known = ", ".join(RANDOM_FAULTS)
             raise BadUse(f"--random takes all, none, or some of {known}, separated by commas, not {kind!r}")
     return kinds
-
-
-def check_file(option: str, name: str | Path | None, *, folder: bool = False) -> None:
-    """Check in advance that a result can be written."""
-    name = None if name is None else str(name)
-    if name is None or (name == "-" and not folder):
-        return
-    if not name or name.startswith("--"):
-        raise BadUse(f"{option} takes the name of a {'folder' if folder else 'file, or -'}, not {name!r}")
-    path = Path(name)
-    try:
-        if folder:
-            path.mkdir(parents=True, exist_ok=True)
-            if not os.access(path, os.W_OK):
-                raise PermissionError(13, "Permission denied")
-        else:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            new = not path.exists()
-            path.open("ab").close()
-            if new:
-                path.unlink()
-    except (OSError, ValueError) as error:
-        reason = getattr(error, "strerror", None) or error
-        raise BadUse(f"{option}: {name!r} cannot be written: {reason}") from None
-
-
-def check_folder(option: str, name: str | Path | None) -> None:
-    """Check that a folder can be written, without leaving an empty one behind."""
-    if name is not None:
-        new = not Path(name).exists()
-        check_file(option, str(name), folder=True)
-        if new:
-            Path(name).rmdir()
-
-
-def check_readable(file: str | Path, option: str = "", *, again: bool = False) -> None:
-    """Check that a file exists; ``again``: and that it can be read several times, unlike a pipe."""
-    if not isinstance(file, str | Path):
-        raise BadUse(f"{option}{file!r} is not a file name")
-    if Path(file).is_dir() or not Path(file).exists():
-        raise BadUse(f"{option}{'this is a folder' if Path(file).is_dir() else 'no such file'}: {file}")
-    if again and not Path(file).is_file():
-        raise BadUse(f"{option}{file} can be read only once: save it in a file")

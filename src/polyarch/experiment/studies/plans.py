@@ -17,8 +17,9 @@ import msgspec
 from polyarch.core import Architecture, Job
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.settings import resolve as request
-from polyarch.experiment.settings.resolve import Chosen, Conditions, word
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.resolve import Chosen, word
 from polyarch.experiment.studies.scale import size_parameter
 from polyarch.experiment.studies.sweep import Axis
 from polyarch.experiment.studies.timing import Pace
@@ -66,8 +67,8 @@ def contestants(job: type[Job], given: Any) -> list[Chosen[Architecture]]:
     found: dict[str, Chosen[Architecture]] = {}
     for one in given:
         for part in filter(None, map(str.strip, one.split(","))) if isinstance(one, str) else (one,):
-            contestant = request.architecture(part, job)
-            request.check_offers(contestant.kind, job)
+            contestant = resolve.architecture(part, job)
+            resolve.check_offers(contestant.kind, job)
             if contestant.name in found:
                 raise BadUse(f"--architectures names {contestant.name} twice")
             found[contestant.name] = contestant
@@ -93,10 +94,10 @@ class ComparisonRequest:
     def questions(self) -> tuple[list[Question], Pace]:
         """One question for each architecture, and the durations; ``BadUse`` if the settings are invalid."""
         c, job = self.conditions, self.job.kind
-        values, job_values = request.values_of(self.parameters, self.contestants, self.job)
+        values, job_values = resolve.values_of(self.parameters, self.contestants, self.job)
         made = [contestant.make(own) for contestant, own in zip(self.contestants, values)]
         runtime = c.runtime(job, made)
-        request.integer("rounds", self.rounds, most=1000)
+        integer("rounds", self.rounds, most=1000)
         seconds = steady = c.duration if c.duration is not None else _SECONDS
         closed = self.varied == "clients"
         if closed and (c.rate is not None or c.trace is not None):
@@ -131,7 +132,7 @@ class ComparisonRequest:
             for contestant, architecture in zip(self.contestants, made)
         ]
         for question in questions:
-            request.check_question(question)
+            resolve.check_question(question)
         if not self.saturate and runtime == "sim":
             seconds = min(seconds, _WARM)
         pace = Pace.of(runtime, rounds=self.rounds, seconds=seconds, clients=c.clients, kills=self.kills)
@@ -148,10 +149,10 @@ def vary(
     name, values = _read(given)
     those: list[Chosen[Any]] = [*asked.contestants, asked.job]
     everybodys = name in LOADS or asked.job.has(name)
-    if name in request.OPTIONS and name not in LOADS:
+    if name in resolve.OPTIONS and name not in LOADS:
         raise BadUse(f"--vary takes a parameter, or one of {', '.join(LOADS)}, not {name!r}")
     if not everybodys and not any(one.has(name) for one in those):
-        raise BadUse(f"--vary {name}: {request.unknown_option(name, [one.kind for one in those])}")
+        raise BadUse(f"--vary {name}: {resolve.unknown_option(name, [one.kind for one in those])}")
     if name in {given.replace("_", "-") for given in asked.parameters}:
         raise BadUse(f"--vary {name}: --{name} is given too")
     if not everybodys and not any(c.varies(name) for c in asked.contestants):
@@ -247,15 +248,15 @@ def scaling(
     parameters: Mapping[str, Any],
 ) -> tuple[str, dict[int, Question]]:
     """The parameter for the size, and the settings for each size, in ascending order."""
-    c, chosen = conditions, request.architecture(given, job)
+    c, chosen = conditions, resolve.architecture(given, job)
     runtime = c.on or "sim"
-    wanted = request.job_of(chosen.kind, job)
+    wanted = resolve.job_of(chosen.kind, job)
     name = _size_parameter(chosen.kind, of)
     if name in {option.replace("-", "_") for option in parameters} or not chosen.varies(name):
         raise BadUse(f"--{name} is the scaled parameter: give its values with --nodes")
     if c.duration is not None and runtime == "sim":
         raise BadUse("--duration goes with --on local: on sim each measurement has as many operations")
-    (values,), job_values = request.values_of(parameters, [chosen], wanted)
+    (values,), job_values = resolve.values_of(parameters, [chosen], wanted)
     if runtime == "sim" and c.handler_cost is None and c.profile is None:
         c = dataclasses.replace(c, handler_cost=SCALED_COST)
     session, made = c.session(runtime, wanted.kind), wanted.make(job_values)
@@ -271,7 +272,7 @@ def scaling(
         for size in _sizes(chosen.kind, name, sizes, runtime)
     }
     for question in questions.values():
-        request.check_question(question)
+        resolve.check_question(question)
     return name, questions
 
 
@@ -280,7 +281,7 @@ def _size_parameter(kind: type[Architecture], of: str | None) -> str:
     if of is not None:
         name = str(of).replace("-", "_")
         if name not in kind.parameters:
-            raise BadUse(f"--of: {request.unknown_option(str(of), [kind])}")
+            raise BadUse(f"--of: {resolve.unknown_option(str(of), [kind])}")
         if kind.parameters[name].type is not int:
             has = f"; integers are --{', --'.join(counts)}" if counts else ""
             raise BadUse(f"--of {of}: not an integer parameter{has}")

@@ -27,7 +27,7 @@ from polyarch.experiment.recording.live import LiveRecorder, recorder_of, record
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
-from polyarch.experiment.trial import aggregate as outcome
+from polyarch.experiment.trial import aggregate
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.faults.spec import Fault, inject, lasts, together
 from polyarch.measure.histogram import Histogram
@@ -435,7 +435,7 @@ def _run(q: Question) -> RunRecord:
             result = trial.stop()
         if q.steering is not None:
             q.faults = [*q.faults, *q.steering.faults]
-        lost = outcome.lost_with(trial.session.losses, trial.loaded_at, load.duration)
+        lost = aggregate.lost_with(trial.session.losses, trial.loaded_at, load.duration)
         trial.faults += map(trial._read_fault, lost)
         q.faults = [*q.faults, *lost]
         record = record_of(trial, load, [result], trial.footprint())
@@ -457,11 +457,11 @@ def record_of(
     the architecture's own."""
     q = trial.question
     history = trial.history()
-    loaded = outcome.part_of(history, results)
+    loaded = aggregate.part_of(history, results)
     try:
         with trial.in_time():
             verdicts, metrics = trial.verdicts(history)
-        cost = outcome.cost_of(results, [trial.caused()])
+        cost = aggregate.cost_of(results, [trial.caused()])
     except KeyboardInterrupt:  # report the measurements anyway
         trial.stopped = True
         verdicts, metrics, cost = (
@@ -470,8 +470,8 @@ def record_of(
             None,
         )
     metrics = {**metrics, **(measured or {})}
-    latency, by_operation = outcome.latency_of(results)
-    if codes := outcome.failures_of(loaded):
+    latency, by_operation = aggregate.latency_of(results)
+    if codes := aggregate.failures_of(loaded):
         metrics = {**metrics, "failures": codes}
     first = min((fault.start for fault in trial.faults if fault.kind != "load"), default=None)
     lateness = Histogram()
@@ -494,8 +494,8 @@ def record_of(
         duration_s=round(sum(r.seconds for r in results), 6),
         operations=operations_of(loaded, q.job.expected_refusals),
         operations_by_kind=by_kind(loaded, q.job.expected_refusals),
-        never_done=outcome.never_done(loaded, q.job.expected_refusals),
-        throughput_per_s=outcome.throughput_of(results),
+        never_done=aggregate.never_done(loaded, q.job.expected_refusals),
+        throughput_per_s=aggregate.throughput_of(results),
         latency_ms=latency,
         latency_by_operation_ms=by_operation or None,
         cost_per_operation=cost,
@@ -515,7 +515,7 @@ def record_of(
         measures=type(q.job).measures,
         trace_hash=trial.trace_hash,
         wall_s=round(time.monotonic() - trial.began, 3),
-        outage_s=outcome.outage_of(outcome.part_of(history, results[:1]), trial.loaded_at + first)
+        outage_s=aggregate.outage_of(aggregate.part_of(history, results[:1]), trial.loaded_at + first)
         if first is not None
         else None,
         interrupted=trial.stopped,
