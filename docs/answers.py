@@ -14,8 +14,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from polyarch.cli.answer import Seen, answered
-from polyarch.cli.claims import compared
 from polyarch.evidence.answers import answers_of
+from polyarch.evidence.measure import compared
 from polyarch.experiment import catalogue
 from polyarch.report.document import Cell, Grid
 from polyarch.report.sweep import figures_grid

@@ -12,11 +12,12 @@ from rich.markup import escape
 
 from polyarch import api
 from polyarch.cli import options, output
-from polyarch.cli.topics import answer_topic, topics
+from polyarch.cli.topics import answer_topic
 from polyarch.core import Architecture
 from polyarch.core.records import Record
 from polyarch.evidence.answers import QUESTIONS, answers_of
 from polyarch.evidence.answers.spec import Shown
+from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save

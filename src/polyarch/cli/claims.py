@@ -2,64 +2,22 @@
 
 from __future__ import annotations
 
-import contextlib
 import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from hashlib import sha256
-from typing import Annotated, Any
+from typing import Annotated
 
-import msgspec
 from cyclopts import Parameter as Option
 from rich.console import Console
 from rich.markup import escape
 
-from polyarch import api
 from polyarch.cli import options, output
-from polyarch.cli.topics import topics
-from polyarch.core.records import Record
-from polyarch.evidence.answers.spec import Shown
-from polyarch.evidence.claims import CLAIMS, Claim, OnMachine
-from polyarch.evidence.rulings import evidence, ruled
-from polyarch.experiment import catalogue
+from polyarch.evidence.claims import CLAIMS
+from polyarch.evidence.measure import ClaimRecord, ClaimsRecord, judged
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save, write_text
-from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.settings.paths import check_file
-from polyarch.experiment.studies.compare import compare
-from polyarch.experiment.studies.plans import contestants
-from polyarch.experiment.studies.sweep import Sweep
-from polyarch.laws.measured import cache_folder, keep, sources_behind
 from polyarch.report.figures import counted, several
-from polyarch.report.sweep import complete
-from polyarch.runtimes.base import SessionError
-
-
-class ClaimRecord(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """The result for one claim."""
-
-    number: int
-    about: str
-    claim: str
-    source: str
-    result: str
-    """``holds``, ``holds when``, ``does not hold``, ``not decided``, or ``not tested``."""
-    when: str = ""
-    """The cases in which it holds; for an untested claim, the reason."""
-    figures: tuple[str, ...] = ()
-    """The figures behind it, in sentences."""
-    timings: tuple[str, ...] = ()
-    """Figures that depend on this machine and its load; the page leaves them out."""
-    command: str = ""
-    """The command that repeats the measurement."""
-
-
-class ClaimsRecord(Record, frozen=True, kw_only=True):
-    """The result of ``polyarch claims``."""
-
-    claims: tuple[ClaimRecord, ...]
-    seed: int
-    interrupted: bool = False
 
 
 def claims_(
@@ -105,50 +63,6 @@ def claims_(
         return 130
     return 0
 
-
-def judged(number: int, claim: Claim, seed: int = 0, *, again: bool = False) -> ClaimRecord:
-    """Test a claim."""
-    about: dict[str, Any] = {
-        "number": number,
-        "about": claim.about,
-        "claim": claim.says,
-        "source": claim.source,
-    }
-    shown, timings = claim.shown, ()
-    try:
-        if isinstance(shown, OnMachine):  # not stored: it depends on what is installed
-            topic = topics()[shown.topic](**shown.given)
-            ruling, said, timings = claim.rule(tuple(topic.measure(lambda *_: None)))
-        else:
-            result = compared(shown, seed, again=again)
-            ruling, said = ruled(claim.rule, result, shown.case), evidence(result, shown.figures, shown.case)
-    except (BadUse, SessionError, ValueError) as error:  # a program that it needs is not installed
-        return ClaimRecord(**about, result="not tested", when=str(error))
-    command = shown.command + (f" --seed {seed}" if seed and isinstance(shown, Shown) else "")
-    return ClaimRecord(**about, **ruling._asdict(), figures=said, timings=timings, command=command)
-
-
-# -- stored measurements ---------------------------------------------------------------------
-
-
-def compared(shown: Shown, seed: int, *, again: bool = False) -> Sweep | Comparison:
-    """The result of a comparison; from the cache if the code behind it has not changed."""
-    job = catalogue.job(shown.job)
-    kinds = [contestant.kind for contestant in contestants(job, shown.who)]
-    code = sources_behind((job.__module__, compare.__module__, *(kind.__module__ for kind in kinds)))
-    key = sha256(f"{code} {shown.command} {seed}".encode()).hexdigest()[:32]
-    file = cache_folder("claims") / f"{key}.json"
-    if not again:
-        with contextlib.suppress(OSError, msgspec.DecodeError):  # measure again if it cannot be read
-            if not shown.vary:
-                return msgspec.json.decode(file.read_bytes(), type=Comparison)
-            return complete(msgspec.json.decode(file.read_bytes(), type=Sweep))  # figures by today's code
-    result: Sweep | Comparison = api.compare(shown.job, shown.who, seed=seed, **shown.keywords)
-    keep(file, result)
-    return result
-
-
-# -- how they are shown -------------------------------------------------------------------------------------
 
 _TONES = {"holds": "green", "does not hold": "red"}
 

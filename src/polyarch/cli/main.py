@@ -42,8 +42,9 @@ from polyarch.cli.commands import (
 )
 from polyarch.cli.laws import laws_
 from polyarch.cli.lesson import lesson_, new_, solved
-from polyarch.cli.topics import question_of, topics
+from polyarch.cli.topics import question_of
 from polyarch.cli.view import view_
+from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import write_text

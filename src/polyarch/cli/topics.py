@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import re
 from collections.abc import Mapping
 from typing import Any
@@ -10,9 +9,8 @@ from typing import Any
 from rich.console import Console
 from rich.markup import escape
 
-from polyarch import machines
 from polyarch.cli import output
-from polyarch.experiment import catalogue
+from polyarch.evidence.topics import topics
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord, save
 from polyarch.experiment.results.run import Environment, environment
@@ -32,12 +30,6 @@ class Measured(ResultRecord, frozen=True, kw_only=True):
     parameters: dict[str, Any]
     found: tuple[Found, ...]
     environment: Environment
-
-
-@functools.cache
-def topics() -> dict[str, type[Topic]]:
-    """The topics by name, which is that of the file."""
-    return catalogue.discover(catalogue.defining_modules(machines), Topic)  # type: ignore[type-abstract]
 
 
 def question_of(kind: type[Topic]) -> str:

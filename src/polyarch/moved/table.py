@@ -123,4 +123,9 @@ experiment.settings.resolve:profile -> experiment.settings.options
 experiment.settings.resolve:integer -> experiment.settings.options
 experiment.settings.resolve:workers -> experiment.settings.options
 experiment.settings.resolve:positive -> experiment.settings.options
+cli.topics:topics -> evidence.topics
+cli.claims:ClaimRecord -> evidence.measure
+cli.claims:ClaimsRecord -> evidence.measure
+cli.claims:judged -> evidence.measure
+cli.claims:compared -> evidence.measure
 """
