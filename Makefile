@@ -145,22 +145,22 @@ $(BIN)/python:
 	$(PYTHON) -m venv $(VENV)
 
 # The project itself is installed in place, by the build backend that the lock pins.
-$(INSTALLED): requirements.lock pyproject.toml | $(BIN)/python
+$(INSTALLED): requirements/base.lock pyproject.toml | $(BIN)/python
 	@echo "Installing into $(VENV) (once; about 250 MB)"
-	$(PIP_LOCKED) -r requirements.lock
+	$(PIP_LOCKED) -r requirements/base.lock
 	$(PIP_INSTALL) --no-deps --no-build-isolation -e .
 	@touch $@
 
-$(VENV)/.installed-%: requirements-%.lock $(INSTALLED)
+$(VENV)/.installed-%: requirements/%.lock $(INSTALLED)
 	$(PIP_LOCKED) -r $<
 	@touch $@
 
 $(INSTALLED_DOCS) $(INSTALLED_BROWSER) $(INSTALLED_CLUSTER): $(INSTALLED_DEV)
 
-$(INSTALLED_PROGRAMS): requirements-systems.lock | $(BIN)/python
+$(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 	@echo "Installing into $(PROGRAMS) (once; about 200 MB)"
 	$(BIN)/python -m venv --clear $(PROGRAMS)
-	$(PIP_PROGRAMS) -r requirements-systems.lock
+	$(PIP_PROGRAMS) -r requirements/systems.lock
 	@for name in $(SERVERS); do PATH="$$PATH:/usr/sbin" command -v $$name >/dev/null || { \
 		test -n "$(CONDA)" || { echo "polyarch: install $$name first (apt-get install $(SERVERS))" >&2; exit 1; }; \
 		echo "There is no $$name on this machine: conda-forge's are taken"; \
@@ -173,18 +173,18 @@ $(INSTALLED_PROGRAMS): requirements-systems.lock | $(BIN)/python
 COMPILE := $(UV) pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate \
 	--no-header --no-emit-index-url --no-emit-find-links --upgrade
 lock:
-	$(COMPILE) --group programs --output-file requirements-systems.lock
-	$(COMPILE) pyproject.toml --group build --output-file requirements.lock
-	$(COMPILE) --group dev --constraint requirements.lock --output-file requirements-dev.lock
-	$(COMPILE) --group docs --constraint requirements.lock --constraint requirements-dev.lock \
-		--output-file requirements-docs.lock
-	$(COMPILE) --group bench --constraint requirements.lock --output-file requirements-bench.lock
-	$(COMPILE) --group fast --constraint requirements.lock --output-file requirements-fast.lock
-	$(COMPILE) --group zig --output-file requirements-zig.lock
-	$(COMPILE) --group cluster --constraint requirements.lock --constraint requirements-dev.lock \
-		--output-file requirements-cluster.lock
-	$(COMPILE) --group browser --constraint requirements.lock --constraint requirements-dev.lock \
-		--output-file requirements-browser.lock
+	$(COMPILE) --group programs --output-file requirements/systems.lock
+	$(COMPILE) pyproject.toml --group build --output-file requirements/base.lock
+	$(COMPILE) --group dev --constraint requirements/base.lock --output-file requirements/dev.lock
+	$(COMPILE) --group docs --constraint requirements/base.lock --constraint requirements/dev.lock \
+		--output-file requirements/docs.lock
+	$(COMPILE) --group bench --constraint requirements/base.lock --output-file requirements/bench.lock
+	$(COMPILE) --group fast --constraint requirements/base.lock --output-file requirements/fast.lock
+	$(COMPILE) --group zig --output-file requirements/zig.lock
+	$(COMPILE) --group cluster --constraint requirements/base.lock --constraint requirements/dev.lock \
+		--output-file requirements/cluster.lock
+	$(COMPILE) --group browser --constraint requirements/base.lock --constraint requirements/dev.lock \
+		--output-file requirements/browser.lock
 
 clean:
 	rm -rf $(VENV) $(PROGRAMS) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
