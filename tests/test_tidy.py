@@ -177,7 +177,7 @@ def test_everything_listens_on_the_loopback_address_only() -> None:
     everywhere = {"0.0.0.0", "localhost"}
     wrong = [
         f"{path}:{node.lineno}: {node.value!r}: listen on 127.0.0.1"
-        for path in files("runtimes", "components", "cli", "experiment")
+        for path in files("runtimes", "components", "cli", "experiment", "diagnosis")
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Constant) and node.value in everywhere
     ]

@@ -278,7 +278,7 @@ def interrupt_after(monkeypatch: pytest.MonkeyPatch, module: Any, runs: int) -> 
 def test_ctrl_c_shows_what_was_explored(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    interrupt_after(monkeypatch, explore, 3)
+    interrupt_after(monkeypatch, search, 3)
     code, out, err = polyarch(
         "check", "raft", "--workers", 1, "--duration", 1, "--json", tmp_path / "record.json"
     )

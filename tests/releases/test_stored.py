@@ -24,7 +24,9 @@ CASES = {
         "export single_server kv --to kubernetes --from run-local.json --output out", 0,
         r"kind: StatefulSet.*memory: \d+M",
     ),
-    "comparison record": ("export chain kv --to compose --from comparison.json --output out", 2, "was on sim"),
+    "comparison record": (
+        "export chain kv --to compose --from comparison.json --output out", 2, "was on sim"
+    ),
     "record of an own system": (
         "export site/compose.yaml --to compose --from diagnosis.json --output out", 0,
         r"web:.*reservations:.*memory: \d+M",
@@ -32,7 +34,9 @@ CASES = {
     "profile": (
         "run single_server kv --profile profile.json --duration 1 --json -", 0, '"measured": ?"single_server"'
     ),
-    "polyarch.yaml": ("run site/compose.yaml --on local --duration 0.5 --json -", 0, r"GET /products/\{1-500\}"),
+    "polyarch.yaml": (
+        "run site/compose.yaml --on local --duration 0.5 --json -", 0, r"GET /products/\{1-500\}"
+    ),
     "law cache": ("laws CH-02 --n 64", 0, "1 of 1 laws hold"),
     "history": ("verify history.jsonl --model kv --json -", 1, '"verdict": ?"false".*"operations": ?2'),
     "flags": (

@@ -1,0 +1,1 @@
+"""Decide whether a history satisfies a consistency model.  They know only values."""

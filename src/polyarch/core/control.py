@@ -1,4 +1,4 @@
-"""What an experiment can do to a running system, on every runtime: the ``Experimenter`` and its ``Control``."""
+"""What an experiment can do to a running system: the ``Experimenter`` and its ``Control``."""
 
 from __future__ import annotations
 

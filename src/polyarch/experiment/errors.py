@@ -1,4 +1,4 @@
-"""Usage errors: one line that says what was wrong, with flags for the command line and keywords for Python."""
+"""Usage errors: one line, with flags on the command line and keywords in Python."""
 
 from __future__ import annotations
 

@@ -1,0 +1,1 @@
+"""The fault language: parses ``--fault``, and injects faults through a runtime's ``Control``."""

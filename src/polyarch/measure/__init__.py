@@ -1,0 +1,1 @@
+"""Statistics: histograms, fits, and what rounds can tell apart."""

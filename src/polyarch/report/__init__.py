@@ -1,0 +1,1 @@
+"""Renders records as sentences, tables, charts and pages."""

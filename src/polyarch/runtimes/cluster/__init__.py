@@ -1,0 +1,1 @@
+"""The local runtime on several machines, which Ray provides."""

@@ -1,0 +1,1 @@
+"""The runtime of real processes and sockets on this machine."""
