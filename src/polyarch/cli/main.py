@@ -27,21 +27,12 @@ from cyclopts import Parameter as Option
 from polyarch.cli import options, output
 from polyarch.cli.answer import answer_
 from polyarch.cli.app import app, performed
+from polyarch.cli.checking import check_, replay_, verify_
 from polyarch.cli.claims import claims_
-from polyarch.cli.commands import (
-    calibrate_,
-    check_,
-    compare_,
-    export_,
-    place_,
-    replay_,
-    run_,
-    scale_,
-    transparency_,
-    verify_,
-)
+from polyarch.cli.comparing import compare_, place_, scale_, transparency_
 from polyarch.cli.laws import laws_
 from polyarch.cli.lesson import lesson_, new_, solved
+from polyarch.cli.running import calibrate_, export_, run_
 from polyarch.cli.topics import question_of
 from polyarch.cli.view import view_
 from polyarch.evidence.topics import topics

@@ -128,4 +128,14 @@ cli.claims:ClaimRecord -> evidence.measure
 cli.claims:ClaimsRecord -> evidence.measure
 cli.claims:judged -> evidence.measure
 cli.claims:compared -> evidence.measure
+cli.commands:run_ -> cli.running
+cli.commands:calibrate_ -> cli.running
+cli.commands:export_ -> cli.running
+cli.commands:compare_ -> cli.comparing
+cli.commands:scale_ -> cli.comparing
+cli.commands:place_ -> cli.comparing
+cli.commands:transparency_ -> cli.comparing
+cli.commands:check_ -> cli.checking
+cli.commands:replay_ -> cli.checking
+cli.commands:verify_ -> cli.checking
 """

@@ -1,0 +1,115 @@
+"""``check``, ``replay`` and ``verify``: whether promises are kept."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from polyarch.api.background import Progress
+from polyarch.core.job import Done, Job
+from polyarch.core.system import Architecture
+from polyarch.experiment.check import search
+from polyarch.experiment.check.history import MODELS, Verified
+from polyarch.experiment.check.history import verify as _verify
+from polyarch.experiment.check.search import CheckRecord, Replay
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.recording.format import Recording
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import workers as parse_workers
+from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
+from polyarch.experiment.settings.resolve import one_line
+
+
+def check(
+    architecture: str | Path | type[Architecture] | Architecture,
+    job: str | Path | type[Job] | Job | None = None,
+    *,
+    seeds: int = 1000,
+    seed: int = 0,
+    duration: float = 10.0,
+    clients: int = 5,
+    rate: float = 10.0,
+    faults: str | Sequence[str] = (),
+    random: str | Sequence[str] = "all",
+    folder: str | Path = "failing",
+    workers: int | str | None = None,
+    record: str | Path | None = None,
+    progress: Progress | None = None,
+    **parameters: Any,
+) -> CheckRecord:
+    """Explore schedules on the simulator until one breaks a promise; then shrink it and save it.
+
+    ``seeds`` schedules are tried, beginning with ``seed``, each of ``duration`` simulated seconds, with
+    ``clients`` that together perform ``rate`` operations per second.  ``random``: the kinds of random faults;
+    ``faults`` occur in all schedules.  A failing schedule is saved in ``folder``, for ``replay``.
+    ``workers``: number of processes (default: all cores); ``"ray"`` or ``"ray://HOST:PORT"``: the processors
+    of a Ray cluster.  ``record``: a file for every message of the failing schedule, if there is one.
+    """
+    with one_line():
+        conditions = Conditions.among(locals())
+        integer("seeds", seeds)
+        computing = parse_workers(workers)
+        check_folder("--folder", folder)
+        check_file("--record", record)
+        setting = resolve.setting(architecture, job, conditions, random, parameters)
+
+    def tell(phase: str, tally: search.Tally) -> None:
+        speed = f" {tally.seeds / tally.seconds:.0f} seeds/s" if tally.seconds > 0.5 else ""
+        if progress is not None:
+            progress(phase + (speed if phase == "exploring" else ""), min(seeds, tally.seeds), seeds)
+
+    found, example = search.check(
+        setting, seeds, first=seed, workers=computing, folder=Path(folder), progress=tell
+    )
+    if record is not None and example is not None:
+        run = search.recorded(example, (setting.architecture, setting.job))
+        file = found.violation.file if found.violation is not None else None
+        again = search.command(file or "FILE", example)
+        Recording((msgspec.structs.replace(run, command=again),)).save(record)
+    return found
+
+
+def replay(file: str | Path, *own: str | Path) -> Replay:
+    """Perform a schedule saved by ``check`` again, and report whether the run is identical.
+
+    Its architecture and job come from the catalogue, from this program, or from your ``own`` files that you
+    name (they are executed): a schedule that you received cannot make Polyarch execute other code.
+    """
+    with one_line():
+        check_readable(file)
+        example = search.load(Path(file))
+        made = search.remake(example, [Path(name) for name in own])
+    result = search.replay(example, made)
+    return Replay(
+        str(file), example.architecture, example.job, example.is_run(result), result.trace_hash,
+        example.trace_hash, tuple(f"{v.kind}: {v.detail}" for v in result.violations),
+    )  # fmt: skip
+
+
+def verify(
+    history: str | Path | Iterable[Done | Mapping[str, Any]],
+    model: Literal["register", "cas-register", "kv", "mutex"] | None = None,
+    *,
+    initial: Any = None,
+    budget: int = 20_000_000,
+) -> Verified:
+    """Check whether a recorded history is linearizable.
+
+    ``history``: a file (JSON lines; a Jepsen history or log; EDN as used by Knossos and Porcupine), or its
+    lines as objects.  ``model``: the sequential object to check against, by default inferred from the
+    operations. ``initial``: the value before the first write.  After ``budget`` steps the verdict is
+    undecided.
+    """
+    with one_line():
+        integer("budget", budget, most=2**63)
+        if isinstance(history, str | Path):
+            check_readable(history)
+            history = Path(history)
+        wanted = "register" if model == "cas-register" else model  # Knossos's name for it
+        if wanted not in (None, *MODELS):
+            raise BadUse(f"--model takes one of {', '.join(MODELS)}, not {model!r}")
+        return _verify(history, wanted, initial=initial, budget=budget)

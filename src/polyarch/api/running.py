@@ -1,0 +1,130 @@
+"""``run`` and ``calibrate``: one system under load."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+from polyarch.api.background import Progress, performed, reporting
+from polyarch.api.watching import recorded, say_where
+from polyarch.api.wording import diagnosed, held_against, in_words
+from polyarch.core.job import Job
+from polyarch.core.system import Architecture
+from polyarch.diagnosis.calibrate import OwnCalibration
+from polyarch.diagnosis.diagnose import Costs, Diagnosis, diagnose
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.recording.format import command_line
+from polyarch.experiment.results import targets
+from polyarch.experiment.results.profile import Profile
+from polyarch.experiment.results.run import RunRecord
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.paths import check_file
+from polyarch.experiment.settings.resolve import one_line
+from polyarch.experiment.studies import calibration
+from polyarch.experiment.trial.trial import run as _run
+from polyarch.own_systems.system import OwnSystem
+
+
+def run(
+    architecture: str | Path | type[Architecture] | Architecture,
+    job: str | Path | type[Job] | Job | None = None,
+    *,
+    on: Literal["sim", "local", "cluster"] | None = None,
+    seed: int = 0,
+    duration: float | None = None,
+    rate: float | None = None,
+    clients: int | None = None,
+    faults: str | Sequence[str] = (),
+    churn: str | Sequence[str] = (),
+    trace: str | Path | None = None,
+    speedup: float | None = None,
+    latency: str | None = None,
+    bandwidth: float | str | None = None,
+    handler_cost: str | None = None,
+    disk_sync: str | None = None,
+    per_process: int = 1,
+    place: str | None = None,
+    isolation: str | None = None,
+    profile: str | Path | None = None,
+    record: str | Path | None = None,
+    view: bool | Callable[[str], None] = False,
+    quick: bool = False,
+    expect: str | Sequence[str] = (),
+    progress: Progress | None = None,
+    early: Callable[[Costs], None] | None = None,
+    **parameters: Any,
+) -> RunRecord | Diagnosis:
+    """Run one architecture under a job's load, check it, and return its record.
+
+    Without a job it runs the first that the architecture offers.  ``on``: simulated, or live on this machine
+    (default: the job's own).  ``seed`` determines everything on ``sim``, and the workload on every runtime.
+    The load lasts ``duration`` seconds (10), with ``rate`` operations per second, or with ``clients`` that
+    each have one operation in flight.  ``faults`` and ``churn`` are strings such as ``crash:leader@2-4`` and
+    ``poisson:2``.  ``trace`` replays recorded visits, ``speedup`` times faster.  ``latency`` (``1ms``),
+    ``bandwidth`` (megabytes per second), ``handler_cost`` and ``disk_sync`` configure a simulation.
+    ``per_process`` nodes of a role share a process.  ``isolation``: ``namespaces`` or ``container`` for each
+    live process.  ``record``: a file for every message, operation and fault of the load, for ``polyarch
+    view``.  ``view``: serve a page on which the run can be watched and disturbed, for ten minutes by default,
+    and print its address (or call a function with it).  ``expect``: targets such as ``p99<50ms`` and
+    ``lost=0``, which determine the ``exit_code``.
+
+    Given a Compose file or a Procfile, it starts the described services unmodified, measures the cost of a
+    request, and breaks one part after another (``quick``: only kills them).  With a duration, clients, a
+    trace or faults it runs only these.  ``ask`` specifies the users' requests.  ``early`` is called with the
+    costs of requests as soon as they are known, before any fault.
+    """
+    with one_line():
+        conditions = Conditions.among(locals())
+        question = resolve.question(architecture, job, conditions, parameters)
+        check_file("--record", record)
+        own = isinstance(question.architecture, OwnSystem) and question.runtime != "sim"
+        if quick and not own:
+            raise BadUse("--quick needs your own system: a Compose file or a Procfile")
+        wanted = targets.parse(expect, type(question.job), [type(question.architecture)])
+    line = command_line(
+        "run", question.called, type(question.job).name, options=conditions, parameters=parameters
+    )
+
+    def work(tell: Progress | None) -> RunRecord | Diagnosis:
+        watched = reporting([question], tell)
+        if own and not any((duration, clients, trace, faults, record, view)):
+            return in_words(
+                lambda: diagnose(*watched, quick=quick, early=early),
+                lambda found: diagnosed(held_against(wanted, found)),
+            )
+        with recorded([question], line, record) as recording:
+            if view:
+                recording.steered(question, conditions, parameters, say_where if view is True else view)
+            return in_words(lambda: _run(*watched), lambda run: held_against(wanted, run))
+
+    return performed(work, question.runtime, progress)
+
+
+def calibrate(
+    architecture: str | Path | type[Architecture] | Architecture,
+    job: str | Path | type[Job] | Job | None = None,
+    *,
+    seed: int = 0,
+    per_process: int = 1,
+    busy: bool = False,
+    progress: Progress | None = None,
+    **parameters: Any,
+) -> Profile:
+    """Measure a system's costs live on this machine: a profile with which simulations predict live runs.
+
+    It takes about a minute, and should run alone on the machine: ``busy`` allows other programs.
+    ``Profile.save`` writes the profile; ``run``, ``compare`` and ``scale`` accept it as ``profile``.
+    """
+    with one_line():
+        conditions = Conditions.among(locals(), on="local")
+        question = resolve.question(architecture, job, conditions, parameters)
+        if not busy:
+            calibration.check_quiet()
+
+    def work(tell: Progress | None) -> Profile:
+        steps = OwnCalibration if isinstance(question.architecture, OwnSystem) else calibration.Calibration
+        return calibration.calibrate(reporting([question], tell)[0], steps)
+
+    return performed(work, "local", progress)

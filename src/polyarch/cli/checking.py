@@ -1,0 +1,112 @@
+"""The commands that check promises: each calls the function of its name in ``polyarch.api``."""
+
+from __future__ import annotations
+
+import json as json_
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from cyclopts import Parameter as Option
+
+from polyarch import api
+from polyarch.cli import options
+from polyarch.cli.output import answer
+from polyarch.cli.summary import check_summary
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS
+
+
+def check_(
+    architecture: options.Arch,
+    job: options.JobName | None = None,
+    /,
+    *,
+    seeds: Annotated[int, Option(help="Number of schedules to try.")] = 1000,
+    seed: Annotated[int, Option(help="The first seed.")] = 0,
+    duration: Annotated[float, Option(help="Simulated seconds of each schedule.")] = 10.0,
+    clients: Annotated[int, Option(help="Clients, each with one operation in flight.")] = 5,
+    rate: Annotated[float, Option(help="Operations per second of all clients together.")] = 10.0,
+    fault: options.Faults = (),
+    random: Annotated[
+        str, Option(help=f"Random faults: all, none, or some of {','.join(RANDOM_FAULTS)}.")
+    ] = "all",
+    folder: Annotated[str, Option(help="Where a failing schedule is saved.")] = "failing",
+    workers: options.Workers = None,
+    record: options.Recorded = None,
+    json: options.Json = None,
+    report: options.Report = None,
+    **parameters: options.Parameters,
+) -> int:
+    """Search random schedules for one that breaks a promise; shrink it, save it and explain it.
+
+    Each seed decides the operations of the clients, their times, the faults, and the delays of messages.
+    ``polyarch replay FILE`` performs a saved schedule again.
+
+    Of a text (summary.md) it runs the commands that back its claims, each with --expect.
+    """
+    if architecture.endswith(".md"):
+        return check_summary(Path(architecture))
+    given = {
+        "seeds": seeds, "seed": seed, "duration": duration, "clients": clients, "rate": rate, "faults": fault,
+        "random": random, "folder": folder, "workers": workers, "record": record,
+    }  # fmt: skip
+    return answer(
+        api.check, architecture, job, options=given, parameters=parameters, json=json, report=report
+    )
+
+
+def replay_(
+    file: Annotated[Path, Option(help="A schedule that polyarch check saved.")],
+    /,
+    *own: Annotated[
+        Path,
+        Option(help="Your files that define its architecture or job (./mine.py).  They are executed."),
+    ],
+    json: options.Json = None,
+    report: options.Report = None,
+) -> int:
+    """Perform a saved schedule again, explain it, and say whether the run is exactly the same.
+
+    A schedule names an architecture and a job.  These come from the catalogue or from files that you name
+    here, so a schedule that you received cannot make Polyarch execute other code.
+
+    Exit code 1: the promise was broken again; 0: it was not, because the code has changed.
+    """
+    return answer(api.replay, file, *own, json=json, report=report)
+
+
+def verify_(
+    history: Annotated[
+        Path, Option(help="JSON lines, a history or log of Jepsen, or EDN as Knossos and Porcupine use it.")
+    ],
+    /,
+    *,
+    model: Annotated[
+        Literal["register", "cas-register", "kv", "mutex"] | None,
+        Option(help="The sequential object to check against.  [default: chosen by the operations]"),
+    ] = None,
+    initial: Annotated[
+        str | None, Option(help="The value before the first write, such as 0.  [default: none]")
+    ] = None,
+    budget: Annotated[
+        int, Option(help="Steps of the search after which the verdict is undecided.")
+    ] = 20_000_000,
+    json: options.Json = None,
+) -> int:
+    """Decide whether a recorded history is linearizable.
+
+    Exit code 0: it is; 1: it is not; 3: undecided.  If it is not, the shortest prefix that is not
+    linearizable is shown, with operations in it that cannot be ordered.
+
+    A line of a history is {"client": 0, "name": "put", "arguments": ["key", 3], "start": 0.1, "end": 0.2,
+    "outcome": "ok", "value": null}; outcomes are ok, fail (it did not happen) and info (it may have).
+    """
+    given = {"model": model, "initial": _value(initial), "budget": budget}
+    return answer(api.verify, history, options=given, json=json)
+
+
+def _value(word: str | None) -> Any:
+    """A value on the command line: JSON, otherwise a string."""
+    try:
+        return None if word is None else json_.loads(word)
+    except json_.JSONDecodeError:
+        return word

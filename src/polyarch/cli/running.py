@@ -1,0 +1,153 @@
+"""The commands that run one system: each calls the function of its name in ``polyarch.api``."""
+
+from __future__ import annotations
+
+import dataclasses
+from pathlib import Path
+from typing import Annotated, Literal
+
+from cyclopts import Parameter as Option
+
+from polyarch import api
+from polyarch.cli import options
+from polyarch.cli.output import answer
+from polyarch.cli.serve import serve as serve_
+from polyarch.cli.view import show_address
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.options import profile as read_profile
+
+
+def run_(
+    architecture: options.Arch,
+    job: options.JobName | None = None,
+    /,
+    *,
+    load: options.Load = options.Load(),
+    serve: Annotated[bool, Option(help="Keep it running and print its address.", negative=())] = False,
+    port: Annotated[int, Option(help="With --serve: the port to listen on; 0: any free one.")] = 0,
+    record: options.Recorded = None,
+    view: Annotated[
+        bool,
+        Option(help="Watch it in a browser while it runs, and break it by clicks.", negative=()),
+    ] = False,
+    ask: Annotated[
+        tuple[str, ...],
+        Option(
+            help="Your own system: a request of its users, GET /order/{1-9}, or an OpenAPI, HAR or log file."
+        ),
+    ] = (),
+    quick: Annotated[bool, Option(help="Your own system: only kill its parts.", negative=())] = False,
+    expect: options.Expect = (),
+    json: options.Json = None,
+    report: options.Report = None,
+    full: options.Full = False,
+    **parameters: options.Parameters,
+) -> int:
+    """Run one architecture under load and check its results.
+
+    Instead of an architecture, name the Compose file or the Procfile of your own system, or write its command
+    after --: its services are started unmodified, and broken one after another.
+
+    The default job is the first that the architecture offers.  The parameters of the architecture and the job
+    are further options: ``polyarch run raft --help`` lists them.
+    """
+    parameters = {**parameters, **({"ask": "\n".join(ask)} if ask else {})}
+    if serve:
+        conditions = Conditions(**vars(dataclasses.replace(load, on=load.on or "local")))
+        question = resolve.question(architecture, job, conditions, parameters)
+        for name, given in ("record", record), ("view", view):
+            if given:
+                raise BadUse(f"--{name} goes with a load, not with --serve")
+        return serve_(question, port, load.duration, json)
+    if port:
+        raise BadUse("--port goes with --serve")
+    if "," in (load.isolation or ""):  # with itself
+        job = job or resolve.job_of(resolve.architecture(architecture).kind).name
+        return answer(
+            api.compare,
+            job,
+            [architecture],
+            options={**vars(load), "expect": expect, "record": record},
+            parameters=parameters,
+            json=json,
+            report=report,
+            full=full,
+        )
+    return answer(
+        api.run,
+        architecture,
+        job,
+        options={
+            **vars(load),
+            "expect": expect,
+            "record": record,
+            "view": view and show_address,
+            "quick": quick,
+        },
+        parameters=parameters,
+        json=json,
+        report=report,
+        full=full,
+    )
+
+
+def calibrate_(
+    architecture: options.Arch,
+    job: options.JobName | None = None,
+    /,
+    *,
+    output: Annotated[
+        Path | None,
+        Option(alias="-o", help="The file to write.  [default: the names, as in raft-kv.profile.json]"),
+    ] = None,
+    seed: options.Seed = 0,
+    busy: Annotated[bool, Option(help="Measure although other programs run.", negative=())] = False,
+    **parameters: options.Parameters,
+) -> int:
+    """Measure what a system costs on this machine, so that simulations predict live runs.
+
+    It runs live for a minute.  Then ``--profile FILE`` makes simulations cost the same, and they say by how
+    much they may be off: ``polyarch compare kv raft,chain --on sim --profile raft-kv.profile.json``.
+    """
+    chosen = resolve.architecture(architecture, job)
+    wanted = resolve.job_of(chosen.kind, job)
+    called = Path(chosen.name).stem if "file" in chosen.settings else f"{chosen.kind.name}-{wanted.kind.name}"
+    file = output or Path(f"{called}.profile.json")
+    if file.exists():
+        read_profile(file)  # replace an existing file only if it is a profile
+    given = {"seed": seed, "busy": busy}
+    return answer(api.calibrate, architecture, job, options=given, parameters=parameters, json=str(file))
+
+
+def export_(
+    architecture: options.Arch,
+    job: options.JobName | None = None,
+    /,
+    *,
+    to: Annotated[Literal["compose", "kubernetes"], Option(help="The format of the files.")] = "compose",
+    output: Annotated[
+        Path | None,
+        Option(alias="-o", help="The folder to write.  [default: the name, as in raft-compose]"),
+    ] = None,
+    measured: Annotated[
+        Path | None,
+        Option(
+            name="--from",
+            help="A record of a live run or comparison of it (polyarch run … --on local --json FILE), which "
+            "says what it needs.  [default: it runs for 3 s]",
+        ),
+    ] = None,
+    force: Annotated[bool, Option(help="Replace files that are there.", negative=())] = False,
+    json: options.Json = None,
+    **parameters: options.Parameters,
+) -> int:
+    """Write an architecture as files for Docker Compose or Kubernetes.
+
+    Requests for processors and memory are what it used in a live run; disruption budgets follow from killing
+    a process of each role.  Its parameters are further options: ``polyarch export raft --to compose
+    --servers 3``.
+    """
+    given = {"to": to, "output": output, "measured": measured, "force": force}
+    return answer(api.export, architecture, job, options=given, parameters=parameters, json=json)
