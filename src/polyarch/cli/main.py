@@ -40,6 +40,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import write_text
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import RESERVED, reserve
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.studies.plans import contestants
 from polyarch.report import wiring
@@ -105,6 +106,8 @@ app.command(claims_, name="claims", group=_VERIFY)
 app.command(view_, name="view", group=_VERIFY)
 app.command(lesson_, name="lesson", group=_LEARN)
 app.command(new_, name="new", group=_LEARN)
+for _command in (run_, compare_, scale_, export_, check_):  # their own options, beside those of the API
+    reserve(_command)
 
 
 # -- the way in -----------------------------------------------------------------------------------------
@@ -197,7 +200,7 @@ def _misread(error: cyclopts.CycloptsError, line: str, tokens: list[str]) -> str
             return f"{tokens[0]} needs {'an' if name[0] in 'AEIOU' else 'a'} {name}{hint}"
         named = _named(tokens)
         own = {p.option for kind in named for p in kind.parameters.values()}
-        if name.replace("_", "-") not in own | set(resolve.OPTIONS):
+        if name.replace("_", "-") not in own | set(RESERVED):
             return resolve.unknown_option(name, named)
         return f"--{name} needs a value{hint}"
     if isinstance(error, cyclopts.UnusedCliTokensError):

@@ -138,4 +138,5 @@ cli.commands:transparency_ -> cli.comparing
 cli.commands:check_ -> cli.checking
 cli.commands:replay_ -> cli.checking
 cli.commands:verify_ -> cli.checking
+experiment.settings.resolve:OPTIONS -> experiment.settings.options:RESERVED
 """

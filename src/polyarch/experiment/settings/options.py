@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import importlib.util
+import inspect
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from numbers import Integral, Real
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,18 @@ MOST_CLIENTS = 100_000
 
 MOST_OF_ANYTHING = 10_000_000
 """The upper bound of parameters that state none."""
+
+
+RESERVED = ["help"]
+"""The options of the functions and commands that also take parameters; ``reserve`` fills it."""
+
+
+def reserve(function: Callable[..., Any]) -> None:
+    """Add the keywords of a function or a command to ``RESERVED``."""
+    for p in inspect.signature(function).parameters.values():
+        option = p.name.replace("_", "-")
+        if p.kind is p.KEYWORD_ONLY and option not in RESERVED and not dataclasses.is_dataclass(p.default):
+            RESERVED.append(option)
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)

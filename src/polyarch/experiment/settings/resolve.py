@@ -24,7 +24,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, hint_at_unit
+from polyarch.experiment.settings.options import MOST_OF_ANYTHING, RESERVED, Conditions, hint_at_unit
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.system import OwnSystem, is_system, settled
@@ -39,14 +39,6 @@ MOST_OPERATIONS = 10_000_000
 """Maximum number of operations in a history, which is checked as a whole."""
 _LONG = 600.0
 """A live load of more seconds may be a mistake, so its duration is announced."""
-
-OPTIONS = (
-    "on", "seed", "duration", "rate", "clients", "fault", "faults", "churn", "trace", "speedup", "serve",
-    "port", "json", "report", "latency", "bandwidth", "handler-cost", "disk-sync", "per-process",
-    "architectures", "rounds", "kills", "saturate", "vary", "figure", "of", "seeds", "random", "folder",
-    "workers", "progress", "help", "expect", "full", "place", "isolation", "profile",
-)  # fmt: skip
-"""Reserved names: no parameter of an architecture or a job may have them."""
 
 
 @contextlib.contextmanager
@@ -184,7 +176,7 @@ def unknown_option(name: str, kinds: Sequence[type[Architecture] | type[Job]]) -
     """The error for an unknown option, with the nearest known one."""
     option = name.replace("_", "-")
     own = dict.fromkeys(p.option for kind in kinds for p in kind.parameters.values())
-    near = "" if option in OPTIONS else catalogue.near(option, [*own, *OPTIONS])  # it is another command's
+    near = "" if option in RESERVED else catalogue.near(option, [*own, *RESERVED])  # another command's
     if near:
         return f"there is no option --{option}; did you mean --{near}?"
     named = ", ".join(kind.name for kind in kinds)

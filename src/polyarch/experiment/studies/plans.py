@@ -18,7 +18,7 @@ from polyarch.core import Architecture, Job
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import RESERVED, Conditions, integer
 from polyarch.experiment.settings.resolve import Chosen, word
 from polyarch.experiment.studies.scale import size_parameter
 from polyarch.experiment.studies.sweep import Axis
@@ -149,7 +149,7 @@ def vary(
     name, values = _read(given)
     those: list[Chosen[Any]] = [*asked.contestants, asked.job]
     everybodys = name in LOADS or asked.job.has(name)
-    if name in resolve.OPTIONS and name not in LOADS:
+    if name in RESERVED and name not in LOADS and not any(one.has(name) for one in those):
         raise BadUse(f"--vary takes a parameter, or one of {', '.join(LOADS)}, not {name!r}")
     if not everybodys and not any(one.has(name) for one in those):
         raise BadUse(f"--vary {name}: {resolve.unknown_option(name, [one.kind for one in those])}")
