@@ -7,7 +7,7 @@ import dataclasses
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Any, cast
+from typing import cast
 
 import msgspec
 import psutil
@@ -16,6 +16,7 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import RequestCost, Step, cost_of, service_of
+from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Learned, Span
 from polyarch.experiment.studies.calibration import Calibration
@@ -54,8 +55,8 @@ class OwnCalibration(Calibration):
         return threads_watched(trial, self.roles)
 
     def overhead(self, trial: Trial) -> dict[str, float]:
-        session: Any = trial.session
-        return {"forwarding": session.outside(session.wires.spent())}
+        subject = Subject(trial)
+        return {"forwarding": subject.wait(subject.sandbox.spent)}
 
     def restarts(self, trial: Trial) -> dict[str, float]:
         return {}
@@ -79,7 +80,7 @@ def learned_from(trial: Trial) -> tuple[Learned, ...]:
     """The work that each kind of request causes in the services; ``SessionError`` if one never succeeds."""
     warm_up(trial, 0.5)
     found = []
-    for template in trial.question.job.templates:  # type: ignore[attr-defined]
+    for template in Subject(trial).job.templates:
         trial.phase(f"only {label(template)}")
         span = _span(*_alone(trial, template))
         found.append(Learned(request=name_of(template), weight=template.weight, span=span))
@@ -89,8 +90,8 @@ def learned_from(trial: Trial) -> tuple[Learned, ...]:
 def _alone(trial: Trial, template: Template) -> tuple[RequestCost, set[tuple[str, str]]]:
     """Send only this kind of request.  Returns its costs, and the pairs of services that open a new
     connection for each call."""
-    session: Any = trial.session
-    session.outside(session.wires.exchanges())  # discard earlier traffic
+    subject = Subject(trial)
+    subject.wait(subject.sandbox.exchanges)  # discard earlier traffic
 
     async def ask(x: Experimenter) -> tuple[list[tuple[float, float]], int, dict[str, float]]:
         random, done, asked = Random(trial.question.seed), list[tuple[float, float]](), 0
@@ -104,8 +105,8 @@ def _alone(trial: Trial, template: Template) -> tuple[RequestCost, set[tuple[str
         return done, asked, {n: s - before.get(n, 0.0) for n, s in (await _spent(x)).items()}
 
     done, asked, spent = trial.perform(ask)
-    exchanges: list[Exchange] = sorted(session.outside(session.wires.exchanges()), key=lambda e: e.start)
-    epoch, samples = session.process.epoch * 1e-9, []
+    exchanges: list[Exchange] = sorted(subject.wait(subject.sandbox.exchanges), key=lambda e: e.start)
+    epoch, samples = subject.epoch, []
     for begin, end in done:
         if those := [e for e in exchanges if begin <= e.start - epoch <= end]:
             samples.append((end - begin, those))
@@ -172,8 +173,7 @@ def threads_watched(trial: Trial, found: dict[str, Costs]) -> Iterator[None]:
 def _threads(trial: Trial) -> dict[str, dict[int, float]]:
     """For each process of a service, the processor time of its threads that can run in parallel."""
     found: dict[str, dict[int, float]] = {}
-    session: Any = trial.session
-    for name, program in session.components.items():
+    for name, program in Subject(trial).programs.items():
         threads = found[name] = {}
         for pid in program.pids:
             with contextlib.suppress(psutil.Error, OSError):

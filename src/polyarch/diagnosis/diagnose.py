@@ -28,6 +28,7 @@ from polyarch.core.retry import retry
 from polyarch.diagnosis.calibrate import warm_up
 from polyarch.diagnosis.consequences import Answers, Work
 from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
+from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.base import ResultRecord
@@ -137,9 +138,10 @@ class _Examination:
 
     def __init__(self, trial: Trial, quick: bool) -> None:
         self.trial = trial
-        self.session: Any = trial.session
+        self.subject = subject = Subject(trial)
+        self.sandbox = subject.sandbox
         self.ways = ("crash",) if quick else tuple(WAYS)
-        description = trial.question.architecture.description  # type: ignore[attr-defined]
+        description = subject.system.description
         self.services = {service.name: service for service in description.services}
         self.roles = _twins_last(
             [role for role in trial.system.roles.values() if not self.services[role.name].completes],
@@ -210,21 +212,21 @@ class _Examination:
     def costs(self) -> list[RequestCost]:
         """Send one request at a time, and observe the traffic between services."""
         trial = self.trial
-        kinds = len(trial.question.job.kinds)  # type: ignore[attr-defined]
+        kinds = len(self.subject.job.kinds)
         whole = min(_FIRST_FIGURES, _ONE_BY_ONE * kinds)
         warm_up(trial, 0.2 * whole)
         self.exchanges()
-        before = self.session.outside(self.session.wires.used())
+        before = self.subject.wait(self.sandbox.used)
         load = Load(duration=whole, clients=1, account=0)
         result = trial.load(load, phase="one request at a time")
-        after = self.session.outside(self.session.wires.used())
+        after = self.subject.wait(self.sandbox.used)
         exchanges = self.exchanges()
         done = [d for d in trial.history(result.first) if d.outcome == "ok"]
         spent: dict[str, float] = defaultdict(float)
         for name, usage in after.items():
             if name in before:
                 spent[service_of(name)] += 1e3 * (usage.cpu_s - before[name].cpu_s) / max(1, result.attempted)
-        epoch = self.session.process.epoch * 1e-9
+        epoch = self.subject.epoch
         samples: dict[str, list[tuple[float, list[Exchange]]]] = defaultdict(list)
         place = 0
         exchanges.sort(key=lambda e: e.start)
@@ -247,8 +249,7 @@ class _Examination:
 
     def exchanges(self) -> list[Exchange]:
         """The traffic between services since the last call."""
-        found: list[Exchange] = self.session.outside(self.session.wires.exchanges())
-        return found
+        return self.subject.wait(self.sandbox.exchanges)
 
     # -- what failures do -------------------------------------------------------------------------------
 
@@ -279,14 +280,14 @@ class _Examination:
 
     async def hopeless(self) -> bool:
         """Whether a service has ended that nothing restarts."""
-        if self.session.losses:
+        if self.trial.session.losses:
             return True
-        self.ended += await asyncio.ensure_future(self.session.wires.ended())
+        self.ended += await asyncio.ensure_future(self.sandbox.ended())
         return any(not self.services[service_of(ended.process)].restarts for ended in self.ended)
 
     def check_machines(self) -> None:
         """``SessionError`` if a machine was lost: its effects would be attributed to the broken part."""
-        if self.session.losses:
+        if self.trial.session.losses:
             raise SessionError(
                 "a machine of the cluster was lost, which invalidates the diagnosis: run it again"
             )
@@ -294,10 +295,10 @@ class _Examination:
     def revive(self) -> dict[str, str]:
         """Restart services that ended although another one was broken; returns the causes by service."""
         self.check_machines()
-        self.session.outside(self.hopeless())
+        self.subject.wait(self.hopeless)
         ended, self.ended = {one.process: one.cause for one in self.ended}, []
         for process in ended:
-            self.session.outside(self.session.components[process].revive())
+            self.subject.wait(self.subject.programs[process].revive)
         return {service_of(process): cause for process, cause in sorted(ended.items())}
 
     def lasts(self, card: BlastRadius) -> bool:
@@ -351,12 +352,12 @@ class _Examination:
         footprint: tuple[int | None, float | None],
     ) -> Diagnosis:
         """The results so far."""
-        q, architecture = self.trial.question, self.trial.question.architecture
-        description = architecture.description  # type: ignore[attr-defined]
+        q, architecture = self.trial.question, self.subject.system
+        description = architecture.description
         memory = self.memory()
         parts = []
         for role in self.roles:
-            running = [self.session.components[name] for name in role.process_names()]
+            running = [self.subject.programs[name] for name in role.process_names()]
             parts.append(
                 Part(
                     name=role.name,
@@ -375,20 +376,20 @@ class _Examination:
         notes = [f"line {note.line}: {note.text}" if note.line else note.text for note in description.notes]
         return Diagnosis(
             system=q.called,
-            front=architecture.front_service,  # type: ignore[attr-defined]
+            front=architecture.front_service,
             requests=tuple(costs),
             parts=tuple(parts),
             run=run,
             down_s=self.pace.down,
             failures=tuple(self.failures),
             remarks=tuple(self.remarks),
-            notes=(*notes, *self.session.wires.limits),
+            notes=(*notes, *self.sandbox.limits),
         )
 
     def memory(self) -> dict[str, float]:
         """The memory of each service in MB."""
         used: dict[str, float] = defaultdict(float)
-        for name, usage in self.session.outside(self.session.wires.used()).items():
+        for name, usage in self.subject.wait(self.sandbox.used).items():
             used[service_of(name)] += usage.memory_mb
         return {name: round(mb, 1) for name, mb in used.items()}
 

@@ -25,7 +25,7 @@ from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
 from polyarch.own_systems.workload.job import Requests, User
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.sandbox.client import Lab
+    from polyarch.own_systems.sandbox.interface import Sandbox
     from polyarch.supervise.guardian import Janitor
 
 __all__ = ["OwnSystem", "front_of", "is_system", "settled", "setups_of"]
@@ -191,11 +191,11 @@ class Program(Component):
         return RunningProgram(self)
 
 
-laboratories: WeakKeyDictionary[Janitor, asyncio.Task[Lab]] = WeakKeyDictionary()
+laboratories: WeakKeyDictionary[Janitor, asyncio.Task[Sandbox]] = WeakKeyDictionary()
 """The laboratory of each run, created when its first service starts unless the session provides one."""
 
 
-def laboratory(janitor: Janitor, description: Description) -> asyncio.Task[Lab]:
+def laboratory(janitor: Janitor, description: Description) -> asyncio.Task[Sandbox]:
     """The laboratory in which the services of a run are executed."""
     from polyarch.own_systems.sandbox.client import Lab
 

@@ -1,0 +1,54 @@
+"""What experiments can do with the services of an own system, whichever sandbox runs them."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Protocol
+
+from polyarch.components.ledger import Exchange
+from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+
+if TYPE_CHECKING:
+    import psutil
+
+__all__ = ["Sandbox"]
+
+
+class Sandbox(Protocol):
+    """The running services.  A *process* is one replica of a service, such as ``users-0``."""
+
+    limits: tuple[str, ...]
+    """What this sandbox does differently from the user's deployment, as sentences for the user."""
+
+    async def start(self, process: str) -> Started:
+        """Start or restart a process after its dependencies, and return when it is ready.
+        ``ComponentError`` says why it is not."""
+
+    async def kill(self, process: str, signum: int = signal.SIGKILL) -> None:
+        """Kill a process; SIGSTOP and SIGCONT pause and resume it."""
+
+    async def disturb(self, rules: Sequence[Rule]) -> None:
+        """Replace all faults on the links between processes."""
+
+    async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
+        """The path of a Unix socket that leads to a port of a service (None: the first published one); or,
+        with ``tcp``, a port of this machine's loopback address (0: any free one)."""
+
+    async def exchanges(self) -> list[Exchange]:
+        """The round trips between processes since the last call, timed by this machine's monotonic clock."""
+
+    async def ended(self) -> list[Ended]:
+        """The processes that have ended since the last call without being killed by Polyarch."""
+
+    async def used(self) -> dict[str, Usage]:
+        """The resources that each running process has used since its start."""
+
+    async def spent(self) -> float:
+        """Core seconds used for forwarding so far."""
+
+    async def figures(self) -> dict[str, Any]:
+        """The metrics of services that run as functions."""
+
+    def first(self, process: str) -> psutil.Process | None:
+        """The root of a process's tree, if it runs on this machine and can be watched from here."""
