@@ -1,5 +1,5 @@
 """``polyarch export``: files for Docker Compose and Kubernetes.
 
 ``plan`` decides what can be exported and what it needs.  ``architectures`` writes the files for a system of
-nodes, and ``services`` those for a user's own.
+nodes, and ``services`` those for a user's own.  Both build their Kubernetes objects with ``kubernetes``.
 """

@@ -21,6 +21,7 @@ import yaml
 
 from polyarch.core import Architecture, Http, Job
 from polyarch.core.node import config_of
+from polyarch.deploy import kubernetes
 from polyarch.experiment.errors import BadUse
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.deployed import (
@@ -122,7 +123,7 @@ class Manifests:
             variables = "".join(f"{name}={self.token}\n" for name in _SECRETS)
             told = {"compose.yaml": yaml_text([self._compose()]), ".env": variables}
         else:
-            secret = manifest("Secret", f"{self.name}-token", {}, stringData={"token": self.token})
+            secret = kubernetes.manifest("Secret", f"{self.name}-token", {}, stringData={"token": self.token})
             told = {"kubernetes.yaml": yaml_text(self._kubernetes()), "secret.yaml": yaml_text([secret])}
         return {**told, **{f"image/{file}": content for file, content in self._image(to).items()}}
 
@@ -203,42 +204,34 @@ USER {_NOBODY}:{_NOBODY}
     # -- Kubernetes -----------------------------------------------------------------------------------------
 
     def _kubernetes(self) -> Iterator[dict[str, Any]]:
-        mine = {"app.kubernetes.io/name": self.name}
+        mine = kubernetes.labels_of(self.name)
         open_roles = {self.roles[process] for process in self.public}
         for role in dict.fromkeys(self.roles.values()):
             processes = [p for p, of in self.roles.items() if of == role]
-            labels = {**mine, "app.kubernetes.io/component": role}
+            labels = kubernetes.labels_of(self.name, role)
             web = {f"web-{port}": port for port in self.ports.get(processes[0], ())}
             product = self.products.get(processes[0])
             ports = {"frames": FRAMES, **web} if product is None else {"server": product.port}
             listed = [{"name": name, "port": port} for name, port in ports.items()]
             # Nodes need each other's addresses before they are ready.
-            headless = {"clusterIP": "None", "publishNotReadyAddresses": True}
-            yield manifest("Service", role, labels, spec={**headless, "selector": labels, "ports": listed})
+            yield kubernetes.service(role, labels, listed, clusterIP="None", publishNotReadyAddresses=True)
             if role in open_roles:
                 to = [{"name": n, "port": 80 + i, "targetPort": n} for i, n in enumerate(web)]
-                yield manifest("Service", f"{role}-web", labels, spec={"selector": labels, "ports": to})
+                yield kubernetes.service(f"{role}-web", labels, to)
             yield self._stateful_set(role, processes, labels, ports)
             if role in self.tolerates:
-                spec = {"maxUnavailable": int(self.tolerates[role]), "selector": {"matchLabels": labels}}
-                yield manifest("PodDisruptionBudget", role, labels, spec=spec)
-        among = {"from": [{"podSelector": {"matchLabels": mine}}]}
-        yield manifest("NetworkPolicy", self.name, mine, spec={
-            "podSelector": {"matchLabels": mine}, "policyTypes": ["Ingress"], "ingress": [among],
-        })  # fmt: skip
+                yield kubernetes.disruption_budget(role, labels, tolerates=self.tolerates[role])
+        yield kubernetes.network_policy(self.name, mine, {"from": [{"podSelector": {"matchLabels": mine}}]})
         for role in sorted(open_roles):
-            labels = {**mine, "app.kubernetes.io/component": role}
             process = next(p for p, of in self.roles.items() if of == role)
             web_only = {"ports": [{"port": port} for port in self.ports[process]]}
-            yield manifest("NetworkPolicy", f"{role}-web", labels, spec={
-                "podSelector": {"matchLabels": labels}, "policyTypes": ["Ingress"], "ingress": [web_only],
-            })  # fmt: skip
+            yield kubernetes.network_policy(f"{role}-web", kubernetes.labels_of(self.name, role), web_only)
 
     def _stateful_set(
         self, role: str, processes: Sequence[str], labels: dict[str, str], ports: Mapping[str, int]
     ) -> dict[str, Any]:
         probe = {"httpGet": {"path": "/", "port": "health"}, "timeoutSeconds": 5}
-        secret = {"name": f"{self.name}-token", "key": "token"}
+        secret = f"{self.name}-token"
         container: dict[str, Any] = {
             "name": "node",
             "image": self.name,
@@ -246,7 +239,7 @@ USER {_NOBODY}:{_NOBODY}
             "command": _command(GATEWAY if role == GATEWAY else "$(PROCESS)"),
             "env": [
                 {"name": "PROCESS", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
-                {"name": "POLYARCH_TOKEN", "valueFrom": {"secretKeyRef": secret}},
+                kubernetes.secret_variable("POLYARCH_TOKEN", secret, "token"),
             ],
             "ports": [
                 {"name": name, "containerPort": port} for name, port in {**ports, "health": HEALTH}.items()
@@ -270,7 +263,7 @@ USER {_NOBODY}:{_NOBODY}
                 "args": _filled(product.arguments, "$(POLYARCH_TOKEN)"),
                 "env": [
                     *({"name": name, "value": value} for name, value in product.environment.items()),
-                    *({"name": name, "valueFrom": {"secretKeyRef": secret}} for name in _SECRETS),
+                    *(kubernetes.secret_variable(name, secret, "token") for name in _SECRETS),
                 ],
                 "ports": [{"name": name, "containerPort": port} for name, port in ports.items()],
                 "startupProbe": {**probe, "periodSeconds": 2, "failureThreshold": 150},
@@ -285,15 +278,10 @@ USER {_NOBODY}:{_NOBODY}
             "automountServiceAccountToken": False,
             "containers": [container],
         }
-        disk = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-        return manifest("StatefulSet", role, labels, spec={
-            "serviceName": role,
-            "replicas": len(processes),
-            "podManagementPolicy": "Parallel",  # they wait for each other
-            "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels}, "spec": pod},
-            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": disk}],
-        })  # fmt: skip
+        # The pods start in parallel because they wait for each other.
+        return kubernetes.workload(
+            role, labels, pod, len(processes), ["data"], podManagementPolicy="Parallel"
+        )
 
 
 def _with_neighbours(file: Path, distributions: set[str]) -> Iterator[Path]:
@@ -340,21 +328,6 @@ def _pod(process: str, role: str) -> str:
 
 def _command(process: str) -> list[str]:
     return ["python", "-m", "polyarch.runtimes.local.deployed", process]
-
-
-_VERSIONS = {
-    "Deployment": "apps/v1",
-    "StatefulSet": "apps/v1",
-    "Job": "batch/v1",
-    "PodDisruptionBudget": "policy/v1",
-    "NetworkPolicy": "networking.k8s.io/v1",
-}
-
-
-def manifest(kind: str, name: str, labels: Mapping[str, str], **rest: Any) -> dict[str, Any]:
-    """A Kubernetes object."""
-    about = {"name": name, **({"labels": dict(labels)} if labels else {})}
-    return {"apiVersion": _VERSIONS.get(kind, "v1"), "kind": kind, "metadata": about, **rest}
 
 
 class _Plain(yaml.SafeDumper):  # type: ignore[misc]

@@ -100,55 +100,25 @@ def folder_for(output: str | Path | None, name: str, to: Target, force: bool) ->
     return folder
 
 
-class OwnPlan:
-    """The export of a user's own system."""
+def _project_name(own: OwnSystem, called: str) -> str:
+    """The name under which a user's own system is deployed; ``BadUse`` if it cannot be exported."""
+    file = Path(own.file)
+    if file.suffix not in (".yaml", ".yml"):
+        raise BadUse(f"{called} cannot be exported: only a Compose file names images")
+    if own.setup != "as-is":
+        raise BadUse("--setup cannot be exported: change the Compose file, and export that")
+    return re.sub("[^a-z0-9-]", "", file.absolute().parent.name.lower()).strip("-") or "system"
 
-    def __init__(self, asked: Question, to: Target, output: str | Path | None, measured: str | Path | None,
-                 force: bool) -> None:  # fmt: skip
-        """``BadUse`` if it cannot be exported."""
-        assert isinstance(asked.architecture, OwnSystem)
-        self.file = Path(asked.architecture.file)
-        if self.file.suffix not in (".yaml", ".yml"):
-            raise BadUse(f"{asked.called} cannot be exported: only a Compose file names images")
-        if asked.architecture.setup != "as-is":
-            raise BadUse("--setup cannot be exported: change the Compose file, and export that")
-        self.description = asked.architecture.description
-        self.to = to
-        self.name = re.sub("[^a-z0-9-]", "", self.file.absolute().parent.name.lower()).strip("-") or "system"
-        self.folder = folder_for(output, self.name, to, force)
-        self.found: Diagnosis | None = None
-        self.measured = "while each service was killed on this machine"
-        if measured is not None:
-            check_readable(measured, "--from ")
-            self.found = load(Path(measured), Diagnosis)
-            theirs = sorted(part.name for part in self.found.parts)
-            ours = sorted(service.name for service in self.description.services if not service.completes)
-            if theirs != ours:
-                raise BadUse(f"{measured} is about the services {', '.join(theirs)}, not {', '.join(ours)}")
-            self.measured = f"in {measured}"
 
-    def write(self, found: Diagnosis) -> Exported:
-        """Write the files; ``found``: the system's resource needs, and its tolerance of failures."""
-        made = OwnManifests(self.description, self.name, found, os.environ)
-        files = made.files(self.to)
-        for file, content in files.items():
-            write_file(self.folder / file, content, private=file == "secret.yaml")
-        named = (self.file, *overrides_of(self.file), self.folder / "measured.yaml")  # -f hides overrides
-        start: tuple[str, ...] = (f"docker compose -f {' -f '.join(map(str, named))} up --build",)
-        if self.to == "kubernetes":
-            start = (*made.builds, f"kubectl apply -f {self.folder}")
-        return Exported(
-            architecture=self.file.name,
-            to=self.to,
-            folder=str(self.folder),
-            files=tuple(files),
-            start=start,
-            requests=made.requests,
-            measured=self.measured,
-            tolerates=tolerance(found.failures),
-            notes=tuple(made.notes),
-            environment=environment(),
-        )
+def _read_diagnosis(file: str | Path, own: OwnSystem) -> Diagnosis:
+    """A saved diagnosis; ``BadUse`` if it is about other services."""
+    check_readable(file, "--from ")
+    found = load(Path(file), Diagnosis)
+    theirs = sorted(part.name for part in found.parts)
+    ours = sorted(service.name for service in own.description.services if not service.completes)
+    if theirs != ours:
+        raise BadUse(f"{file} is about the services {', '.join(theirs)}, not {', '.join(ours)}")
+    return found
 
 
 class Plan:
@@ -160,19 +130,25 @@ class Plan:
         """``BadUse`` if it cannot be exported."""
         self.asked = asked
         self.to = to
-        self.name = type(asked.architecture).name
-        self.system = check_exportable(asked.architecture, self.name)
+        self.own = asked.architecture if isinstance(asked.architecture, OwnSystem) else None
+        """The user's own system, or None for an architecture of nodes."""
+        self.run: RunRecord | Diagnosis | None = None
+        """A live run, if there is one.  For the user's own system it is a diagnosis."""
+        self.killed: Sequence[BlastRadius] | None = None if self.own is None and asked.job.kills else ()
+        """The effects of killing its processes, or None if a simulation must still find them."""
+        if self.own is None:
+            self.name = type(asked.architecture).name
+            self.system = check_exportable(asked.architecture, self.name)
+            self.measured = "in a run of 3 s on this machine"
+        else:
+            self.name = _project_name(self.own, asked.called)
+            self.measured = "while each service was killed on this machine"
         self.folder = folder_for(output, self.name, to, force)
-        self.run: RunRecord | None = None
-        """A live run, if there is one."""
-        self.killed: Sequence[BlastRadius] | None = None if asked.job.kills else ()
-        """The effects of killing its processes, if known."""
-        self.measured = "in a run of 3 s on this machine"
         if measured is not None:
-            self._read(Path(measured))
+            self.run = self._read(Path(measured)) if self.own is None else _read_diagnosis(measured, self.own)
             self.measured = f"in {measured}"
 
-    def _read(self, file: Path) -> None:
+    def _read(self, file: Path) -> RunRecord:
         check_readable(file, "--from ")
         runs: tuple[RunRecord, ...]
         try:
@@ -182,27 +158,40 @@ class Plan:
             runs = comparison.runs
             killed = [card for card in comparison.blast_radius if card.architecture == self.name]
             self.killed = killed or self.killed
-        self.run = next((run for run in runs if run.architecture == self.name), None)
-        if self.run is None:
+        found = next((run for run in runs if run.architecture == self.name), None)
+        if found is None:
             raise BadUse(f"{file} is about {', '.join(run.architecture for run in runs)}, not {self.name}")
-        requests_of(self.run, self.system)
+        requests_of(found, self.system)
+        return found
 
-    def write(self, run: RunRecord) -> Exported:
+    def write(self, run: RunRecord | Diagnosis) -> Exported:
         """Write the files; ``run``: a live run, which determines the resource requests."""
-        requests, tolerates = requests_of(run, self.system), tolerance(self.killed or ())
-        made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates)
+        made: Manifests | OwnManifests
+        if isinstance(run, Diagnosis):
+            assert self.own is not None
+            made = OwnManifests(self.own.description, self.name, run, os.environ)
+            requests, tolerates = made.requests, tolerance(run.failures)
+            source = Path(self.own.file)
+            title, builds, notes = source.name, made.builds, made.notes  # `files` fills both lists
+            named = (source, *overrides_of(source), self.folder / "measured.yaml")  # -f hides overrides
+            compose = " -f ".join(map(str, named))
+        else:
+            requests, tolerates = requests_of(run, self.system), tolerance(self.killed or ())
+            made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates)
+            title, builds = self.name, [f"docker build -t {made.name} {self.folder}/image"]
+            notes = [
+                "messages between nodes are authenticated, but not encrypted: keep their network private"
+            ]
+            compose = f"{self.folder}/compose.yaml"
         files = made.files(self.to)
         for file, content in files.items():
-            write_file(self.folder / file, content, private=file == made.secret[self.to])
+            write_file(self.folder / file, content, private=file == Manifests.secret[self.to])
         start = {
-            "compose": (f"docker compose -f {self.folder}/compose.yaml up --build",),
-            "kubernetes": (
-                f"docker build -t {made.name} {self.folder}/image",
-                f"kubectl apply -f {self.folder}",
-            ),
+            "compose": (f"docker compose -f {compose} up --build",),
+            "kubernetes": (*builds, f"kubectl apply -f {self.folder}"),
         }
         return Exported(
-            architecture=self.name,
+            architecture=title,
             to=self.to,
             folder=str(self.folder),
             files=tuple(file for file in files if not file.startswith("image/")),
@@ -210,8 +199,6 @@ class Plan:
             requests=requests,
             measured=self.measured,
             tolerates=tolerates,
-            notes=(
-                "messages between nodes are authenticated, but not encrypted: keep their network private",
-            ),
+            notes=tuple(notes),
             environment=environment(),
         )

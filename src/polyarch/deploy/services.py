@@ -13,7 +13,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from polyarch.deploy.architectures import Target, asked_for, manifest, reservations, yaml_text
+from polyarch.deploy import kubernetes
+from polyarch.deploy.architectures import Target, asked_for, reservations, yaml_text
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
@@ -82,7 +83,7 @@ class OwnManifests:
         made = {"kubernetes.yaml": yaml_text(objects)}
         if secrets:
             made["secret.yaml"] = yaml_text(
-                [manifest("Secret", f"{self.name}-secrets", {}, stringData=secrets)]
+                [kubernetes.manifest("Secret", f"{self.name}-secrets", {}, stringData=secrets)]
             )
         return made
 
@@ -98,7 +99,7 @@ class OwnManifests:
     def _service(
         self, name: str, service: Service, told: Any, secrets: dict[str, str]
     ) -> Iterator[dict[str, Any]]:
-        labels = {"app.kubernetes.io/name": self.name, "app.kubernetes.io/component": name}
+        labels = kubernetes.labels_of(self.name, name)
         container: dict[str, Any] = {
             "name": name,
             "image": str(told.get("image") or f"{self.name}-{name}"),
@@ -127,7 +128,7 @@ class OwnManifests:
                 disks.append(mounted)
             elif Path(source).is_file() and Path(source).stat().st_size < _LARGE:
                 text = Path(source).read_text(errors="replace")
-                yield manifest("ConfigMap", mounted, labels, data={Path(source).name: text})
+                yield kubernetes.manifest("ConfigMap", mounted, labels, data={Path(source).name: text})
                 volumes.append({"name": mounted, "configMap": {"name": mounted}})
             else:
                 self.notes.append(f"{name}: {source} is not mounted at {target}: put it into the image")
@@ -142,34 +143,20 @@ class OwnManifests:
             pod["restartPolicy"] = "OnFailure"
         if volumes:
             pod["volumes"] = volumes
-        template = {"metadata": {"labels": labels}, "spec": pod}
         if part is None:
             self.notes.append(
                 f"{name} is a Job: other services do not wait for it, and its volumes end with it"
             )
-            yield manifest("Job", name, labels, spec={"template": template})
+            template = kubernetes.pod_template(labels, pod)
+            yield kubernetes.manifest("Job", name, labels, spec={"template": template})
             return
-        spec = {
-            "replicas": part.processes,
-            "selector": {"matchLabels": labels},
-            "template": template,
-        }
-        if disks:
-            asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-            claims = [{"metadata": {"name": disk}, "spec": asked} for disk in disks]
-            yield manifest("StatefulSet", name, labels, spec={
-                "serviceName": name, **spec, "volumeClaimTemplates": claims,
-            })  # fmt: skip
-        else:
-            yield manifest("Deployment", name, labels, spec=spec)
+        yield kubernetes.workload(name, labels, pod, part.processes, disks)
         if ports:
             listed = [{"name": f"port-{port}", "port": port} for port in ports]
             for host in dict.fromkeys([name, *map(self._host, service.aliases)]):
-                yield manifest("Service", host, labels, spec={"selector": labels, "ports": listed})
+                yield kubernetes.service(host, labels, listed)
         if card := next((f for f in self.found.failures if f.role == part.name and f.way == "crash"), None):
-            most = int(not card.single_point_of_failure)
-            spec = {"maxUnavailable": most, "selector": {"matchLabels": labels}}
-            yield manifest("PodDisruptionBudget", name, labels, spec=spec)
+            yield kubernetes.disruption_budget(name, labels, tolerates=not card.single_point_of_failure)
 
     def _variables(self, name: str, told: Any, secrets: dict[str, str]) -> Iterator[dict[str, Any]]:
         for file in told.get("env_file") or ():
@@ -182,8 +169,7 @@ class OwnManifests:
             elif _SECRET.search(str(variable)) or _LOGIN.search(str(value)):
                 key = f"{name}.{variable}"
                 secrets[key] = _text(value)
-                of = {"name": f"{self.name}-secrets", "key": key}
-                yield {"name": str(variable), "valueFrom": {"secretKeyRef": of}}
+                yield kubernetes.secret_variable(str(variable), f"{self.name}-secrets", key)
             else:
                 yield {"name": str(variable), "value": _text(value)}
 
