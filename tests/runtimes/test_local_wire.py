@@ -371,7 +371,7 @@ def test_what_is_synced_after_a_full_disk_is_there_after_a_restart(tmp_path: Pat
         await over
 
     async def test() -> None:
-        now = SimpleNamespace(event=lambda call, *arguments: call(*arguments))
+        now = SimpleNamespace(event=lambda call, *arguments: call(*arguments), observer=None)
         disk = LocalDisk(now, file)
         disk.append("log", "before")
         await sync(disk)

@@ -114,12 +114,16 @@ class Calls(Member):
         self, source: str, target: str, send: Callable[..., None], *what: Any, answer: bool = False
     ) -> bool:
         """Apply the active rules and send: lost (False), delayed, or duplicated."""
+        observer = self.observer if what and type(what[0]) is bytes else None  # it follows frames only
+        if observer is not None:
+            observer.frame_held(what[0])
         delay, copies = 0.0, 1
         for rule in self.rules:
             if EXPERIMENTER not in (source, target) and rule.applies(source, target):
-                if rule.loss and self.random.chance(rule.loss):
-                    return False
-                if answer and rule.mute and self.random.chance(rule.mute):
+                lost = rule.loss and self.random.chance(rule.loss)
+                if lost or (answer and rule.mute and self.random.chance(rule.mute)):
+                    if observer is not None:
+                        observer.frame_lost(getattr(send, "__self__", None), what[0])
                     return False
                 delay += rule.delay
                 if rule.duplicate and self.random.chance(rule.duplicate):
@@ -191,8 +195,12 @@ class Calls(Member):
 
     def unreachable(self, call: int, reason: str) -> None:
         """A request could not be sent."""
-        if call:
+        if not call:
+            return
+        if self.observer is None:
             self._fail(call, Unreachable(reason))
+        else:
+            self.observer.run(self.observer.call_refused(call), self._fail, (call, Unreachable(reason)))
 
     def broken(self, call: int, reason: str) -> None:
         """A request was sent, but will not be answered."""

@@ -132,7 +132,7 @@ async def _run(spec: ChildSpec) -> None:
     if spec.recorded:
         from polyarch.runtimes.local.observing import Observer  # rarely needed
 
-        Observer(process, led=process.architecture.led)
+        process.observer = Observer(process, led=process.architecture.led)
     for address, node in nodes_of(process.system, spec.process, [n.make(Node) for n in spec.beside]):
         process.add(address, node)
     await process.listen(spec.port, spec.http_ports, spec.public)

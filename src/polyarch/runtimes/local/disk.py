@@ -46,6 +46,9 @@ class LocalDisk(Journal):
         self._torn = os.fstat(self._fd).st_size != self._size
 
     def _write(self, changes: Sequence[Change], done: Callable[[Failure | None], None]) -> None:
+        if self._process.observer is not None:
+            done = self._process.observer.keep_cause(done)
+
         def written(future: asyncio.Future[None]) -> None:
             error = future.exception()
             self._process.event(done, None if error is None else Broken(f"the disk failed: {error}"))

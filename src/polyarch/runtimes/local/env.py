@@ -372,7 +372,9 @@ class _Sleep(Suspension):
         self.seconds = seconds
 
     def suspend(self, task: Task) -> None:
-        task.env.process.later(self.seconds, task.resume)
+        process = task.env.process
+        observer = process.observer
+        process.later(self.seconds, task.resume if observer is None else observer.keep_cause(task.resume))
 
 
 def _encoded(method: Method, frame: tuple[Any, ...]) -> bytes:

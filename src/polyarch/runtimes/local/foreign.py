@@ -57,6 +57,12 @@ class Exchange:
     def answer(self, value: Any) -> bool:
         """Resume the task with the answer; False if the answer is lost.  The receiver does not know the rules
         for its answer, so the return path is disturbed here."""
+        observer = self._process.observer
+        if observer is None:
+            return self._deliver(value)
+        return observer.run(observer.http_answered(self._task, self._token, value), self._deliver, (value,))
+
+    def _deliver(self, value: Any) -> bool:
         process = self._process
         resume = process.resume, self._task, self._token, True, value
         if self.disturbed:
@@ -67,7 +73,12 @@ class Exchange:
     def fail(self, failure: Failure) -> None:
         """Raise a failure in the task at the end of the current turn."""
         process = self._process
-        process.event(process.ready.append, (process.resume, (self._task, self._token, False, failure)))
+        resume = process.ready.append, (process.resume, (self._task, self._token, False, failure))
+        if process.observer is None:
+            process.event(*resume)
+        else:
+            cause = process.observer.http_failed(self._task, self._token, self._operation, failure)
+            process.observer.run(cause, process.event, resume)
 
     def expire(self, deadline: int) -> None:
         """Fail at a time of the monotonic clock, if no answer has arrived by then."""

@@ -6,6 +6,7 @@ import math
 import re
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from polyarch.core import Asker, BadArguments, Failure, Request, Response, Task, Unreachable
@@ -49,6 +50,8 @@ class HttpLinks:
     def call(self, task: Task, token: int, to: str, request: Request, timeout_ns: int) -> None:
         """Send a request to the node or component at an address, and resume the task with its response."""
         process = self.process
+        if process.observer is not None:
+            request = process.observer.http_sent(task, token, to, request)
         pool = self._pools.get(to)
         if pool is None:
             port = process.http_ports.get(to)
@@ -175,4 +178,5 @@ def http_handler(env: Served) -> Callable[..., None]:
 
         env.serve(handle, caller, operation, depth + relayed)
 
-    return handler
+    observer = env.process.observer
+    return handler if observer is None else partial(observer.handle_http, env.address, handler)

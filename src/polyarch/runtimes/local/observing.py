@@ -1,10 +1,9 @@
 """Records the messages of a live process in a file of the run's folder.
 
-Only a process that is to be recorded has an ``Observer``.  It wraps the methods through which messages pass,
-so other processes have no overhead.  A line is written for each message when it is sent, including the
-message that was being handled then, and one when it arrives.  Both ends identify a message by its connection
-and its number there; an HTTP request carries its name in a header.  Written lines survive when the process is
-killed.
+Only a process that is to be recorded has an ``Observer``, which the runtime calls wherever a message passes.
+A line is written for each message when it is sent, including the message that was being handled then, and one
+when it arrives.  Both ends identify a message by its connection and its number there; an HTTP request carries
+its name in a header.  Written lines survive when the process is killed.
 """
 
 from __future__ import annotations
@@ -15,18 +14,17 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
-from polyarch.core import Request, Response, Task
+from polyarch.core import Failure, Request, Response, Task
 from polyarch.core.wire import ANSWER, FAILURE, ONEWAY, REQUEST
-from polyarch.runtimes.local import process as process_module
-from polyarch.runtimes.local.calls import Calls
-from polyarch.runtimes.local.disk import LocalDisk
-from polyarch.runtimes.local.foreign import Exchange
-from polyarch.runtimes.local.http_links import HttpLinks
-from polyarch.runtimes.local.transport import Connection, Link
+
+if TYPE_CHECKING:
+    from polyarch.runtimes.local.transport import Connection
+
+T = TypeVar("T")
 
 FOLDER = "messages"
 """The folder of the files, one for each incarnation of a process."""
@@ -93,19 +91,6 @@ class Observer:
         """By number of the call: requests for which there is no connection yet."""
         self._http: dict[tuple[Any, int], tuple[str, str, str]] = {}
         process.ready = _Ready(self, process.ready)
-        for owner, name in (
-            (Connection, "send"), (Link, "send"), (Calls, "carry"), (Calls, "unreachable"),
-            (HttpLinks, "call"), (Exchange, "answer"), (Exchange, "fail"), (LocalDisk, "_write"),
-        ):  # fmt: skip
-            setattr(
-                owner,
-                name,
-                getattr(self, f"_{owner.__name__.lower()}_{name.strip('_')}")(getattr(owner, name)),
-            )
-        process.handle = self._handle(process.handle)
-        process.later = self._later(process.later)
-        process.flush = self._flush(process.flush)
-        process_module.http_handler = self._http_handler(process_module.http_handler)  # type: ignore[attr-defined]
 
     # -- output --------------------------------------------------------------------------------
 
@@ -142,44 +127,33 @@ class Observer:
         self._numbers += 1
         return f"{self.process.name}.{self.process.incarnation}.{self._numbers}"
 
-    def run(self, cause: str, function: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
-        """Run a function with a known cause."""
-        before, self.cause = self.cause, cause
-        try:
-            function(*arguments)
-        finally:
-            self.cause = before
+    def note_leader(self) -> None:
+        """Record the leader if it has changed."""
+        if self._led and (leader := self.process.leader()) != self._leader:
+            self._leader = leader
+            self._note("leads", self._now(), *(leader or (0, "")))
 
-    def _flush(self, flush: Callable[[], None]) -> Callable[[], None]:
-        def noted() -> None:
-            if self._led and (leader := self.process.leader()) != self._leader:
-                self._leader = leader
-                self._note("leads", self._now(), *(leader or (0, "")))
-            flush()
-            if self._lines:
-                data = b"\n".join([*self._lines, b""])
-                self._written += os.write(self._file, data)
-                self._lines.clear()
-
-        return noted
+    def flush(self) -> None:
+        """Write the pending lines to the file."""
+        if self._lines:
+            data = b"\n".join([*self._lines, b""])
+            self._written += os.write(self._file, data)
+            self._lines.clear()
 
     # -- waiting: the cause is preserved ---------------------------------------------
 
-    def _later(self, later: Any) -> Any:
-        def noted(seconds: float, function: Callable[..., Any], *arguments: Any) -> None:
-            if isinstance(getattr(function, "__self__", None), Task):  # it sleeps; a timer has no cause
-                later(seconds, self.run, self.cause, function, arguments)
-            else:
-                later(seconds, function, *arguments)
+    def run(self, cause: str, function: Callable[..., T], arguments: tuple[Any, ...]) -> T:
+        """Run a function with a known cause."""
+        before, self.cause = self.cause, cause
+        try:
+            return function(*arguments)
+        finally:
+            self.cause = before
 
-        return noted
-
-    def _localdisk_write(self, write: Any) -> Any:
-        def noted(disk: LocalDisk, changes: Any, done: Callable[[Any], None]) -> None:
-            cause = self.cause
-            write(disk, changes, lambda failure: self.run(cause, done, (failure,)))
-
-        return noted
+    def keep_cause(self, function: Callable[..., T]) -> Callable[..., T]:
+        """Wrap a callback so that it runs with the current cause."""
+        cause = self.cause
+        return lambda *arguments: self.run(cause, function, arguments)
 
     # -- frames -----------------------------------------------------------------------------------------
 
@@ -214,130 +188,89 @@ class Observer:
             says = (frame[2] if short else None,)
             self._sent(name, kind, method, to, sender, operation, says, call=call, at=at, cause=cause)
 
-    def _connection_send(self, send: Any) -> Any:
-        def noted(connection: Connection, data: bytes) -> None:
-            self._leaves(connection, data, self._frame(connection, True))
-            send(connection, data)
+    def frame_sent(self, connection: Connection, data: bytes) -> None:
+        """Record a frame that is sent on a connection."""
+        self._leaves(connection, data, self._frame(connection, True))
 
-        return noted
+    def frame_queued(self, data: bytes, call: int) -> None:
+        """Remember the time and cause of a frame that waits for its connection to open."""
+        self._why.setdefault(id(data), (self._now(), self.cause))
+        if call:
+            self._unsent[call] = data
 
-    def _link_send(self, send: Any) -> Any:
-        def noted(link: Link, data: bytes, call: int = 0) -> None:
-            if link._connection is None:
-                self._why.setdefault(id(data), (self._now(), self.cause))
-                if call:
-                    self._unsent[call] = data
-            send(link, data, call)
+    def frame_held(self, data: bytes) -> None:
+        """Remember the time and cause of a frame that a fault may delay."""
+        self._why[id(data)] = self._now(), self.cause
 
-        return noted
+    def frame_lost(self, connection: Connection | None, data: bytes) -> None:
+        """Record a frame that a fault dropped.  Only an answer needs its connection."""
+        self._leaves(connection, data, self._new())
 
-    def _calls_carry(self, carry: Any) -> Any:
-        def noted(process: Calls, source: str, target: str, send: Any, *what: Any, **how: Any) -> bool:
-            frame = what[0] if what and type(what[0]) is bytes else None
-            if frame is not None:
-                self._why[id(frame)] = self._now(), self.cause
-            arrives: bool = carry(process, source, target, send, *what, **how)
-            if frame is not None and not arrives:
-                self._leaves(getattr(send, "__self__", None), frame, self._new())
-            return arrives
+    def call_refused(self, call: int) -> str:
+        """Record a request to a process that is down, and return the cause of the call's failure."""
+        data = self._unsent.pop(call, None)
+        if data is None:
+            return self.cause
+        name = self._new()
+        self._leaves(None, data, name)
+        _, _, to, sender, method, _, operation, _ = _decode(data)
+        return self._refuse(name, method, sender, to, operation, "unreachable")
 
-        return noted
+    def _refuse(self, name: str, method: str, source: str, to: str, operation: int, code: str) -> str:
+        """Record that the host refused a request in place of its process, and return the refusal's name."""
+        self._arrived(name)
+        refusal = self._new()
+        self._sent(refusal, FAILURE, method, to, source, operation, (code,), call=name, cause=name)
+        self._arrived(refusal)
+        return refusal
 
-    def _calls_unreachable(self, unreachable: Any) -> Any:
-        def noted(process: Calls, call: int, reason: str) -> None:
-            if (data := self._unsent.pop(call, None)) is not None:
-                name, refusal = self._new(), self._new()
-                self._leaves(None, data, name)
-                self._arrived(name)  # on a host without a listener
-                _, _, to, sender, method, _, operation, _ = _decode(data)
-                self._sent(
-                    refusal, FAILURE, method, to, sender, operation, ("unreachable",), call=name, cause=name
-                )
-                self._arrived(refusal)
-                self.run(refusal, unreachable, (process, call, reason))
-            else:
-                unreachable(process, call, reason)
-
-        return noted
-
-    def _handle(self, handle: Any) -> Any:
-        def noted(connection: Connection, frame: Any, size: int) -> None:
-            name = self._frame(connection, False)
-            self._arrived(name)
-            if frame and frame[0] == REQUEST and len(frame) == 8:
-                _, call, to, sender, method, _, operation, _ = frame
-                self._asked[connection, call] = name, method, operation, sender, to
-            self.run(name, handle, (connection, frame, size))
-
-        return noted
+    def handle_frame(self, connection: Connection, frame: Any, size: int) -> None:
+        """Record an arriving frame, and pass it to the process."""
+        name = self._frame(connection, False)
+        self._arrived(name)
+        if frame and frame[0] == REQUEST and len(frame) == 8:
+            _, call, to, sender, method, _, operation, _ = frame
+            self._asked[connection, call] = name, method, operation, sender, to
+        self.run(name, self.process.handle, (connection, frame, size))
 
     # -- HTTP -------------------------------------------------------------------------------------------
 
-    def _httplinks_call(self, call: Any) -> Any:
-        def noted(
-            links: HttpLinks, task: Any, token: int, to: str, request: Request, timeout_ns: int
-        ) -> None:
-            name, source = self._new(), task.env.address
-            self._sent(
-                name, REQUEST, "http", source, to, task.operation, (f"{request.method} {request.target}",)
-            )
-            self._http[task, token] = name, source, to
-            headers = {**request.headers, _NAME: name}
-            call(links, task, token, to, msgspec.structs.replace(request, headers=headers), timeout_ns)
+    def http_sent(self, task: Task, token: int, to: str, request: Request) -> Request:
+        """Record an outgoing request, and return it with its name in a header."""
+        name, source = self._new(), task.env.address
+        self._sent(name, REQUEST, "http", source, to, task.operation, (f"{request.method} {request.target}",))
+        self._http[task, token] = name, source, to
+        return msgspec.structs.replace(request, headers={**request.headers, _NAME: name})
 
-        return noted
+    def http_answered(self, task: Task, token: int, value: Any) -> str:
+        """Record an arriving response, and return the cause with which the task resumes."""
+        name, _, _ = self._http.pop((task, token), ("", "", ""))
+        if not name or not isinstance(value, Response):
+            return self.cause
+        self._arrived(f"{name}!")
+        return f"{name}!"
 
-    def _exchange_answer(self, answer: Any) -> Any:
-        def noted(exchange: Exchange, value: Any) -> bool:
-            name, _, _ = self._http.pop((exchange._task, exchange._token), ("", "", ""))
-            if isinstance(value, Response) and name:
-                self._arrived(f"{name}!")
-                before, self.cause = self.cause, f"{name}!"
-                try:
-                    return answer(exchange, value)  # type: ignore[no-any-return]
-                finally:
-                    self.cause = before
-            return answer(exchange, value)  # type: ignore[no-any-return]
+    def http_failed(self, task: Task, token: int, operation: int, failure: Failure) -> str:
+        """Record a failed request, and return the cause with which the task resumes."""
+        name, source, to = self._http.pop((task, token), ("", "", ""))
+        return self._refuse(name, "http", source, to, operation, failure.code) if name else self.cause
 
-        return noted
+    def handle_http(
+        self, address: str, handler: Callable[..., None],
+        method: str, target: str, headers: Any, body: bytes, respond: Any,
+    ) -> None:  # fmt: skip
+        """Pass an arriving request to a node's handler, and record the request and its response."""
+        name = headers.get(_NAME, "")
+        if not name:  # from another program
+            handler(method, target, headers, body, respond)
+            return
+        headers = {key: value for key, value in headers.items() if key != _NAME}
+        self._arrived(name)
 
-    def _exchange_fail(self, fail: Any) -> Any:
-        def noted(exchange: Exchange, failure: Any) -> None:
-            name, source, to = self._http.pop((exchange._task, exchange._token), ("", "", ""))
-            if name:  # the host answers if the process is down
-                self._arrived(name)
-                refusal = self._new()
-                operation = exchange._operation
-                self._sent(
-                    refusal, FAILURE, "http", to, source, operation, (failure.code,), call=name, cause=name
-                )
-                self._arrived(refusal)
-                self.run(refusal, fail, (exchange, failure))
-            else:
-                fail(exchange, failure)
+        def answered(status: int) -> None:
+            self._sent(f"{name}!", ANSWER, "http", address, "", 0, (status,), call=name)
 
-        return noted
-
-    def _http_handler(self, http_handler: Any) -> Any:
-        def made(env: Any) -> Any:
-            handler = http_handler(env)
-
-            def noted(method: str, target: str, headers: Any, body: bytes, respond: Any) -> None:
-                name = headers.get(_NAME, "")
-                if not name:  # from another program
-                    handler(method, target, headers, body, respond)
-                    return
-                headers = {key: value for key, value in headers.items() if key != _NAME}
-                self._arrived(name)
-
-                def answered(status: int) -> None:
-                    self._sent(f"{name}!", ANSWER, "http", env.address, "", 0, (status,), call=name)
-
-                self.run(name, handler, (method, target, headers, body, _Respond(respond, answered)))
-
-            return noted
-
-        return made
+        self.run(name, handler, (method, target, headers, body, _Respond(respond, answered)))
 
 
 def observed(folder: Path, read: dict[str, int]) -> Iterator[tuple[str, list[Any]]]:

@@ -219,6 +219,8 @@ class Connection(asyncio.Protocol):
 
     def send(self, data: bytes) -> None:
         """Send a frame (without its length) at the end of the current event."""
+        if self.process.observer is not None:
+            self.process.observer.frame_sent(self, data)
         out = self._out
         if not out:
             self.process.dirty.append(self.flush)
@@ -251,6 +253,8 @@ class Connection(asyncio.Protocol):
             data = b"".join((rest, data))
         at, size = 0, len(data)
         handle, length = process.handle, _LENGTH.unpack_from
+        if process.observer is not None:
+            handle = process.observer.handle_frame
         frames = 0
         process.enter()
         try:
@@ -311,6 +315,8 @@ class Link:
         if connection is not None:
             connection.send(data)
             return
+        if self.process.observer is not None:
+            self.process.observer.frame_queued(data, call)
         self._waiting.append((data, call))
         if not self._opening:
             self._opening = True

@@ -12,11 +12,14 @@ import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from polyarch.runtimes.base import describe_bug
 from polyarch.runtimes.local.counters import Counter, counters
 from polyarch.runtimes.local.timers import Timers
+
+if TYPE_CHECKING:
+    from polyarch.runtimes.local.observing import Observer
 
 _MOST = 1000  # bugs and complaints that are stored
 
@@ -75,6 +78,8 @@ class Turns:
         """Functions that are still to run in this turn."""
         self.dirty: list[Callable[[], None]] = []
         """For each connection with pending frames, the function that sends them."""
+        self.observer: Observer | None = None
+        """Records this process's messages; None if the run is not recorded."""
         self.shares = Shares()
         self._inside = 0
         self.timers = Timers(self.event)
@@ -98,9 +103,14 @@ class Turns:
 
     def flush(self) -> None:
         """Send the frames that were created so far."""
+        observer = self.observer
+        if observer is not None:
+            observer.note_leader()
         dirty, self.dirty = self.dirty, []
         for leave in dirty:
             leave()
+        if observer is not None:
+            observer.flush()
 
     def event(self, function: Callable[..., Any], *arguments: Any) -> None:
         """Run a function as a separate event.  An exception is recorded as a bug, and affects nothing
