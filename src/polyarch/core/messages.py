@@ -19,7 +19,7 @@ import inspect
 import sys
 import types
 import typing
-from collections.abc import Callable, Coroutine, Generator, Iterator
+from collections.abc import Callable, Coroutine, Generator
 from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 from zlib import crc32
 
@@ -349,8 +349,3 @@ def _stub(method: Method) -> Callable[..., Any]:
 def call(reference: Reference, method: Method, arguments: tuple[Any, ...]) -> Generator[Any, Any, Any]:
     """Call another node and return the answer."""
     return (yield (reference, method, arguments))
-
-
-def iterate_messages(owner: type) -> Iterator[Method]:
-    """The messages of a class, ordered by name."""
-    yield from schema_of(owner).methods.values()
