@@ -1,4 +1,4 @@
-"""``export``: deployment files."""
+"""``export``: takes the measurements that a plan lacks, then writes its deployment files."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.comparing import compare
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
-from polyarch.deploy.plan import Exported, OwnPlan, Plan
+from polyarch.deploy.plan import Exported, Plan
 from polyarch.diagnosis.diagnose import Diagnosis, diagnose
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.trial import run as _run
-from polyarch.own_systems.system import OwnSystem
 
 
 def export(
@@ -41,19 +41,13 @@ def export(
     """
     with one_line():
         asked = resolve.question(architecture, job, Conditions(on="local", duration=3.0), parameters)
-    if isinstance(asked.architecture, OwnSystem):
-        with one_line():
-            own = OwnPlan(asked, to, output, measured, force)
-
-        def examined(tell: Progress | None) -> Diagnosis:
-            return diagnose(*reporting([asked], tell), quick=True)
-
-        found = own.found or performed(examined, "local", progress)
-        with one_line():
-            return own.write(found)
-    with one_line():
         plan = Plan(asked, to, output, measured, force)
-    run = plan.run or performed(lambda tell: _run(*reporting([asked], tell)), "local", progress)
+
+    def measure(tell: Progress | None) -> RunRecord | Diagnosis:
+        (question,) = reporting([asked], tell)
+        return _run(question) if plan.own is None else diagnose(question, quick=True)
+
+    run = plan.run or performed(measure, "local", progress)
     if plan.killed is None:
         tried = compare(asked.job, [asked.architecture], on="sim", saturate=False, progress=progress)
         plan.killed = tried.blast_radius
