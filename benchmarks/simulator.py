@@ -52,7 +52,7 @@ import simpy
 
 from common import Spread, arguments, emit, environment, paired_ratio, shown, spread
 from polyarch.architectures.peer_to_peer.chord import Chord, Found, Peer
-from polyarch.blocks.overlays.ring import identifier, within
+from polyarch.blocks.overlays.ring import within
 from polyarch.compiled import is_current
 from polyarch.core.messages import rpc
 from polyarch.core.node import Node
@@ -60,6 +60,7 @@ from polyarch.core.randomness import Random
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.check.search import explore
+from polyarch.jobs.lookup import identifier
 from polyarch.runtimes.sim.kernel import Kernel
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.options import parse_latency

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Failure, settle
 from polyarch.core.control import Experimenter
-from polyarch.jobs.lookup import Holder, Member, Responsible, Rule
+from polyarch.jobs.lookup import Holder, Member, Responsible, Rule, identifier
 
 
 async def lookups(x: Experimenter, count: int, bits: int = 32) -> list[tuple[int, Holder | Failure]]:

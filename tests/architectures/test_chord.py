@@ -13,10 +13,9 @@ from overlay_answers import lookups, wrong
 from polyarch.architectures.peer_to_peer.chord import Chord, ChordClient, ChordRing, Found
 from polyarch.architectures.peer_to_peer.ring_overlay import RingOverlay, RingPeer
 from polyarch.blocks.overlays.overlay import NotAMember, Peer, ring_of
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments, Done, Failure, Random, System, Verdict, gather, rpc, settle
 from polyarch.core.control import Experimenter
-from polyarch.jobs.lookup import Census, Holder, Lookup, Member, Responsible
+from polyarch.jobs.lookup import Census, Holder, Lookup, Member, Responsible, identifier
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

@@ -19,11 +19,10 @@ from polyarch.architectures.peer_to_peer.kademlia import (
 from polyarch.architectures.peer_to_peer.kademlia.buckets import Buckets
 from polyarch.architectures.peer_to_peer.kademlia.pairs import Pairs, Tokens
 from polyarch.blocks.overlays.overlay import Peer
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments, Failure, Random, Refused, System, Verdict, rpc, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.trial.trial import Question, run
-from polyarch.jobs.lookup import Holder, Lookup
+from polyarch.jobs.lookup import Holder, Lookup, identifier
 from polyarch.runtimes import open_session
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.session import SimSession

@@ -8,12 +8,11 @@ import pytest
 
 from polyarch.architectures.peer_to_peer.multicast import GROUP, Member, Multicast
 from polyarch.blocks.overlays.broadcast import News
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Done, Refused, settle
 from polyarch.core.control import Experimenter
 from polyarch.jobs.broadcast import Broadcast, text
 from polyarch.jobs.lookup import Member as Listed
-from polyarch.jobs.lookup import Responsible
+from polyarch.jobs.lookup import Responsible, identifier
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession

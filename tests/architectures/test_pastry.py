@@ -21,10 +21,9 @@ from polyarch.architectures.peer_to_peer.pastry import (
 )
 from polyarch.architectures.peer_to_peer.pastry.prefix import LeafSet, digit, gap, prefix_ranges, shared
 from polyarch.blocks.overlays.overlay import NotAMember, Peer
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments, Failure, Verdict, gather, settle
 from polyarch.core.control import Experimenter
-from polyarch.jobs.lookup import Holder
+from polyarch.jobs.lookup import Holder, identifier
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.network import Network, Regional
 from polyarch.runtimes.sim.session import SimSession

@@ -9,10 +9,9 @@ import pytest
 from overlay_answers import lookups, wrong
 
 from polyarch.architectures.peer_to_peer.ring_overlay import RingOverlay, RingPeer
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments
 from polyarch.core.control import Experimenter
-from polyarch.jobs.lookup import Holder
+from polyarch.jobs.lookup import Holder, identifier
 from polyarch.runtimes import open_session
 from polyarch.runtimes.sim.session import SimSession
 

@@ -10,13 +10,12 @@ import pytest
 from polyarch.architectures.peer_to_peer.chord import Chord, ChordPeer, ChordRing
 from polyarch.blocks.overlays.dht import DHT, NOT_GUARANTEED, DhtClient
 from polyarch.blocks.overlays.overlay import NotAMember
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.overlays.storing import NotOwner, StoringPeer, Version
 from polyarch.core import Architecture, Failure, System, Timeout, gather, parameter, rpc, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import LINEARIZABLE, Kv
-from polyarch.jobs.lookup import Holder
+from polyarch.jobs.lookup import Holder, identifier
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
 

@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
-from polyarch.blocks.ports.tables import Row, Tables
+from polyarch.blocks.ports.tables import Tables
 from polyarch.components.declared import PostgreSQL
 from polyarch.components.simulated_tables import Database
 from polyarch.core import Failure, Node, System, Timeout, rpc
 from polyarch.core.control import Experimenter
+from polyarch.core.rows import Row
 from polyarch.runtimes.sim.session import SimSession
 
 

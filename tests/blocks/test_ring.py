@@ -7,8 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from polyarch.blocks.overlays.overlay import Peer, successor_finder
-from polyarch.blocks.overlays.ring import between, distance, identifier, successor_index, within
+from polyarch.blocks.overlays.ring import between, distance, successor_index, within
 from polyarch.core import Random
+from polyarch.jobs.lookup import identifier
 from polyarch.jobs.workload.popularity import Popularity
 
 BITS = 4

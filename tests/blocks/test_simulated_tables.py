@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
-from polyarch.blocks.ports.tables import Row, Tables
+from polyarch.blocks.ports.tables import Tables
 from polyarch.components.declared import PostgreSQL, SQLite
 from polyarch.components.simulated_tables import Database, SimTables
 from polyarch.core import Conflict, Failure, Node, Refused, System, Timeout, gather, rpc, settle
 from polyarch.core.control import Experimenter
+from polyarch.core.rows import Row
 from polyarch.runtimes.sim.session import SimSession
 
 

@@ -15,7 +15,6 @@ from typing import Any, TypeVar
 import psutil
 import pytest
 
-from polyarch.blocks.ports.tables import Row
 from polyarch.components.caddy import CaddyServer
 from polyarch.components.nats import NatsQueue, NatsServer
 from polyarch.components.postgres_tables import PostgresTables, connect
@@ -23,6 +22,7 @@ from polyarch.components.postgresql import NOBODY, PostgresServer
 from polyarch.components.transport_switch import TransportSwitchServer
 from polyarch.core.errors import Unreachable
 from polyarch.core.records import Record
+from polyarch.core.rows import Row
 from polyarch.runtimes.local.http_server import HttpServer
 
 T = TypeVar("T")

@@ -16,11 +16,11 @@ import psutil
 import pytest
 from trampoline import drive
 
-from polyarch.blocks.ports.tables import Row
 from polyarch.components import postgresql
 from polyarch.components.postgres_tables import PostgresTables
 from polyarch.components.postgresql import PostgresServer
 from polyarch.core.errors import Conflict, Refused, Timeout, Unreachable
+from polyarch.core.rows import Row
 from polyarch.supervise.guardian import Janitor
 
 pytestmark = pytest.mark.local

@@ -10,11 +10,12 @@ from typing import Any, Protocol
 import pytest
 from trampoline import drive
 
-from polyarch.blocks.ports.tables import Row, Tables
+from polyarch.blocks.ports.tables import Tables
 from polyarch.components.postgres_tables import PostgresTables, connect
 from polyarch.components.sqlite import SqliteTables
 from polyarch.core.errors import BadArguments, Conflict, Refused
 from polyarch.core.records import Record
+from polyarch.core.rows import Row
 
 pytestmark = pytest.mark.local
 

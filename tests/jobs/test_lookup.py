@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Done, Random
-from polyarch.jobs.lookup import Census, Holder, Lookup, Member, Responsible, Rule, holders
+from polyarch.jobs.lookup import Census, Holder, Lookup, Member, Responsible, Rule, holders, identifier
 
 BITS = 16
 IDENTIFIED: tuple[Rule, ...] = ("successor", "closest", "xor")

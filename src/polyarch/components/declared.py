@@ -14,7 +14,7 @@ from typing import Any, Literal, cast
 
 from polyarch.blocks.ports.queue import Queue
 from polyarch.blocks.ports.table_queue import DeclaredQueue
-from polyarch.blocks.ports.tables import DeclaredTables, Row, Tables, Transaction
+from polyarch.blocks.ports.tables import DeclaredTables, Tables, Transaction
 from polyarch.blocks.stores.distributed_tables import Decision, DistributedTables, copy_of
 from polyarch.blocks.traffic.connections import Connections
 from polyarch.blocks.traffic.switch import Policy, Switch
@@ -23,6 +23,7 @@ from polyarch.components.simulated_tables import Database, SimTables
 from polyarch.core import Component, Env, Http, Node, Overloaded
 from polyarch.core.messages import schema_of
 from polyarch.core.node import Attachable, bind
+from polyarch.core.rows import Row
 
 _shared: dict[tuple[Any, ...], Any] = {}
 """This process's live ports, by address: its nodes share one pool of connections."""

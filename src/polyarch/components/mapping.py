@@ -10,7 +10,8 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from polyarch.blocks.ports.tables import Row, table_name
+from polyarch.blocks.ports.tables import table_name
+from polyarch.core.rows import Row
 
 R = TypeVar("R", bound=Row)
 PLAIN = (str, int, float, bool, bytes)

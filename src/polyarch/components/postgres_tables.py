@@ -15,11 +15,12 @@ from typing import Any, TypeVar
 
 import asyncpg
 
-from polyarch.blocks.ports.tables import Key, Participant, Row, Tables, key_of, table_name
+from polyarch.blocks.ports.tables import Participant, Tables, table_name
 from polyarch.components.mapping import Mapping, mapping_of, quoted
 from polyarch.components.permits import Permits
 from polyarch.components.traffic import OnTraffic, SocketMeter, UnixMeter, count_unix_connections
 from polyarch.core.errors import BadArguments, Conflict, Refused, Timeout, Unreachable
+from polyarch.core.rows import Key, Row, key_of
 
 R = TypeVar("R", bound=Row)
 

@@ -12,7 +12,7 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
-from polyarch.blocks.ports.tables import Key, Participant, Row, Tables, key_of, table_name
+from polyarch.blocks.ports.tables import Participant, Tables, table_name
 from polyarch.core import (
     Conflict,
     Env,
@@ -26,6 +26,7 @@ from polyarch.core import (
     oneway,
     rpc,
 )
+from polyarch.core.rows import Key, Row, key_of
 
 R = TypeVar("R", bound=Row)
 Place = tuple[str, Key]

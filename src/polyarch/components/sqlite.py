@@ -16,11 +16,12 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any, Literal, TypeVar
 
-from polyarch.blocks.ports.tables import Key, Row, Tables, Transaction, table_name
+from polyarch.blocks.ports.tables import Tables, Transaction, table_name
 from polyarch.components.mapping import Mapping, mapping_of, quoted
 from polyarch.components.permits import Permits
 from polyarch.components.traffic import OnTraffic
 from polyarch.core.errors import BadArguments, Conflict, Failure, Refused, Unreachable
+from polyarch.core.rows import Key, Row
 
 R = TypeVar("R", bound=Row)
 

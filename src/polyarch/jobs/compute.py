@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
 from typing import Any
 
-from polyarch.blocks.traffic.pay_per_use import MEASURES
 from polyarch.core import Done, Job, Measure, Node, Operation, Random, Verdict, Visit, get, parameter, post
+from polyarch.jobs.pay_per_use import MEASURES
 from polyarch.jobs.workload.durations import Distribution, Durations
 from polyarch.jobs.workload.popularity import Popularity
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import hashlib
 import itertools
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
@@ -10,7 +11,6 @@ from typing import Any, Literal
 
 import msgspec
 
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core.errors import Refused
 from polyarch.core.job import Done, Job, Measure, Operation, Visit
 from polyarch.core.messages import rpc
@@ -31,6 +31,13 @@ lower identifier (Pastry); ``xor``: to the member with the smallest exclusive or
 ``holders``: where content was placed, independent of neighbours: on some of the initial members (determined
 by ``holders`` below).
 """
+
+
+def identifier(name: str, bits: int) -> int:
+    """The place of a key or an address on the ring: the first ``bits`` bits of its SHA-1 (section IV-B)."""
+    if not 1 <= bits <= 160:
+        raise ValueError(f"{bits} bits: SHA-1 gives 1 to 160")
+    return int.from_bytes(hashlib.sha1(name.encode()).digest(), "big") >> (160 - bits)
 
 
 class NotFound(Refused, code="nobody-found"):

@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
-from polyarch.blocks.ports.tables import key_of
 from polyarch.core import Done, Job, Node, Operation, Random, Refused, Verdict, Visit, get, parameter, post
+from polyarch.core.rows import key_of
 from polyarch.jobs.shop_books import (
     Books,
     Checks,

@@ -13,8 +13,8 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from polyarch.blocks.ports.tables import Row
 from polyarch.core import Done, Record, Verdict
+from polyarch.core.rows import Row
 
 Id = Annotated[str, msgspec.Meta(min_length=1, max_length=200)]
 """Identifiers: the length is limited, because stores index them."""

@@ -11,9 +11,9 @@ from polyarch.architectures.agreement.central_mutex import CentralMutex
 from polyarch.architectures.agreement.ricart_agrawala import RicartAgrawala
 from polyarch.architectures.agreement.token_ring import TokenRing
 from polyarch.architectures.agreement.two_phase_commit import Shard, TwoPhaseCommit
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import settle
 from polyarch.core.control import Experimenter
+from polyarch.jobs.lookup import identifier
 from polyarch.laws.engine import COMPUTED, MEMORY, Law, exactly, relative
 from polyarch.laws.simulations import Beside, simulated
 from polyarch.runtimes.sim.network import Constant

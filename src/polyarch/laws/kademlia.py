@@ -9,10 +9,9 @@ from typing import Any
 
 from polyarch.architectures.peer_to_peer.kademlia import MAINLINE, Kademlia, KademliaNetwork
 from polyarch.blocks.overlays.overlay import Peer
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.jobs.lookup import Lookup
+from polyarch.jobs.lookup import Lookup, identifier
 from polyarch.laws.engine import (
     CONFIRMED,
     MEMORY,

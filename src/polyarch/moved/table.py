@@ -139,4 +139,9 @@ cli.commands:check_ -> cli.checking
 cli.commands:replay_ -> cli.checking
 cli.commands:verify_ -> cli.checking
 experiment.settings.resolve:OPTIONS -> experiment.settings.options:RESERVED
+blocks.traffic.pay_per_use -> jobs.pay_per_use
+blocks.overlays.ring:identifier -> jobs.lookup
+blocks.ports.tables:Row -> core.rows
+blocks.ports.tables:Key -> core.rows
+blocks.ports.tables:key_of -> core.rows
 """

@@ -12,12 +12,12 @@ from weakref import WeakKeyDictionary
 
 import psutil
 
-from polyarch.blocks.traffic.pay_per_use import METRICS
 from polyarch.components.base import Component as LiveComponent
 from polyarch.core import Architecture, Env, Http, Job, Node, System, Verdict, parameter
 from polyarch.core.messages import schema_of
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
+from polyarch.jobs.pay_per_use import METRICS
 from polyarch.own_systems.description import Description, Service, front_of
 from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system_file

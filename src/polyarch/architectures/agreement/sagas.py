@@ -26,7 +26,6 @@ from typing import Any, Literal
 
 from msgspec.structs import replace
 
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.stores.accounts import UNOPENED, BankClient, BankServer, changed
 from polyarch.blocks.stores.at_most_once import RequestId
 from polyarch.core import (
@@ -44,6 +43,7 @@ from polyarch.core import (
 )
 from polyarch.core.retry import retry
 from polyarch.jobs.bank import CONSERVED, SERIALIZABLE, BankJob, Receipt, Statement, check_transfer
+from polyarch.jobs.lookup import identifier
 
 
 class Refunded(Refused, code="refunded"):

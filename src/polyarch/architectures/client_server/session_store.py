@@ -21,12 +21,13 @@ from typing import Literal
 
 import msgspec
 
-from polyarch.blocks.ports.tables import Row, Tables
+from polyarch.blocks.ports.tables import Tables
 from polyarch.blocks.stores.values import Values
 from polyarch.blocks.traffic.sessions import Session, SessionServer, SessionServers
 from polyarch.blocks.traffic.switch import Policy
 from polyarch.components.declared import PostgreSQL
 from polyarch.core import Conflict, Node, Request, System, parameter, rpc
+from polyarch.core.rows import Row
 from polyarch.jobs.session import SessionLost
 
 # -- stores -------------------------------------------------------------------------------------------------

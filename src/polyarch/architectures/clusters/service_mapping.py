@@ -35,10 +35,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, ClassVar, Literal
 
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.stores.values import Values
 from polyarch.core import Architecture, Failure, Node, Record, System, Timeout, gather, parameter, rpc
 from polyarch.jobs.kv import FRESH, LINEARIZABLE, NOTHING_LOST, KeyValue, Kv, Value
+from polyarch.jobs.lookup import identifier
 
 Mapping = Literal["one", "partition", "replicate", "cache"]
 

@@ -25,7 +25,7 @@ from typing import Any, Literal, TypeVar
 
 import msgspec
 
-from polyarch.blocks.ports.tables import Row, Tables, Transaction
+from polyarch.blocks.ports.tables import Tables, Transaction
 from polyarch.blocks.stores.accounts import UNOPENED, changed
 from polyarch.components.declared import PostgreSQL
 from polyarch.core import (
@@ -41,6 +41,7 @@ from polyarch.core import (
     rpc,
 )
 from polyarch.core.retry import backoff, retry
+from polyarch.core.rows import Row
 from polyarch.jobs.bank import Bank, BankJob, Receipt, Statement, check_transfer
 from polyarch.jobs.kv import KeyValue, Kv, Value
 

@@ -28,13 +28,13 @@ from polyarch.architectures.peer_to_peer.pastry import PastryClient, PastryOverl
 from polyarch.blocks.overlays.asking import answers
 from polyarch.blocks.overlays.dht import DhtClient
 from polyarch.blocks.overlays.overlay import TALLY
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.overlays.storing import NotOwner, StoringPeer
 from polyarch.blocks.stores.erasure import MOST, decode, encode
 from polyarch.core import Architecture, Failure, Record, Refused, System, Verdict, parameter, rpc, settle
 from polyarch.core.bulk import content, digest
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.archive import NO_FILE_LOST, Archive, ArchiveJob
+from polyarch.jobs.lookup import identifier
 
 T = TypeVar("T")
 

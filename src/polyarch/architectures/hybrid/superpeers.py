@@ -31,7 +31,6 @@ from polyarch.blocks.overlays.asking import answers
 from polyarch.blocks.overlays.forming import formed
 from polyarch.blocks.overlays.overlay import TALLY, NotAMember, figures, place_in
 from polyarch.blocks.overlays.placed import BITS, Found, Keeper, PlacingClient, Registrations
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import (
     Architecture,
     BadArguments,
@@ -46,7 +45,7 @@ from polyarch.core import (
     rpc,
     settle,
 )
-from polyarch.jobs.lookup import Holder, Lookup, NotFound
+from polyarch.jobs.lookup import Holder, Lookup, NotFound, identifier
 
 HEIRS = 3
 """Number of candidates that a peer knows in addition to its superpeers."""

@@ -38,7 +38,7 @@ from polyarch.blocks.overlays.overlay import (
     ring_of,
     successor_finder,
 )
-from polyarch.blocks.overlays.ring import between, identifier, within
+from polyarch.blocks.overlays.ring import between, within
 from polyarch.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -57,7 +57,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.jobs.kv import Kv
-from polyarch.jobs.lookup import Holder, Lookup, census_of
+from polyarch.jobs.lookup import Holder, Lookup, census_of, identifier
 
 
 class Found(Record, array_like=True):

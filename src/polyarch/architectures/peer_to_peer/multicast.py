@@ -39,7 +39,6 @@ from polyarch.blocks.overlays.broadcast import (
 )
 from polyarch.blocks.overlays.forming import formed
 from polyarch.blocks.overlays.overlay import Peer, messages_in, ring_of
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import (
     Architecture,
     Failure,
@@ -53,6 +52,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.jobs.broadcast import Broadcast
+from polyarch.jobs.lookup import identifier
 
 BITS = 32
 GROUP = identifier("everybody", BITS)

@@ -27,9 +27,8 @@ from polyarch.blocks.overlays.overlay import (
     figures,
     ring_of,
 )
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Architecture, BadArguments, Failure, Record, System, Verdict, parameter, rpc
-from polyarch.jobs.lookup import Holder, Lookup, census_of
+from polyarch.jobs.lookup import Holder, Lookup, census_of, identifier
 
 
 class Found(Record, array_like=True):

@@ -25,11 +25,11 @@ from typing import TypeVar
 
 from polyarch.blocks.overlays.asking import answers
 from polyarch.blocks.overlays.overlay import OverlayClient
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.overlays.storing import StoringPeer, Version
 from polyarch.core import Failure, Refused, Timeout, rpc
 from polyarch.core.retry import backoff
 from polyarch.jobs.kv import FRESH, LINEARIZABLE, NOTHING_LOST, KeyValue, Kv, Value
+from polyarch.jobs.lookup import identifier
 
 T = TypeVar("T")
 

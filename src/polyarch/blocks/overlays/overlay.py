@@ -11,9 +11,8 @@ from operator import attrgetter
 from typing import Any, ClassVar
 
 from polyarch.blocks.overlays.asking import answers
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import BadArguments, Failure, Node, Record, Refused, Unreachable, rpc
-from polyarch.jobs.lookup import Census, Directory, Holder, Member, NotFound, Rule, place_of
+from polyarch.jobs.lookup import Census, Directory, Holder, Member, NotFound, Rule, identifier, place_of
 
 TALLY = {
     "success": "share of the lookups that were answered",

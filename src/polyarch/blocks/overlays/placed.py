@@ -6,9 +6,8 @@ from collections.abc import Hashable, Iterator
 from typing import Generic, TypeVar
 
 from polyarch.blocks.overlays.overlay import NotAMember, OverlayClient, Participant
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Failure, Record, rpc, settle
-from polyarch.jobs.lookup import holders, place_of
+from polyarch.jobs.lookup import holders, identifier, place_of
 
 BITS = 32
 """Of a key's place."""

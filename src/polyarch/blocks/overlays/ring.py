@@ -6,16 +6,10 @@ Nodes and keys share the ring.  "Clockwise" is the direction of growing identifi
 
 from __future__ import annotations
 
-import hashlib
 from bisect import bisect_left
 from collections.abc import Sequence
 
-
-def identifier(name: str, bits: int) -> int:
-    """The place of a key or an address on the ring: the first ``bits`` bits of its SHA-1 (section IV-B)."""
-    if not 1 <= bits <= 160:
-        raise ValueError(f"{bits} bits: SHA-1 gives 1 to 160")
-    return int.from_bytes(hashlib.sha1(name.encode()).digest(), "big") >> (160 - bits)
+from polyarch.jobs.lookup import identifier
 
 
 def within(key: int, a: int, b: int) -> bool:

@@ -26,10 +26,10 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 from polyarch.blocks.overlays.overlay import NotAMember, Participant
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core import Failure, Future, Record, Refused, Timeout, Unreachable, rpc, settle
 from polyarch.core.retry import backoff
 from polyarch.jobs.kv import Value
+from polyarch.jobs.lookup import identifier
 
 T = TypeVar("T")
 

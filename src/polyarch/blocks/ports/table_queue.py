@@ -9,9 +9,10 @@ import msgspec
 from msgspec.structs import replace
 
 from polyarch.blocks.ports.queue import Delivery, M, Queue
-from polyarch.blocks.ports.tables import Row, Tables
+from polyarch.blocks.ports.tables import Tables
 from polyarch.core import Env, Record
 from polyarch.core.node import Attachable
+from polyarch.core.rows import Row
 
 
 class Waiting(Row):

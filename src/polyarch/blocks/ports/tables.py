@@ -23,32 +23,17 @@ from __future__ import annotations
 import abc
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import Any, ClassVar, TypeVar
+from typing import Any, TypeVar
 
-from polyarch.core.records import Record
-
-
-class Row(Record):
-    """One row of a table: a frozen record; its first field is the key (a str or an int)."""
-
-    indexed: ClassVar[tuple[str, ...]] = ()
-    """Indexed fields, besides the key: ``select`` and ``count`` find rows by them quickly."""
-
+from polyarch.core.rows import Key, Row
 
 R = TypeVar("R", bound=Row)
-Key = str | int
 
 
 def table_name(row_type: type[Row]) -> str:
     """``OrderLine`` -> ``order_line``: the table's name in every store."""
     name = row_type.__name__
     return "".join(("_" if c.isupper() and i else "") + c.lower() for i, c in enumerate(name))
-
-
-def key_of(row: Row) -> Key:
-    """The value of the row's first field."""
-    key: Key = getattr(row, row.__struct_fields__[0])
-    return key
 
 
 class Transaction(abc.ABC):

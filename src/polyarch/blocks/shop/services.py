@@ -26,8 +26,9 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from polyarch.blocks.ports.queue import Queue
-from polyarch.blocks.ports.tables import Row, Tables, Transaction
+from polyarch.blocks.ports.tables import Tables, Transaction
 from polyarch.core import Conflict, Failure, Node, Record, Refused, Timeout, Web, rpc
+from polyarch.core.rows import Row
 from polyarch.jobs.shop import PAGE, Cancelled, Declined, NotFound, OutOfStock, Shop, Taken
 from polyarch.jobs.shop_books import (
     HALF_DONE,

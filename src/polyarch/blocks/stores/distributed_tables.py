@@ -30,15 +30,7 @@ from zlib import crc32
 
 import msgspec
 
-from polyarch.blocks.ports.tables import (
-    Key,
-    Participant,
-    Row,
-    Tables,
-    Transaction,
-    key_of,
-    table_name,
-)
+from polyarch.blocks.ports.tables import Participant, Tables, Transaction, table_name
 from polyarch.core import (
     BadArguments,
     Conflict,
@@ -52,6 +44,7 @@ from polyarch.core import (
     first,
     settle,
 )
+from polyarch.core.rows import Key, Row, key_of
 
 R = TypeVar("R", bound=Row)
 T = TypeVar("T")

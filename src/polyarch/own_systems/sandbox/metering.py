@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 
-from polyarch.blocks.traffic.pay_per_use import Tally, billed, figures, latencies
+from polyarch.jobs.pay_per_use import Tally, billed, figures, latencies
 from polyarch.own_systems.sandbox.messages import CLIENT
 
 __all__ = ["Meter"]

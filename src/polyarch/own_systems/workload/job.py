@@ -11,12 +11,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from polyarch.blocks.traffic.pay_per_use import MEASURES
 from polyarch.core import Http, Job, Node, Operation, Request, Verdict, parameter, rpc
 from polyarch.core.errors import failure_from_wire
 from polyarch.core.job import Done, Visit
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
+from polyarch.jobs.pay_per_use import MEASURES
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.workload.sources import Template, arrivals, guessed, requests
 

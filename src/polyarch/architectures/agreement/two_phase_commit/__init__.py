@@ -26,7 +26,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from polyarch.architectures.agreement.two_phase_commit.locks import Locks
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.stores.accounts import UNOPENED, Aborted, BankClient, BankServer, changed
 from polyarch.blocks.stores.at_most_once import RequestId
 from polyarch.blocks.stores.safeguards import Guarded
@@ -34,6 +33,7 @@ from polyarch.core import Failure, Node, Record, Refused, System, Verdict, gathe
 from polyarch.core.messages import oneway
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.bank import BankJob, Receipt, Statement, check_transfer
+from polyarch.jobs.lookup import identifier
 
 # -- messages --------------------------------------------------------------------------------------------
 

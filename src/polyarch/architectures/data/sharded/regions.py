@@ -9,8 +9,8 @@ from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.core.records import Record
+from polyarch.jobs.lookup import identifier
 
 By = Literal["hash", "range"]
 

@@ -33,7 +33,6 @@ from polyarch.blocks.overlays.dht import DHT, NOT_GUARANTEED, DhtClient, too_man
 from polyarch.blocks.overlays.forming import formed, until_joined
 from polyarch.blocks.overlays.joining import Joining, enter, recover
 from polyarch.blocks.overlays.overlay import TALLY, NotAMember, Peer, figures, ring_of
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.overlays.storing import Kept, StoringPeer
 from polyarch.core import (
     Architecture,
@@ -48,7 +47,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.jobs.kv import Kv
-from polyarch.jobs.lookup import Holder, Lookup, census_of
+from polyarch.jobs.lookup import Holder, Lookup, census_of, identifier
 
 MAINLINE = dict[str, Any](k=8, alpha=3, questionable=900, refresh=900, tokens=300, spares=0)
 """BitTorrent's network (BEP 5); but its identifiers are of 160 bits, where integers here end at 64."""

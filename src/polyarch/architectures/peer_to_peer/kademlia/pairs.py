@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from polyarch.blocks.overlays.ring import identifier
+from polyarch.jobs.lookup import identifier
 
 
 class Pairs:

@@ -35,7 +35,6 @@ from polyarch.blocks.overlays.forming import formed, until_joined
 from polyarch.blocks.overlays.joining import Joining, enter, recover
 from polyarch.blocks.overlays.lost import remember, try_lost_one
 from polyarch.blocks.overlays.overlay import TALLY, NotAMember, Peer, figures, ring_of
-from polyarch.blocks.overlays.ring import identifier
 from polyarch.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -53,7 +52,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.jobs.kv import Kv
-from polyarch.jobs.lookup import Holder, Lookup, census_of
+from polyarch.jobs.lookup import Holder, Lookup, census_of, identifier
 
 MOST_HOPS = 100
 """Maximum number of hops; beyond it, a message is in a loop, because the tables of some nodes contradict each

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, Literal
 
 from polyarch.architectures.services.functions.gateway import Gateway
-from polyarch.blocks.traffic import pay_per_use
-from polyarch.blocks.traffic.pay_per_use import PRICE, Tally
 from polyarch.core import Architecture, Failure, Node, System, Verdict, parameter, settle
+from polyarch.jobs import pay_per_use
+from polyarch.jobs.pay_per_use import PRICE, Tally
 
 Start = Literal["load", "fork"]
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 
-from polyarch.blocks.traffic.pay_per_use import Tally, billed, latencies
 from polyarch.blocks.traffic.servers import Pace
 from polyarch.core import (
     Asker,
@@ -21,6 +20,7 @@ from polyarch.core import (
     rpc,
 )
 from polyarch.jobs.compute import Compute
+from polyarch.jobs.pay_per_use import Tally, billed, latencies
 
 API = "/2018-06-01/runtime/"
 """Prefix of the paths of AWS Lambda's Runtime API; all others are the function's."""
