@@ -31,6 +31,8 @@ MOVED = {
 
 _MODULES = {old.partition(":")[0] for old in MOVED}
 _PACKAGES = {module.rsplit(".", up)[0] for module in _MODULES for up in range(1, module.count("."))}
+_overwritten: dict[tuple[str, str], list[object]] = {}
+"""For an old module and a name, the values that assignments through that module have replaced."""
 
 
 def current(module: str, name: str = "") -> tuple[str, str]:
@@ -53,10 +55,10 @@ def _warn(old: str, new: str, *, level: int) -> None:
 
 
 class _Forwarding(ModuleType):
-    """A module in the table: names that it lacks are read, and assigned, at their new place."""
+    """A module in the table: names that have moved are read and assigned at their new place."""
 
     def _place(self, name: str) -> tuple[ModuleType, str] | None:
-        if name in vars(self) or (name.startswith("__") and name != "__all__"):
+        if name.startswith("__"):
             return None
         inner = f"{self.__name__}.{name}"
         if "__path__" in vars(self) and (inner in _MODULES or _real(inner, self.__path__)):
@@ -64,21 +66,44 @@ class _Forwarding(ModuleType):
         module, renamed = current(self.__name__, name)
         return None if (module, renamed) == (self.__name__, name) else (import_module(module), renamed)
 
+    def _exported(self) -> list[str]:
+        """What ``import *`` gives: the module's public names, and those that have moved out of it."""
+        module = import_module(MOVED[self.__name__]) if self.__name__ in MOVED else self
+        listed = None if module is self else getattr(module, "__all__", None)
+        names = dict.fromkeys(listed or (name for name in vars(module) if name[0] != "_"))
+        for old, new in MOVED.items():
+            source, _, name = old.partition(":")
+            if source == self.__name__ and name and not new.startswith(_GONE):
+                names[name] = None
+        return list(names)
+
     def __getattr__(self, name: str) -> Any:
+        if name == "__all__":
+            return self._exported()
         place = self._place(name)
-        if place is not None and name == "__all__":
-            return getattr(place[0], name, None) or [one for one in vars(place[0]) if one[0] != "_"]
         if place is None or not hasattr(*place):
             raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
         _warn(f"{self.__name__}.{name}", f"{place[0].__name__}.{place[1]}", level=2)
         return getattr(*place)
 
     def __setattr__(self, name: str, value: Any) -> None:
-        place = None if isinstance(value, ModuleType) else self._place(name)
-        if place is not None and hasattr(*place):
-            setattr(*place, value)
-        else:
+        place = self._place(name)
+        if place is None or not hasattr(*place):
             super().__setattr__(name, value)
+            return
+        if name in vars(self):  # the old module still imports the name
+            super().__setattr__(name, value)
+        else:
+            _overwritten.setdefault((self.__name__, name), []).append(getattr(*place))
+        setattr(*place, value)
+
+    def __delattr__(self, name: str) -> None:
+        """Undo the last assignment: patching tools restore a name that a module lacks by deleting it."""
+        earlier = _overwritten.get((self.__name__, name))
+        if earlier and (place := self._place(name)):
+            setattr(*place, earlier.pop())
+        else:
+            super().__delattr__(name)
 
 
 def _real(name: str, path: Sequence[str] | None) -> ModuleSpec | None:
