@@ -1,5 +1,4 @@
-"""Imports point downwards only (design, section 3).  The table is the rule; a test names the line that
-breaks it."""
+"""Imports point downwards only.  The table is the rule; a test names the line that breaks it."""
 
 from __future__ import annotations
 
@@ -12,7 +11,31 @@ from pathlib import Path
 
 import pytest
 
+from polyarch.moved import MOVED
+
 SOURCE = Path(__file__).parent.parent / "src" / "polyarch"
+
+EXPERIMENT = [
+    f"experiment.{name}"
+    for name in ("studies", "settings", "check", "workers", "trial", "recording", "load", "results")
+]
+"""Each of these packages imports only those after it."""
+
+BELOW_EXPERIMENT = [
+    "core",
+    "jobs",
+    "architectures",
+    "checkers",
+    "components.ledger",
+    "course",
+    "faults",
+    "measure",
+    "runtimes",
+    "experiment.catalogue",
+    "experiment.errors",
+    "experiment.interrupts",
+    "experiment.prescan",
+]
 
 MAY_IMPORT = {
     # L0: what a node author sees
@@ -20,24 +43,17 @@ MAY_IMPORT = {
     # L1: mechanisms and jobs; a job's model may be a checker, which knows nothing but values
     "checkers": ["core", "checkers"],
     "blocks": ["core", "blocks", "jobs"],
-    "jobs": [
-        "core",
-        "jobs",
-        "checkers",
-        "blocks.ports",
-        "blocks.overlays.ring",
-        "blocks.traffic.pay_per_use",
-    ],
+    "jobs": ["core", "jobs", "checkers"],
+    "jobs.pay_per_use": ["core"],
     "blocks.ports": ["core", "blocks.ports"],
-    "blocks.overlays.ring": [],
-    "blocks.traffic.pay_per_use": ["core"],
+    "blocks.overlays.ring": ["jobs.lookup"],
     # L2: an architecture only declares the components that it wants; it may stand on another one (a feature
     # of an overlay: multicast, encryption)
     "architectures": ["core", "blocks", "jobs", "components.declared", "architectures"],
     "supervise": ["supervise"],
     "components": ["core", "blocks", "components", "supervise"],
     "measure": ["measure"],
-    "faults": ["core", "faults", "runtimes.base"],
+    "faults": ["core", "faults"],
     "runtimes": [
         "core",
         "moved",
@@ -66,15 +82,18 @@ MAY_IMPORT = {
         "runtimes.local",
         "runtimes.cluster",
         "components.base",
+        "components.ledger",
         "own_systems",
         "supervise",
     ],
     # L2: users' own systems are architectures too, read from their files
     "own_systems": [
         "core",
-        "blocks.traffic.pay_per_use",
+        "jobs.pay_per_use",
         "components.base",
+        "components.ledger",
         "components.wires",
+        "experiment.results.profile",  # the records from which a model is built
         "runtimes.base",
         "runtimes.loading",
         "runtimes.hints",
@@ -84,18 +103,12 @@ MAY_IMPORT = {
     # What learners write and read imports polyarch, as their own files do
     "course": ["", "jobs.workload"],
     # L3: the one path from a question to a result
-    "experiment": [
-        "own_systems",
-        "core",
-        "jobs",
-        "architectures",
-        "checkers",
-        "course",
-        "faults",
-        "measure",
-        "runtimes",
-        "experiment",
-    ],
+    "experiment": BELOW_EXPERIMENT,
+    **{name: [*EXPERIMENT[at:], *BELOW_EXPERIMENT] for at, name in enumerate(EXPERIMENT)},
+    # Only the settings know that a target may be the user's own system
+    "experiment.settings": [*EXPERIMENT[1:], *BELOW_EXPERIMENT, "own_systems.system"],
+    "diagnosis": ["core", "components.ledger", "own_systems", "runtimes", "experiment", "diagnosis"],
+    "deploy": ["core", "own_systems", "runtimes", "experiment", "diagnosis", "deploy"],
     "laws": [
         "core",
         "blocks",
@@ -113,10 +126,13 @@ MAY_IMPORT = {
     "compiled": [],
     "moved": ["moved"],
     # L4
-    "report": ["core", "own_systems", "faults", "measure", "experiment", "report"],
-    "api": ["core", "own_systems", "experiment", "report", "api"],
-    "web": ["core", "measure", "experiment", "report", "web"],
-    "cli": ["core", "laws", "runtimes", "experiment", "report", "api", "web", "cli", "machines"],
+    "report": ["core", "faults", "measure", "experiment", "diagnosis", "deploy", "report"],
+    # L5
+    "api": ["core", "own_systems", "experiment", "diagnosis", "deploy", "report", "api"],
+    # L6: evidence runs its comparisons through the API, as a user would
+    "evidence": ["core", "runtimes.base", "experiment", "laws", "machines", "report", "api", "evidence"],
+    # L7
+    "cli": ["core", "laws", "runtimes", "experiment", "report", "api", "evidence", "cli", "machines"],
 }
 """Package (the longest name that fits counts): what it may import, with everything below it."""
 
@@ -222,6 +238,16 @@ def test_no_packages_import_each_other() -> None:
     assert not cycle_in(graph)
 
 
+def test_nothing_imports_a_module_by_its_old_name() -> None:
+    wrong = [
+        f"{path}:{line}: there is no module {name}; moved/table.py says where it is now"
+        for _, path in modules()
+        for line, name in imports_of(path)
+        if f"polyarch.{name}" in MOVED and not is_module(f"polyarch.{name}")
+    ]
+    assert not wrong, "\n".join(wrong)
+
+
 def test_a_cycle_is_found() -> None:
     assert cycle_in({"a": {"b"}, "b": {"c"}, "c": {"a"}, "d": {"a"}}).count("is imported by") == 3
 
@@ -235,7 +261,14 @@ def test_a_cycle_is_found() -> None:
         ("architectures.raft", "from polyarch.components.postgresql import PostgreSQL"),
         ("architectures.raft", "def f():\n    from polyarch import runtimes"),
         ("runtimes.sim.kernel", "from polyarch.runtimes.local import process"),
-        ("experiment.run", "from polyarch.cli.main import main"),
+        ("experiment.trial.trial", "from polyarch.cli.main import main"),
+        ("jobs.lookup", "from polyarch.blocks.overlays.ring import Ring"),
+        ("experiment.trial.trial", "from polyarch.experiment.check import execute"),
+        ("experiment.catalogue", "from polyarch.experiment.results.run import RunRecord"),
+        ("experiment.studies.compare", "from polyarch.diagnosis import diagnose"),
+        ("diagnosis.diagnose", "from polyarch.deploy import plan"),
+        ("api", "from polyarch.evidence import claims"),
+        ("moved", "from polyarch.core import Record"),
     ],
 )
 def test_an_import_that_points_upwards_is_found(tmp_path: Path, module: str, line: str) -> None:
