@@ -1,4 +1,24 @@
-"""Everything needed to write a node, a job or an architecture: import it from here."""
+"""Everything needed to write a node, a job or an architecture: import it from here.
+
+A node blocks with ``await self.blocking_call(seconds)`` and computes in a ``self.thread()``.  Live, these
+are real threads and real blocking; the simulator models exact processor sharing of the host's cores.  The
+four server models are written once in these terms.  ``Thread.call`` really computes something: live in a
+thread, and in a simulation for as long as its counted instructions take.  ``await asker()`` says how long
+the caller will still wait, so that a server does not begin work that nobody waits for.  The simulator
+knows the call's deadline; a live server sees a header or a closed connection.
+
+``Http`` and ``Dns`` are nodes with one message each, ``http(request)`` and ``dns(query)``.  Live they
+speak HTTP/1.1 and DNS, so ``curl`` and ``dig`` can talk to them.  A protocol that is a stream of frames
+has a node type with a codec (``framed``), which is how libtorrent talks to the peers of ``swarm``.
+
+A ``pool`` is a role whose processes are started and stopped by nodes while the system runs.  ``journal``
+holds a disk's state on every runtime.  ``control`` declares what an experimenter can do to a running
+system.
+
+A ``placement`` says which machine, region and zone each process is in.  By default each process has its
+own machine.  Across regions, process i of a role is in the i-th region that its architecture asks for, and
+clients are in all of them; ``--place`` overrides this.  Delays between regions were measured
+(``regions.json``).  ``Node.region_of`` tells a node where another one is."""
 
 from polyarch.core.asker import Asker, asker
 from polyarch.core.bulk import Bulk

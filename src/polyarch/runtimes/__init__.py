@@ -1,4 +1,8 @@
-"""Environments in which nodes run: ``open_session("sim", architecture, …)``, or ``local`` or ``cluster``."""
+"""Environments in which nodes run: ``open_session("sim", architecture, …)``, or ``local`` or ``cluster``.
+
+``hints`` inspects the stack from a timer signal every two seconds.  The same call into the user's code
+twice in a row is probably an endless loop, whether in this process, a fork or a live node.  ``loading``
+runs a user's file only until it asks for a run, so scripts need no ``__main__`` guard."""
 
 from __future__ import annotations
 

@@ -2,4 +2,6 @@
 
 ``base`` is what every record can do, and ``run`` has the records of runs and comparisons.  ``utilisation``
 finds which part of a system is full.
-"""
+
+The full part may be cores, threads or a database's single writer, simulated or live (``Control.used``).
+``targets`` evaluates ``--expect``."""

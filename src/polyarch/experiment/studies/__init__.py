@@ -2,4 +2,12 @@
 
 ``plans`` makes their settings.  ``saturation`` finds the maximum throughput, and ``outage`` what a broken
 part costs.  Uncertainty comes from rounds with seeds of their own, by Student's t.
-"""
+
+Tests check these intervals against known values.  A contestant may have its own settings
+(``two_tier:split=a``), so an architecture can be compared with itself.
+
+``sweep`` repeats a comparison at several values of a parameter, and finds where one architecture overtakes
+another (``measure/crossing.py``).  ``scale`` finds the throughput at saturation for several sizes, and
+fits the Universal Scalability Law (``measure/scalability.py``).  ``transparency`` does what clients should
+not notice: parts are remote, move under load, are replicated, and fail.  ``calibration`` learns the costs
+of processes from one live run."""
