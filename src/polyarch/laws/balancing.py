@@ -3,7 +3,8 @@ promises.
 
 The queueing laws run the switches that users run (``Switch``, and for the transport layer ``Connections``
 with a connection for each request) before servers that take one request after another; no message takes any
-time.  Those of hashing ask the policies of ``blocks/balancing.py``, which both switches use; nothing is
+time.  Those of hashing ask the policies of ``blocks/traffic/balancing.py``, which both switches use; nothing
+is
 simulated.
 """
 

@@ -144,4 +144,7 @@ blocks.overlays.ring:identifier -> jobs.lookup
 blocks.ports.tables:Row -> core.rows
 blocks.ports.tables:Key -> core.rows
 blocks.ports.tables:key_of -> core.rows
+deploy.plan:OwnPlan -> gone: use polyarch.deploy.plan.Plan
+deploy.architectures:manifest -> deploy.kubernetes
+core.messages:iterate_messages -> gone: use schema_of(owner).methods.values()
 """

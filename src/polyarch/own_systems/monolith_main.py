@@ -1,7 +1,8 @@
 """Runs several unmodified Python web services in one process.  It is executed by the services' own Python, so
 it does not import Polyarch:
 
-    python together.py '[{"names": ["users"], "words": ["users.py"], "folder": "/a", "environment": {}}, …]'
+    python monolith_main.py \\
+        '[{"names": ["users"], "words": ["users.py"], "folder": "/a", "environment": {}}, …]'
 
 Each service starts as usual, until its server would begin to serve: then its application is known.  Only the
 last service serves.  An HTTP request from one service to another becomes a direct call of the other's

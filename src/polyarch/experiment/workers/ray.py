@@ -1,4 +1,4 @@
-"""Workers on the machines of a Ray cluster, behind the interface of local forks (``forks.py``).
+"""Workers on the machines of a Ray cluster, behind the interface of local forks (``pool.py``).
 
 One fork of this process joins the cluster and passes jobs on, so that this process itself stays free of Ray.
 The function and its jobs go there as Ray sends all functions; modules of the user's own go as text before

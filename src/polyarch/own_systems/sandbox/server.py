@@ -1,6 +1,6 @@
 """The laboratory: a process that creates the services' namespaces, starts the services, and connects them.
 
-``program.py`` runs it in namespaces of its own."""
+``main.py`` runs it in namespaces of its own."""
 
 from __future__ import annotations
 

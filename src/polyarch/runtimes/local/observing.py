@@ -14,15 +14,12 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
 from polyarch.core import Failure, Request, Response, Task
 from polyarch.core.wire import ANSWER, FAILURE, ONEWAY, REQUEST
-
-if TYPE_CHECKING:
-    from polyarch.runtimes.local.transport import Connection
 
 T = TypeVar("T")
 
@@ -157,7 +154,7 @@ class Observer:
 
     # -- frames -----------------------------------------------------------------------------------------
 
-    def _frame(self, connection: Connection, ours: bool) -> str:
+    def _frame(self, connection: Any, ours: bool) -> str:
         """The name of the next frame of a connection, which is the same at both ends."""
         number = self._frames[connection, ours] = self._frames.get((connection, ours), 0) + 1
         opened = connection.link is not None
@@ -167,7 +164,7 @@ class Observer:
             name = self._names[connection] = "-".join(map(str, ports if opened else reversed(ports)))
         return f"{name}{'>' if opened == ours else '<'}{number}"
 
-    def _leaves(self, connection: Connection | None, data: bytes, name: str) -> None:
+    def _leaves(self, connection: Any, data: bytes, name: str) -> None:
         """A frame is sent on a connection; None: it was lost."""
         at, cause = self._why.pop(id(data), (self._now(), self.cause))
         frame, short = _decode(data), len(data) <= _LONG
@@ -188,7 +185,7 @@ class Observer:
             says = (frame[2] if short else None,)
             self._sent(name, kind, method, to, sender, operation, says, call=call, at=at, cause=cause)
 
-    def frame_sent(self, connection: Connection, data: bytes) -> None:
+    def frame_sent(self, connection: Any, data: bytes) -> None:
         """Record a frame that is sent on a connection."""
         self._leaves(connection, data, self._frame(connection, True))
 
@@ -202,7 +199,7 @@ class Observer:
         """Remember the time and cause of a frame that a fault may delay."""
         self._why[id(data)] = self._now(), self.cause
 
-    def frame_lost(self, connection: Connection | None, data: bytes) -> None:
+    def frame_lost(self, connection: Any, data: bytes) -> None:
         """Record a frame that a fault dropped.  Only an answer needs its connection."""
         self._leaves(connection, data, self._new())
 
@@ -224,7 +221,7 @@ class Observer:
         self._arrived(refusal)
         return refusal
 
-    def handle_frame(self, connection: Connection, frame: Any, size: int) -> None:
+    def handle_frame(self, connection: Any, frame: Any, size: int) -> None:
         """Record an arriving frame, and pass it to the process."""
         name = self._frame(connection, False)
         self._arrived(name)
