@@ -1,6 +1,6 @@
 """A small language for faults: ``crash:logic-1@2-4``.
 
-    KIND:WHAT@START[-END]            times in seconds from the start of the load (or 500ms, 20us)
+    KIND:WHAT@START[-END]            times in seconds from the start of the load (or 500ms, 20us, 500ns)
 
     crash:data@2-4                   kill the processes of the role data at 2 s, restart them at 4 s
     crash:logic-1@2                  kill one process; it is restarted after the load
@@ -30,14 +30,15 @@ import contextlib
 import difflib
 import math
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import lru_cache, partial
 from typing import Any
 
 import msgspec
 
 from polyarch.core import Failure, Future, Node, Random, Record, System, Timeout, gather, settle
 from polyarch.core.control import Control
+from polyarch.core.durations import parse_duration, split_range
 from polyarch.core.messages import schema_of
 from polyarch.core.system import Process
 
@@ -56,7 +57,6 @@ _EXAMPLE = "such as crash:server-0@2-4, partition:a-0|a-1@1-3 or loss:0.1@0-5"
 _BEST = "best:"
 _AT_ONCE = 8
 """Number of processes that are started concurrently."""
-_UNITS = {"s": 1.0, "ms": 1e-3, "us": 1e-6, "": 1.0}
 
 
 class BadFault(ValueError):
@@ -86,11 +86,25 @@ class Fault(Record):
         return self.best > 0 or bool({LEADER, OTHERS}.intersection((*self.sources, *self.targets)))
 
 
+class _Written(Record, frozen=True):
+    """A parsed fault whose names have not yet been looked up in a system."""
+
+    kind: str
+    sources: str
+    targets: str
+    both_ways: bool
+    amount: float
+    start: float
+    end: float | None
+    text: str
+    best: bool
+
+
 def parse(text: str, roles: Mapping[str, Sequence[str]], random: Random, *, led: bool = False) -> Fault:
     """Parse a fault.  ``roles``: the processes of each role; ``random`` chooses for ``any:``; ``led``:
     whether the architecture has a leader."""
     try:
-        return _Words(roles, random, led).read(text)
+        return _Words(roles, random, led).resolve(_read(text))
     except BadFault as error:
         raise BadFault(f"--fault {text!r}: {error}") from None
 
@@ -130,31 +144,76 @@ def doable(fault: Fault, system: System, runtime: str, duration: float) -> Fault
 
 
 def over(texts: Sequence[str]) -> float:
-    """Seconds after which the last of these faults has ended, or started if it has no end.  Invalid times are
-    ignored here: ``parse`` reports them."""
-    times = [word for text in texts for word in text.rpartition("@")[2].split("-")]
-    latest = 0.0
-    for word in times:
-        try:
-            latest = max(latest, _seconds(word))
-        except BadFault:
-            continue
-    return latest
+    """Seconds after which the last of these faults has ended, or started if it has no end.  Invalid faults
+    are ignored here: ``parse`` reports them."""
+    return max((fault.end or fault.start for fault in _valid(texts)), default=0.0)
 
 
 def changes_of(texts: Sequence[str]) -> tuple[tuple[float, float, float], ...]:
     """Start, end and factor of each change of the load by these faults; invalid ones are ignored."""
-    found = []
+    return tuple((f.start, f.end, f.amount) for f in _valid(texts) if f.kind == "load" and f.end is not None)
+
+
+def _valid(texts: Sequence[str]) -> Iterator[_Written]:
     for text in texts:
         with contextlib.suppress(BadFault):
-            fault = _Words({}, Random(0), False).read(text)
-            if fault.kind == "load" and fault.end is not None:
-                found.append((fault.start, fault.end, fault.amount))
-    return tuple(found)
+            yield _read(text)
+
+
+@lru_cache(maxsize=1024)
+def _read(text: str) -> _Written:
+    """Parse the text of a fault.  The result fits any system, so settings, loads and trials share it."""
+    head, at, times = text.rpartition("@")
+    kind, _, what = (head if at else text).partition(":")
+    if kind not in KINDS:
+        near = difflib.get_close_matches(kind, KINDS, 1)
+        hint = f"did you mean {near[0]!r}?" if near else f"kinds are {', '.join(KINDS)} ({_EXAMPLE})"
+        raise BadFault(f"no fault is called {kind!r}; {hint}")
+    if not at:
+        raise BadFault(f"it has no time: write {text}@START-END, in seconds from the start of the load")
+    begin, finish = split_range(times)
+    start, end = _seconds(begin), None if finish is None else _seconds(finish)
+    if end is not None and end <= start:
+        raise BadFault(f"it ends ({end:g} s) before it starts ({start:g} s)")
+    if end is None and kind not in ("crash", "power"):
+        raise BadFault(f"{kind} needs an end: {head}@{begin}-END")
+    best = what.startswith(_BEST)
+    if best and kind not in ("crash", "power", "pause"):
+        raise BadFault("best: goes with crash, power and pause only")
+    return _Written(kind, *_meaning(kind, what.removeprefix(_BEST)), start, end, text, best)
+
+
+def _meaning(kind: str, what: str) -> tuple[str, str, bool, float]:
+    if kind == "skew":
+        names, _, amount = what.rpartition(":")
+        if not names:
+            raise BadFault("write skew:WHAT:SECONDS, such as skew:server-1:0.5@1-3")
+        return names, "", False, _seconds(amount, signed=True)
+    if kind in _OF_PROCESSES:
+        return what, "", False, 0.0
+    if kind == "load":
+        return "", "", False, _factor(what)
+    if kind == "mute":
+        return what, "*", False, 1.0
+    if kind == "partition":
+        if "|" not in what and ">" not in what:
+            raise BadFault("a partition has two sides: partition:A|B@1-3, or A>B to cut one way")
+        return (*_link(what), 1.0)
+    amount, _, link = what.partition(":")
+    value = _seconds(amount) if kind == "delay" else _probability(amount)
+    return (*_link(link or "*>*"), value)
+
+
+def _link(what: str) -> tuple[str, str, bool]:
+    both_ways = "|" in what
+    left, separator, right = what.partition("|" if both_ways else ">")
+    if not separator:
+        raise BadFault(f"write A|B (both ways) or A>B (one way), not {what!r}")
+    return left, right, both_ways
 
 
 class _Words:
-    """Parses the parts of a fault for one system."""
+    """Looks up the names of a fault in one system."""
 
     def __init__(self, roles: Mapping[str, Sequence[str]], random: Random, led: bool) -> None:
         self.roles = roles
@@ -162,58 +221,17 @@ class _Words:
         self.random = random
         self.processes = [name for names in roles.values() for name in names]
 
-    def read(self, text: str) -> Fault:
-        head, at, times = text.rpartition("@")
-        kind, _, what = (head if at else text).partition(":")
-        if kind not in KINDS:
-            near = difflib.get_close_matches(kind, KINDS, 1)
-            hint = f"did you mean {near[0]!r}?" if near else f"kinds are {', '.join(KINDS)} ({_EXAMPLE})"
-            raise BadFault(f"no fault is called {kind!r}; {hint}")
-        if not at:
-            raise BadFault(f"it has no time: write {text}@START-END, in seconds from the start of the load")
-        begin, dash, finish = times.partition("-")
-        start, end = _seconds(begin), _seconds(finish) if dash else None
-        if end is not None and end <= start:
-            raise BadFault(f"it ends ({end:g} s) before it starts ({start:g} s)")
-        if end is None and kind not in ("crash", "power"):
-            raise BadFault(f"{kind} needs an end: {head}@{begin}-END")
-        best = 0
-        if what.startswith(_BEST):
-            if kind not in ("crash", "power", "pause"):
-                raise BadFault("best: goes with crash, power and pause only")
-            what, best = self._best(what.removeprefix(_BEST))
-        sources, targets, both_ways, amount = self._meaning(kind, what)
-        return Fault(kind, sources, targets, both_ways, amount, start, end, text, best)
-
-    def _meaning(self, kind: str, what: str) -> tuple[tuple[str, ...], tuple[str, ...], bool, float]:
-        if kind == "skew":
-            names, _, amount = what.rpartition(":")
-            if not names:
-                raise BadFault("write skew:WHAT:SECONDS, such as skew:server-1:0.5@1-3")
-            return self._names(names), (), False, _seconds(amount, signed=True)
-        if kind in _OF_PROCESSES:
-            return self._names(what), (), False, 0.0
-        if kind == "load":
-            return (), (), False, _factor(what)
-        if kind == "mute":
-            return self._names(what), self._names("*", link=True), False, 1.0
-        if kind == "partition":
-            if "|" not in what and ">" not in what:
-                raise BadFault("a partition has two sides: partition:A|B@1-3, or A>B to cut one way")
-            return (*self._link(what), 1.0)
-        amount, _, link = what.partition(":")
-        value = _seconds(amount) if kind == "delay" else _probability(amount)
-        return (*self._link(link or "*>*"), value)
-
-    def _link(self, what: str) -> tuple[tuple[str, ...], tuple[str, ...], bool]:
-        both_ways = "|" in what
-        left, separator, right = what.partition("|" if both_ways else ">")
-        if not separator:
-            raise BadFault(f"write A|B (both ways) or A>B (one way), not {what!r}")
-        a, b = self._names(left, link=True), self._names(right, link=True)
-        if a == b and len(a) == 1:
-            raise BadFault(f"both sides are the same: {a[0]}")
-        return a, b, both_ways
+    def resolve(self, fault: _Written) -> Fault:
+        kind = fault.kind
+        what, best = self._best(fault.sources) if fault.best else (fault.sources, 0)
+        link = kind not in (*_OF_PROCESSES, "load")
+        sources = () if kind == "load" else self._names(what, link=link and kind != "mute")
+        targets = self._names(fault.targets, link=True) if link else ()
+        if sources == targets and len(sources) == 1:
+            raise BadFault(f"both sides are the same: {sources[0]}")
+        return Fault(
+            kind, sources, targets, fault.both_ways, fault.amount, fault.start, fault.end, fault.text, best
+        )
 
     def _names(self, what: str, *, link: bool = False) -> tuple[str, ...]:
         chosen: list[str] = []
@@ -276,12 +294,10 @@ def _count(share: re.Match[str], of: int) -> int:
 
 
 def _seconds(word: str, *, signed: bool = False) -> float:
-    sign = "-?" if signed else ""
-    match = re.fullmatch(rf"({sign}(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+))(s|ms|us|)", word)
-    value = float(match[1]) * _UNITS[match[2]] if match else math.inf
-    if not math.isfinite(value):
-        raise BadFault(f"{word!r} is not a time; write seconds (1.5) or milliseconds (200ms)")
-    return value
+    try:
+        return parse_duration(word, signed=signed)
+    except ValueError as error:
+        raise BadFault(str(error)) from None
 
 
 def _probability(word: str) -> float:

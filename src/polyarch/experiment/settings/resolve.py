@@ -288,13 +288,13 @@ def check_question(question: Question) -> None:
             f"{processes:,} processes: this machine runs at most {MOST_PROCESSES:,}; "
             "let nodes share them with --per-process N, or use --on sim"
         )
-    faults_of(question, system)
+    faults = faults_of(question, system)
     churn_of(question, system)
     if question.runtime != "sim" and load.duration > _LONG:
         takes(load.duration, "live, the load takes")
-    for text in question.faults:
-        if text.startswith("delay:"):
-            hint_at_unit("--fault", text)
+    for fault in faults:
+        if fault.kind == "delay":
+            hint_at_unit("--fault", fault.text)
 
 
 def _reason(error: Exception) -> str:

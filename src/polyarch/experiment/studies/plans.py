@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
+from polyarch.core.durations import NUMBER, UNIT, parse_duration
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
@@ -197,9 +198,8 @@ def _with(asked: ComparisonRequest, name: str, value: str) -> ComparisonRequest:
     return dataclasses.replace(asked, varied=name, conditions=conditions)
 
 
-_NUMBER = re.compile(r"((?:[a-z]+:)*)(-?[0-9]*\.?[0-9]+(?:e-?[0-9]+)?)(s|ms|us|)((?::.*)?)")
+_NUMBER = re.compile(rf"((?:[a-z]+:)*)(-?{NUMBER})({UNIT}|)((?::.*)?)")
 """A number, perhaps with a unit of time, perhaps between constant words."""
-_TIMES = {"s": 1000.0, "ms": 1.0, "us": 1e-3}
 
 
 def axis_of(name: str, values: Sequence[str], unit: str = "") -> Axis:
@@ -214,7 +214,7 @@ def axis_of(name: str, values: Sequence[str], unit: str = "") -> Axis:
         return Axis(parameter=name, values=tuple(values))
     times = "" not in units
     places = {
-        value: float(part[2]) * (_TIMES[part[3]] if times else 1.0)
+        value: parse_duration(part[2] + part[3], signed=True, unit="ms") if times else float(part[2])
         for value, part in zip(values, parts)
         if part
     }

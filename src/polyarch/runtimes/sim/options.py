@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import math
 import re
 
+from polyarch.core.durations import parse_duration, split_range
 from polyarch.runtimes.base import Rates
 from polyarch.runtimes.sim.network import Constant, Exponential, Latency, LogNormal, Regional, Uniform
 
@@ -13,16 +13,13 @@ HANDLER_COST = 2e-6
 of a server process for each call on the local runtime, with 32 and 256 in flight, is 1.7 to 2.1 us (the
 system of benchmarks/rpc.py, 2026-11-20).  The handler's own work is added: ``self.work``."""
 
-_UNITS = {"s": 1.0, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
-
 
 def parse_seconds(word: str, what: str) -> float:
     """``250us``, ``1.5ms``, ``0.2s`` or plain seconds; ``ValueError`` describes the valid formats."""
-    match = re.fullmatch(r"(\d+(?:\.\d+)?(?:e-?\d+)?)\s*(s|ms|us|ns)?", word.strip())
-    seconds = float(match[1]) * _UNITS[match[2] or "s"] if match else math.inf
-    if match is None or not math.isfinite(seconds):
-        raise ValueError(f"{what} is a time such as 250us, 1.5ms or 0.2s, not {word!r}")
-    return seconds
+    try:
+        return parse_duration(word)
+    except ValueError:
+        raise ValueError(f"{what} is a time such as 250us, 1.5ms or 0.2s, not {word!r}") from None
 
 
 def parse_bandwidth(word: str) -> dict[str, Rates]:
@@ -68,8 +65,8 @@ def parse_latency(word: str) -> Latency:
         except ValueError:
             wanted = "lognormal:MEDIAN:SIGMA such as lognormal:1ms:0.5"
             raise ValueError(f"{what} is {wanted}, not {word!r}") from None
-    low, dash, high = word.partition("-")
-    if dash and "e" not in low:
+    low, high = split_range(word)
+    if high is not None:
         a, b = parse_seconds(low, what), parse_seconds(high, what)
         if b < a:
             raise ValueError(f"{what} {word}: the range ends before it starts")
