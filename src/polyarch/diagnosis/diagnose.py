@@ -14,7 +14,6 @@ import dataclasses
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from itertools import repeat
 from typing import Any, TypeVar
 
 import msgspec
@@ -24,7 +23,6 @@ from polyarch.core.control import Experimenter
 from polyarch.core.errors import Failure
 from polyarch.core.job import Done
 from polyarch.core.records import Record
-from polyarch.core.retry import retry
 from polyarch.diagnosis.calibrate import warm_up
 from polyarch.diagnosis.consequences import Answers, Work
 from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
@@ -35,8 +33,9 @@ from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord
 from polyarch.experiment.studies.outage import WAYS, broken
 from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.aggregate import latency_of, never_done
+from polyarch.experiment.trial.judge import patiently
 from polyarch.experiment.trial.spec import Question
-from polyarch.experiment.trial.trial import FOUND, Trial, record_of
+from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.own_systems.sandbox.messages import Ended
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE, refusal
 from polyarch.runtimes.base import SessionError
@@ -330,13 +329,7 @@ class _Examination:
 
         async def ask(x: Experimenter) -> Any:
             with contextlib.suppress(Failure):
-                return await retry(
-                    x,
-                    lambda: self.trial.question.job.audit(x.client),
-                    Failure,
-                    until=x.now + FOUND,
-                    pauses=repeat(0.25),
-                )
+                return await patiently(x, lambda: self.trial.question.job.audit(x.client))
 
         audit = self.trial.perform(ask)
         return {} if audit is None or not self.names_all else self.work.judge(self.history, audit)

@@ -15,12 +15,12 @@ import msgspec
 
 from polyarch.core import Architecture, Done, Failure, Job, Node, Operation, Random, Record, rpc, settle
 from polyarch.core.control import Experimenter
-from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.core.tasks import Future, Task, running_task
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.nemesis import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule
+from polyarch.experiment.trial.judge import examine
 from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
 from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
 from polyarch.runtimes.hints import expect
@@ -31,7 +31,6 @@ from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
 _HEALING = 60.0  # seconds within which a healed system must be ready again
-_FOUND = 30.0  # seconds within which its parts must be reconnected
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
 )
@@ -205,7 +204,7 @@ class _Performance:
         """The conditions that faults wait for, with their time limits."""
 
     async def experiment(self, x: Experimenter) -> Any:
-        schedule, plan, control = self.schedule, self.plan, x.control
+        schedule, plan = self.schedule, self.plan
         self.x = x
         await self.architecture.ready(x)
         await self.job.prepare(x.client)
@@ -220,25 +219,26 @@ class _Performance:
         if self.violations:
             return None
         await settle(*faults)
-        await control.heal()
-        for process in self.processes:
-            await control.resume(process.name)
-            await control.restart(process.name)
-            await control.skew(process.name)
-        await settle(*scripts)
-        self.look()
-        if not await self._is_ready():
-            return self._violated("works again when all is healed", f"not ready {_HEALING:g} s later")
+
+        async def finish_scripts() -> None:
+            await settle(*scripts)
+            self.look()
+
+        names = [process.name for process in self.processes]
         try:
-            audit = await self._patiently(lambda: self.job.audit(x.client))
-            _, verdicts = await self._patiently(lambda: self.architecture.observe(x))
+            found = await examine(
+                x, self.architecture, self.job, paused=names, crashed=names, skewed=names,
+                ready_within=_HEALING, pass_or_fail=True, before_wait=finish_scripts,
+            )  # fmt: skip
         except Failure as failure:
             return self._violated("can be looked at when all is healed", str(failure))
+        if found.missing is not None:
+            return self._violated("works again when all is healed", f"not ready {_HEALING:g} s later")
         self.look()
-        for verdict in verdicts:
+        for verdict in found.verdicts:
             if verdict.holds is False:
                 self._violated(verdict.name, verdict.detail)
-        return audit
+        return found.audit
 
     def limit(self, seconds: float) -> None:
         """Called periodically by the kernel."""
@@ -359,20 +359,6 @@ class _Performance:
         if type(self.architecture).leader is Architecture.leader:
             return unsynced(self._envs)
         return unsynced(self.session.kernel.directory[leader].process.envs) if leader else []
-
-    async def _is_ready(self) -> bool:
-        x = self.x
-        ready = x.future()
-        task = x.spawn(self.architecture.ready(x))
-        task.watch(lambda done: ready.set(done.error is None))
-        try:
-            return bool(await ready.within(_HEALING))
-        except Failure:
-            return False
-
-    def _patiently(self, ask: Callable[[], Any]) -> Any:
-        """Call repeatedly: a healed system may need a moment until it answers."""
-        return retry(self.x, ask, Failure, until=self.x.now + _FOUND, pauses=itertools.repeat(0.25))
 
     def nodes(self) -> Mapping[str, Any]:
         """The running nodes by address."""

@@ -10,15 +10,12 @@ import contextlib
 import dataclasses
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from itertools import repeat
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
 from polyarch.core import Done, Failure, Random, System, Task, Verdict
 from polyarch.core.control import Caused, Experimenter
-from polyarch.core.retry import retry
-from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
 from polyarch.experiment.load.churn import Churning
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult, advance
@@ -28,8 +25,9 @@ from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate
+from polyarch.experiment.trial.judge import Findings, examine, heal, judge, wait_until_ready
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
-from polyarch.faults.spec import Fault, inject, lasts, together
+from polyarch.faults.spec import Fault, inject, lasts
 from polyarch.measure.histogram import Histogram
 from polyarch.measure.machine import Elsewhere
 from polyarch.runtimes import open_session
@@ -46,7 +44,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _PAGE = 2000  # operations of the history fetched at a time: far below the largest message
-FOUND = 30.0  # seconds within which the parts of a healed system must be reconnected
 _HEALED = 120.0  # seconds after which a system is checked even if it is not ready again
 _READY = {"sim": 3600.0, "local": 120.0}  # seconds after which a system that is not ready is given up
 STOPPING = 0.5  # processor time in seconds, after Ctrl-C, to end a simulation and check its results
@@ -133,7 +130,7 @@ class Trial:
         q = self.question
         name, limit = q.called, _READY.get(q.runtime, 120.0)
         try:
-            missing = await self._missing(x, limit)
+            missing = await wait_until_ready(x, q.architecture, limit)
             if missing:
                 raise SessionError(f"{name} is not ready for work: {missing}")
             await q.job.prepare(x.client)
@@ -141,25 +138,6 @@ class Trial:
             if failure.__cause__ is not None:  # a bug, not an answer of the system
                 raise
             raise SessionError(f"{name} cannot be prepared for the load: {failure}") from failure
-
-    async def _missing(self, x: Experimenter, limit: float) -> str | None:
-        """What the system lacks to be ready within ``limit`` seconds; None if it is ready."""
-        x.lacking = ""
-        ready = x.future()
-        task = x.spawn(self.question.architecture.ready(x))
-        task.watch(ready.set)
-        try:
-            await ready.within(limit)
-        except Failure:
-            task.cancel()
-            return f"{x.lacking} (after {limit:g} s)".strip()
-        try:
-            await task
-        except Failure as failure:
-            if failure.__cause__ is not None:  # a bug, not an answer of the system
-                raise
-            return failure.detail
-        return None
 
     def phase(self, name: str, seconds: float | None = None) -> None:
         """Report the next phase and its duration in virtual time."""
@@ -253,22 +231,19 @@ class Trial:
             task.cancel()
         if self.question.steering is not None:  # first, because it may be restarting a process
             await self.question.steering.repair(x)
-        await self._heal(x)
+        await heal(x.control, self._paused(), self._skewed())
         for churning in self.churn:
             await churning.quiet()
         if self.sides is not None:
             await self.sides.stop(x)
         return await x.at("loadclient", LoadClient).stop()
 
-    async def _heal(self, x: Experimenter) -> None:
-        """Resume paused processes, restore links, and correct clocks."""
-        if self.faults:
-            names = [p.name for p in self.system.processes()]
-            await together(x.control.resume, names, len(names))
-        await x.control.heal()
-        for name in (name for fault in self.faults if fault.kind == "skew" for name in fault.sources):
-            with contextlib.suppress(Failure):  # it is down: its clock is set when it starts
-                await x.control.skew(name)
+    def _paused(self) -> list[str]:
+        """The processes that may be paused."""
+        return [p.name for p in self.system.processes()] if self.faults else []
+
+    def _skewed(self) -> list[str]:
+        return [name for fault in self.faults if fault.kind == "skew" for name in fault.sources]
 
     async def _look_under_faults(self, x: Experimenter, end: float) -> None:
         """At the end of the load, before the remaining faults are healed: collect metrics."""
@@ -283,7 +258,7 @@ class Trial:
             for churning in self.churn:
                 await churning.all_back(x)
             if self.churn:
-                await self._missing(x, _HEALED)
+                await wait_until_ready(x, self.question.architecture, _HEALED)
 
         self.perform(experiment)
 
@@ -320,32 +295,26 @@ class Trial:
         if self.sides is not None:
             history = sorted([*history, *self.sides.history], key=lambda done: done.end)
 
-        async def look(x: Experimenter) -> tuple[Any, dict[str, Any], list[Verdict], tuple[str, ...]]:
-            await self._heal(x)
-            for churning in self.churn:
-                await churning.all_back(x)
-            if self.faults or self.stopped:
-                await together(x.control.restart, [p.name for p in self.system.processes()])
-            missing = await self._missing(x, _HEALED)
-            audit = await retry(
-                x, lambda: q.job.audit(x.client), Failure, until=x.now + FOUND, pauses=repeat(0.25)
-            )
-            metrics, own = await q.architecture.observe(x)
-            if missing:
-                own = [*own, Verdict("it is ready again when all is healed", False, missing)]
-            return audit, metrics, own, (await x.control.traffic()).bugs
+        async def look(x: Experimenter) -> Findings:
+            async def all_back() -> None:
+                for churning in self.churn:
+                    await churning.all_back(x)
+
+            crashed = [p.name for p in self.system.processes()] if self.faults or self.stopped else []
+            return await examine(
+                x, q.architecture, q.job, paused=self._paused(), crashed=crashed, skewed=self._skewed(),
+                ready_within=_HEALED, before_restart=all_back,
+            )  # fmt: skip
 
         try:
-            audit, metrics, own, bugs = self.perform(look)
+            found = self.perform(look)
         except Failure as failure:
             return [Verdict("the system can be looked at when all is healed", False, str(failure))], {}
-        verdicts = [*q.job.judge(history, audit), *own]
+        verdicts = judge(q.job, history, found)
         deaths = self.session.deaths
-        raised = f"; first: {bugs[0]}" if bugs else ""
-        verdicts.append(Verdict(NO_EXCEPTION, not bugs, f"{len(bugs)} raised{raised}"))
         if deaths:
             verdicts.append(Verdict("no process ended by itself", False, deaths[0]))
-        metrics = {**metrics, **self.under_faults, **q.job.figures(history, audit)}
+        metrics = {**found.metrics, **self.under_faults, **q.job.figures(history, found.audit)}
         if self.aimed:
             metrics["aimed_at"] = self.aimed
         if self.sides is not None:
@@ -354,7 +323,7 @@ class Trial:
 
     def whole_again(self, limit: float = 10.0) -> None:
         """Wait until the system is ready, but at most ``limit`` seconds."""
-        self.perform(lambda x: self._missing(x, limit))
+        self.perform(lambda x: wait_until_ready(x, self.question.architecture, limit))
 
     def measured(self) -> dict[str, Any]:
         """The job's ``measures`` so far; empty if the system is too broken to determine them."""

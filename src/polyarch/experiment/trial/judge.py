@@ -1,0 +1,115 @@
+"""The end of a run or a check: heal the faults, wait until the system is ready, audit it, and judge.
+
+It needs only an ``Experimenter``, the architecture and the job, so it works on every runtime.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections.abc import Awaitable, Callable, Sequence
+from itertools import repeat
+from typing import Any, TypeVar
+
+from polyarch.core import Architecture, Done, Failure, Job, Verdict
+from polyarch.core.control import Control, Experimenter
+from polyarch.core.retry import retry
+from polyarch.core.system import NO_EXCEPTION
+from polyarch.faults.spec import together
+
+T = TypeVar("T")
+
+_RECONNECTING = 30.0  # seconds within which the parts of a healed system must be reconnected
+
+
+@dataclasses.dataclass(frozen=True)
+class Findings:
+    """The state of a system after its faults were healed."""
+
+    missing: str | None
+    """Why the system did not become ready, or None if it did."""
+    audit: Any = None
+    metrics: dict[str, Any] = dataclasses.field(default_factory=dict)
+    verdicts: Sequence[Verdict] = ()
+    """The architecture's own verdicts."""
+    bugs: Sequence[str] = ()
+    """The unexpected exceptions that nodes have raised."""
+
+
+async def examine(
+    x: Experimenter,
+    architecture: Architecture,
+    job: Job,
+    *,
+    paused: Sequence[str],
+    crashed: Sequence[str],
+    skewed: Sequence[str],
+    ready_within: float,
+    pass_or_fail: bool = False,
+    before_restart: Callable[[], Awaitable[None]] | None = None,
+    before_wait: Callable[[], Awaitable[None]] | None = None,
+) -> Findings:
+    """Heal the system, wait until it is ready, and audit it.  Raises ``Failure`` if it does not answer.
+
+    ``paused``, ``crashed`` and ``skewed`` name the processes that may need each repair.  With
+    ``pass_or_fail``, a system that is not ready is not audited, and ``observe`` is retried before it counts
+    as failed.  Otherwise even a broken system is audited, because its figures are still reported."""
+    await heal(x.control, paused, skewed)
+    if before_restart is not None:
+        await before_restart()
+    await together(x.control.restart, crashed)
+    if before_wait is not None:
+        await before_wait()
+    missing = await wait_until_ready(x, architecture, ready_within, raise_bugs=not pass_or_fail)
+    if pass_or_fail and missing is not None:
+        return Findings(missing)
+    audit = await patiently(x, lambda: job.audit(x.client))
+    observing = patiently(x, lambda: architecture.observe(x)) if pass_or_fail else architecture.observe(x)
+    metrics, verdicts = await observing
+    return Findings(missing, audit, metrics, verdicts, (await x.control.traffic()).bugs)
+
+
+def judge(job: Job, history: Sequence[Done], found: Findings) -> list[Verdict]:
+    """Return the verdicts of the job and the architecture, and those that apply to every system."""
+    verdicts = [*job.judge(history, found.audit), *found.verdicts]
+    if found.missing:
+        verdicts.append(Verdict("it is ready again when all is healed", False, found.missing))
+    raised = f"; first: {found.bugs[0]}" if found.bugs else ""
+    return [*verdicts, Verdict(NO_EXCEPTION, not found.bugs, f"{len(found.bugs)} raised{raised}")]
+
+
+async def heal(control: Control, paused: Sequence[str], skewed: Sequence[str]) -> None:
+    """Resume paused processes, restore links, and correct clocks."""
+    if paused:
+        await together(control.resume, paused, len(paused))
+    await control.heal()
+    for name in skewed:
+        with contextlib.suppress(Failure):  # it is down: its clock is set when it starts
+            await control.skew(name)
+
+
+async def wait_until_ready(
+    x: Experimenter, architecture: Architecture, limit: float, *, raise_bugs: bool = True
+) -> str | None:
+    """Wait at most ``limit`` seconds.  Returns what the system still lacks, or None if it is ready."""
+    x.lacking = ""
+    ready = x.future()
+    task = x.spawn(architecture.ready(x))
+    task.watch(ready.set)
+    try:
+        await ready.within(limit)
+    except Failure:
+        task.cancel()
+        return f"{x.lacking} (after {limit:g} s)".strip()
+    try:
+        await task
+    except Failure as failure:
+        if raise_bugs and failure.__cause__ is not None:  # a bug, not an answer of the system
+            raise
+        return failure.detail
+    return None
+
+
+async def patiently(x: Experimenter, ask: Callable[[], Awaitable[T]]) -> T:
+    """Retry a request, because a healed system may need a moment before it answers."""
+    return await retry(x, ask, Failure, until=x.now + _RECONNECTING, pauses=repeat(0.25))
