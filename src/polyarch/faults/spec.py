@@ -405,12 +405,16 @@ async def _leader(x: Any, until: float) -> str | None:
     return leader  # type: ignore[no-any-return]
 
 
+def resolve_leader(names: Sequence[str], leader: str, processes: Sequence[str]) -> tuple[str, ...]:
+    """Replace ``leader`` with the leading process, and ``others`` with the rest of ``processes``."""
+    meant = {LEADER: [leader], OTHERS: [name for name in processes if name != leader]}
+    return tuple(dict.fromkeys(name for word in names for name in meant.get(word, [word])))
+
+
 def _aimed(fault: Fault, leader: str, system: System) -> Fault:
     """The fault, with ``leader`` and ``others`` replaced by processes."""
     ours = [p.name for p in system.processes() if p.role.component is None or fault.kind in _OF_PROCESSES]
-    meant = {LEADER: [leader], OTHERS: [name for name in ours if name != leader]}
-    sources = tuple(dict.fromkeys(name for s in fault.sources for name in meant.get(s, [s])))
-    targets = dict.fromkeys(name for t in fault.targets for name in meant.get(t, [t]))
+    sources, targets = (resolve_leader(side, leader, ours) for side in (fault.sources, fault.targets))
     return msgspec.structs.replace(
         fault, sources=sources, targets=tuple(name for name in targets if name not in sources)
     )

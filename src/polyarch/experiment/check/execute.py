@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -21,12 +21,12 @@ from polyarch.core.wire import BASE
 from polyarch.experiment.check.nemesis import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule
 from polyarch.experiment.trial.judge import examine
-from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
+from polyarch.faults.spec import LEADER, OTHERS, Fault, inject, resolve_leader
 from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.network import Network
-from polyarch.runtimes.sim.nodes import SimEnv, unsynced
+from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
@@ -190,6 +190,7 @@ class _Performance:
         self.architecture = architecture
         self.job = job
         self.session = session
+        self.control = session.control
         self.plan = plan
         self.seen: dict[Any, Any] = {}
         self.violations: list[Violation] = []
@@ -197,9 +198,6 @@ class _Performance:
         kind = type(architecture)
         self.has_invariants = kind.invariants is not Architecture.invariants
         self.processes = [session.kernel.processes[p.name] for p in session.system.processes()]
-        self._lives = -1
-        self._envs: list[SimEnv] = []
-        self._running: dict[str, Any] = {}
         self._awaited: list[tuple[_Condition, int, Future[Any]]] = []
         """The conditions that faults wait for, with their time limits."""
 
@@ -278,7 +276,7 @@ class _Performance:
         """The fault as it starts now, after waiting for its condition up to a time limit."""
         x = self.x
         when, _, lag = fault.text.rpartition("+")
-        former = self.architecture.leader(self.nodes()) if when.startswith(ONCE_ANOTHER_LEADS) else None
+        former = self.control.leading_node() if when.startswith(ONCE_ANOTHER_LEADS) else None
         await self._once(_Condition(when.startswith(ONCE_UNSYNCED), former), min(end, x.now + _WAIT))
         await x.sleep(float(lag))
         start = round(x.now - begin, 6)
@@ -287,7 +285,7 @@ class _Performance:
 
     async def _once(self, condition: _Condition, until: float) -> None:
         """Wait until a condition holds, up to a time limit."""
-        if not self._holds(condition, self.architecture.leader(self.nodes())):
+        if not self._holds(condition, self.control.leading_node()):
             self._awaited.append((condition, ns(until), found := self.x.future()))
             if len(self._awaited) == 1:
                 self._glance((self._glance,))
@@ -300,7 +298,7 @@ class _Performance:
         """Check the conditions that faults wait for.  This is an event of the kernel, and is scheduled only
         after another event."""
         kernel = self.session.kernel
-        now, leader = kernel.now, self.architecture.leader(self.nodes())
+        now, leader = kernel.now, self.control.leading_node()
         for condition, last, found in self._awaited.copy():
             if now >= last or self._holds(condition, leader):
                 self._awaited.remove((condition, last, found))
@@ -340,12 +338,11 @@ class _Performance:
         """The fault with the process that leads, or that has unsynced writes; if there is none, a random
         one."""
         names = [process.name for process in self.processes]
-        leader = self.architecture.leader(self.nodes())
+        leader = self.control.leading_node()
         chosen = self._home(leader) or names[(self.schedule.seed + len(fault.text)) % len(names)]
         exposed = self._unsynced(leader) or names
         loses = exposed[(self.schedule.seed + self.session.kernel.now) % len(exposed)]
-        meant = {UNSYNCED: [loses], LEADER: [chosen], OTHERS: [name for name in names if name != chosen]}
-        sources = tuple(dict.fromkeys(name for s in fault.sources for name in meant.get(s, [s])))
+        sources = resolve_leader([loses if s == UNSYNCED else s for s in fault.sources], chosen, names)
         targets = tuple(t for t in fault.targets if t not in sources)
         return msgspec.structs.replace(fault, sources=sources, targets=targets)
 
@@ -357,16 +354,8 @@ class _Performance:
         """The processes that would lose data in a crash; in an architecture with leaders, only the
         leader's."""
         if type(self.architecture).leader is Architecture.leader:
-            return unsynced(self._envs)
+            return unsynced([env for process in self.processes for env in process.envs])
         return unsynced(self.session.kernel.directory[leader].process.envs) if leader else []
-
-    def nodes(self) -> Mapping[str, Any]:
-        """The running nodes by address."""
-        if self._lives != self.session.kernel.lives:
-            self._lives = self.session.kernel.lives
-            self._envs = [env for process in self.processes for env in process.envs]
-            self._running = {e.address: e.node for e in self._envs if e.node is not None and e.inbox is None}
-        return self._running
 
     def look(self) -> None:
         """Check the invariants, and that no node has raised an unexpected exception."""
@@ -377,7 +366,7 @@ class _Performance:
                 self._violated(NO_EXCEPTION, describe_bug(where, error))
                 return
         if self.has_invariants:
-            for text in self.architecture.invariants(self.nodes(), self.seen):
+            for text in self.architecture.invariants(self.control.nodes(), self.seen):
                 kind, _, detail = text.partition(": ")
                 self._violated(kind, detail)
                 return

@@ -53,6 +53,8 @@ class SimControl(Control):
         self._numbers = 0
         self._cut: dict[str, list[str]] = {}
         """For each process on a machine without power, all processes of that machine."""
+        self._lives = -1
+        self._running: dict[str, Any] = {}
 
     def _known(self, process: str) -> str:
         if process not in self.kernel.processes or process == EXPERIMENTER:
@@ -125,10 +127,20 @@ class SimControl(Control):
     async def skew(self, process: str, *, offset: float = 0.0, drift: float = 1.0) -> None:
         self.kernel.processes[self._known(process)].change(offset=offset, drift=drift)
 
+    def nodes(self) -> Mapping[str, Any]:
+        """The running nodes by address."""
+        if self._lives != self.kernel.lives:
+            self._lives = self.kernel.lives
+            envs = [env for name in self._names for env in self.kernel.processes[name].envs]
+            self._running = {e.address: e.node for e in envs if e.node is not None and e.inbox is None}
+        return self._running
+
+    def leading_node(self) -> str | None:
+        """The address of the current leader, or None if there is no leader."""
+        return None if self._architecture is None else self._architecture.leader(self.nodes())
+
     async def leader(self) -> str | None:
-        envs = [env for name in self._names for env in self.kernel.processes[name].envs]
-        nodes = {env.address: env.node for env in envs if env.node is not None and env.inbox is None}
-        address = self._architecture.leader(nodes) if self._architecture is not None else None
+        address = self.leading_node()
         return None if address is None else self.kernel.directory[address].process.name
 
     async def traffic(self) -> Traffic:
