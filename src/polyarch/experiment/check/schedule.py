@@ -1,7 +1,7 @@
 """A schedule: a record that completely determines a simulated run, and how to draw one from a seed.
 
 The clients' operations, the faults and the links are all explicit in the record, so that parts can be removed
-(``shrink.py``) and the rest saved in a file.  ``performance.py`` runs it.
+(``shrink.py``) and the rest saved in a file.  ``execute.py`` runs it.
 """
 
 from __future__ import annotations

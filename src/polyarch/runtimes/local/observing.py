@@ -77,10 +77,10 @@ class Observer:
         self._led = led
         self._leader: Any = None
         self._numbers = 0
-        self._frames: dict[tuple[Connection, bool], int] = {}
+        self._frames: dict[tuple[Any, bool], int] = {}
         """Numbers of sent and received frames of each connection."""
-        self._names: dict[Connection, str] = {}
-        self._asked: dict[tuple[Connection, int], tuple[str, str, int, str, str]] = {}
+        self._names: dict[Any, str] = {}
+        self._asked: dict[tuple[Any, int], tuple[str, str, int, str, str]] = {}
         """Received requests: name of the message, its method, operation, sender and receiver."""
         self._why: dict[int, tuple[int, str]] = {}
         """By identity of a frame that waits to be sent: since when, and its cause."""
