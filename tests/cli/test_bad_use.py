@@ -245,5 +245,5 @@ def test_an_error_that_nobody_foresaw_is_one_line_and_can_be_looked_into(polyarc
 
 def test_no_parameter_of_the_catalogue_has_the_name_of_a_common_option():
     for kind in (*catalogue.architectures().values(), *catalogue.jobs().values()):
-        shared = {p.option for p in kind.parameters.values()} & set(RESERVED) - {"nodes"}  # scale varies it
+        shared = {p.option for p in kind.parameters.values()} & set(RESERVED)
         assert shared == ({"view"} if kind.name == "cyclon" else set()), kind.name

@@ -57,7 +57,8 @@ def test_it_is_asked_for_what_can_be_asked(
     def understood(*_: Any) -> None:
         raise SystemExit(0)
 
-    monkeypatch.setattr(api, "performed", understood)
+    for module in (api.running, api.comparing):
+        monkeypatch.setattr(module, "performed", understood)
     monkeypatch.chdir(ROOT)
     code, _, complaint = polyarch(
         *(one for word in shlex.split(command, comments=True) for one in each(word))

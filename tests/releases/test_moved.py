@@ -49,6 +49,8 @@ def add_row(monkeypatch):
 
     yield add
     for name in added:
+        if hasattr(sys.modules.get(name), "__file__"):
+            continue  # a real module, which other tests use
         sys.modules.pop(name, None)
         package, _, leaf = name.rpartition(".")
         vars(sys.modules[package]).pop(leaf, None)

@@ -20,7 +20,7 @@ from polyarch.experiment.check.search import CheckRecord, Replay
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.experiment.settings.options import reserve
+from polyarch.experiment.settings.options import RESERVED, reserve
 from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
@@ -36,6 +36,7 @@ __all__ = [
 
 for _verb in (run, compare, scale, place, transparency, calibrate, export, check):
     reserve(_verb)
+RESERVED.remove("nodes")  # scale's option gives the values of a parameter, which may have that name
 
 arun = awaitable(run)
 acompare = awaitable(compare)
