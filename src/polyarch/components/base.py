@@ -164,6 +164,10 @@ class Component(abc.ABC):
         """Its own measurements: metrics of the run."""
         return {}
 
+    async def usage(self) -> dict[str, float] | None:
+        """Its ``memory_mb`` and ``cpu_s``, if they cannot be read from its ``pids``."""
+        return None
+
     @property
     def pids(self) -> list[int]:
         """All its processes, the first one first; empty when it is not running."""

@@ -128,6 +128,10 @@ class Wire:
         self.connect = connect
         self.patience = patience
 
+    def of(self, accepted: socket.socket) -> Wire:
+        """The wire of a new connection: this one, unless its listener serves several."""
+        return self
+
 
 class Wires(Pairs[Side]):
     """All wires of a system.  It runs in an asyncio loop, as a single reader."""
@@ -285,7 +289,8 @@ class Wires(Pairs[Side]):
                 continue
             sock.setblocking(False)
             client = Side(sock, True, self.now)
-            client.wire, client.port = wire, wire.port
+            client.wire = wire.of(sock)
+            client.port = client.wire.port
             client.number = self.connections = self.connections + 1
             client.link = self.link(name, "")  # its server is chosen when the link works
             self.add(client, 0)

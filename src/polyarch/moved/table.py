@@ -147,4 +147,6 @@ blocks.ports.tables:key_of -> core.rows
 deploy.plan:OwnPlan -> gone: use polyarch.deploy.plan.Plan
 deploy.architectures:manifest -> deploy.kubernetes
 core.messages:iterate_messages -> gone: use schema_of(owner).methods.values()
+own_systems.sandbox.server:receive -> own_systems.sandbox.commands
+own_systems.sandbox.server:send -> own_systems.sandbox.commands
 """

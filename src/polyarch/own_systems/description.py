@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 from polyarch.core.records import Record
 
-__all__ = ["WEB_SERVERS", "Description", "Health", "Note", "Service", "Volume", "front_of"]
+__all__ = ["WEB_SERVERS", "Description", "Health", "Note", "Project", "Service", "Volume", "front_of"]
 
 
 class Health(Record, frozen=True, kw_only=True):
@@ -72,6 +72,16 @@ class Service(Record, frozen=True, kw_only=True):
     """Timeout of requests to it, in seconds; 0: none."""
     start_seconds: float = 60.0
     """Maximum number of seconds until it listens."""
+    places: dict[str, str] = {}
+    """``compose.yaml:12`` for each of its fields, and under ``""`` for the service itself."""
+    declared_as: str = ""
+    """On an engine: its name in the Compose file."""
+    container: dict[str, Any] = {}
+    """On an engine: its definition in Compose's model.  ``command`` and ``folder`` then only describe it."""
+
+    def place(self, field: str = "") -> str:
+        """The file and line of a field, or else of the service."""
+        return self.places.get(field) or self.places.get("", self.name)
 
     def here(self, path: str) -> Path:
         """The path on this machine of the file that the service sees at ``path``."""
@@ -88,6 +98,15 @@ class Note(Record, frozen=True):
     """Line number from 1; 0 if there is none."""
     text: str
     """What the file requests, and what happens instead."""
+
+
+class Project(Record, frozen=True, kw_only=True):
+    """What a system needs, besides its services, to run on a container engine."""
+
+    resources: dict[str, Any]
+    """Compose's model of its networks, volumes, secrets and configs."""
+    allow: tuple[str, ...] = ()
+    """What the user consents to, such as ``privileged``."""
 
 
 class Description(Record, frozen=True, kw_only=True):
@@ -110,6 +129,10 @@ class Description(Record, frozen=True, kw_only=True):
     """A request whose answer lists all completed work."""
     outside: tuple[str, ...] = ()
     """``host:port`` of external services, which can then be disturbed too."""
+    project: Project | None = None
+    """None if its services are programs of this machine."""
+    logs: str = ""
+    """The folder in which its services' logs are kept after a run."""
 
 
 WEB_SERVERS = ("nginx", "Caddy", "Traefik")

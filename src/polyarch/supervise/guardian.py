@@ -9,7 +9,7 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -90,6 +90,8 @@ class Janitor:
         self._waiting: dict[int, asyncio.Future[dict[str, Any]]] = {}
         self._asked = 0
         self._folders: list[Path] = []
+        self.before_stop: list[Callable[[], Awaitable[None]]] = []
+        """Clean-ups of things that are not processes of this machine, such as containers."""
 
     @classmethod
     async def start(cls) -> Janitor:
@@ -175,6 +177,8 @@ class Janitor:
     async def stop(self, grace: float = 1.0) -> None:
         """End all processes: request it, wait up to ``grace`` seconds, then kill; remove the folder.  Safe to
         repeat."""
+        while self.before_stop:
+            await self.before_stop.pop()()
         if not self._listening.done():
             with contextlib.suppress(ConnectionError):
                 self._send({"id": 0, "do": "shutdown", "grace": grace})

@@ -70,7 +70,8 @@ _REQUEST, _ACKNOWLEDGE, _CREATE, _EXCLUSIVE = 1, 4, 0x400, 0x200
 _UP = 1
 
 
-def _attribute(kind: int, value: bytes) -> bytes:
+def attribute(kind: int, value: bytes) -> bytes:
+    """An attribute of a netlink message."""
     padding = -len(value) % 4
     return struct.pack("=HH", 4 + len(value), kind) + value + bytes(padding)
 
@@ -78,8 +79,9 @@ def _attribute(kind: int, value: bytes) -> bytes:
 class Netlink:
     """Creates devices, addresses and routes in the network namespace in which it was created."""
 
-    def __init__(self) -> None:
-        self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)
+    def __init__(self, given: socket.socket | None = None) -> None:
+        """``given``: a netlink socket of another namespace, in which only ``lo`` can be named."""
+        self._socket = given or socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)
 
     def close(self) -> None:
         self._socket.close()
@@ -98,22 +100,22 @@ class Netlink:
         down = struct.pack(
             "=BxHiII", socket.AF_UNSPEC, 0, 0, 0, 0
         )  # it cannot be activated before this end exists
-        there = down + _attribute(3, peer.encode() + b"\0") + _attribute(28, struct.pack("=I", network))
-        details = _attribute(1, b"veth\0") + _attribute(2, _attribute(1, there))
-        self._ask(_NEW_LINK, link + _attribute(3, name.encode() + b"\0") + _attribute(18, details))
+        there = down + attribute(3, peer.encode() + b"\0") + attribute(28, struct.pack("=I", network))
+        details = attribute(1, b"veth\0") + attribute(2, attribute(1, there))
+        self._ask(_NEW_LINK, link + attribute(3, name.encode() + b"\0") + attribute(18, details))
 
     def address(self, device: str, address: str) -> None:
         """Assign an address to a device, without a subnet."""
         packed = socket.inet_aton(address)
         head = struct.pack("=BBBBI", socket.AF_INET, 32, 0, 0, socket.if_nametoindex(device))
-        self._ask(_NEW_ADDRESS, head + _attribute(2, packed) + _attribute(1, packed))
+        self._ask(_NEW_ADDRESS, head + attribute(2, packed) + attribute(1, packed))
 
     def route(self, network: str, bits: int, device: str, *, local: bool = False) -> None:
         """Add a route to a network through a device; ``local``: all its addresses belong to this machine."""
         table, scope, kind = (255, 254, 2) if local else (254, 253, 1)
         head = struct.pack("=BBBBBBBBI", socket.AF_INET, bits, 0, 0, table, 4, scope, kind, 0)
         index = struct.pack("=I", socket.if_nametoindex(device))
-        self._ask(_NEW_ROUTE, head + _attribute(1, socket.inet_aton(network)) + _attribute(4, index))
+        self._ask(_NEW_ROUTE, head + attribute(1, socket.inet_aton(network)) + attribute(4, index))
 
 
 def switch_on(device: str) -> None:

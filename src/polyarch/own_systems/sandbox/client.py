@@ -8,7 +8,6 @@ import contextlib
 import os
 import signal
 import sys
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -16,17 +15,18 @@ import msgspec
 import psutil
 
 from polyarch.components.base import ComponentError
-from polyarch.components.ledger import Exchange, told
+from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
+from polyarch.own_systems.sandbox.commands import Commander, receive
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
-from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC, receive, send
+from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import parents
 
 __all__ = ["Ended", "Exchange", "Lab", "Rule", "Started", "Usage"]
 
 
-class Lab:
+class Lab(Commander):
     """A laboratory in a separate process, which ends with the janitor's run."""
 
     mode: str
@@ -37,14 +37,6 @@ class Lab:
     folder: Path
     """The folder with the logs of all processes: ``users-0.log``."""
     _process: Process
-    _writer: asyncio.StreamWriter
-    _listening: asyncio.Task[None]
-
-    def __init__(self) -> None:
-        self._waiting: dict[int, asyncio.Future[Any]] = {}
-        self._asked = 0
-        self._speaks: dict[int, str] = {}
-        """By connection: its protocol, if that is not plain HTTP."""
 
     @classmethod
     async def open(cls, janitor: Janitor, folder: Path, description: Description, *mode: str) -> Lab:
@@ -98,29 +90,11 @@ class Lab:
         SIGSTOP and SIGCONT pause and resume it."""
         await self.ask("kill", process=process, signum=int(signum))
 
-    async def disturb(self, rules: Sequence[Rule]) -> None:
-        """Replace all rules in force."""
-        await self.ask("disturb", rules=rules)
-
     async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
         """The path of a Unix socket that is forwarded to a port of a service (None: the first published one);
         or, with ``tcp``, a port of this machine's loopback address (0: any free one)."""
         answer: str | int = await self.ask("door", service=service, port=port, tcp=tcp)
         return answer
-
-    async def exchanges(self) -> list[Exchange]:
-        """The exchanges on the wires since the last call."""
-        found = []
-        for exchange in map(told, await self.ask("exchanges")):
-            if exchange.protocol or exchange.status == 101:
-                self._speaks[exchange.connection] = exchange.protocol or "WebSocket"
-            elif speaks := self._speaks.get(
-                exchange.connection
-            ):  # only the beginning of the connection shows this
-                shared = "" if speaks == "WebSocket" else speaks
-                exchange = msgspec.structs.replace(exchange, what=f"{speaks} message", protocol=shared)
-            found.append(exchange)
-        return found
 
     async def figures(self) -> dict[str, Any]:
         """The metrics of services that run as functions."""
@@ -140,10 +114,6 @@ class Lab:
             for name, pid in first.items()
             if pid in inside
         }
-
-    async def spent(self) -> float:
-        """Core seconds used for forwarding so far."""
-        return float(await self.ask("spent"))
 
     def first(self, process: str) -> psutil.Process | None:
         """The root of the process tree of a process (``users-0``); None if it does not run."""
@@ -165,29 +135,8 @@ class Lab:
         await self._process.wait()
         await self._listening
 
-    async def ask(self, do: str, **arguments: Any) -> Any:
-        """Execute a command: one of the ``do_`` methods of ``Laboratory``."""
-        if self._listening.done():
-            raise ComponentError(f"the laboratory has ended: {_last_line(self.folder / 'laboratory.log')}")
-        self._asked += 1
-        answer = self._waiting[self._asked] = asyncio.get_running_loop().create_future()
-        send(self._writer, msgspec.json.encode({"id": self._asked, "do": do, **arguments}))
-        return await answer
-
-    async def _listen(self, reader: asyncio.StreamReader) -> None:
-        with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
-            while True:
-                answer = msgspec.msgpack.decode(await receive(reader))
-                waiting = self._waiting.pop(answer["id"])
-                if waiting.done():  # the caller may have been cancelled
-                    continue
-                if "error" in answer:
-                    waiting.set_exception(ComponentError(answer["error"]))
-                else:
-                    waiting.set_result(answer["result"])
-        for waiting in self._waiting.values():
-            if not waiting.done():
-                waiting.set_exception(ComponentError("the laboratory has ended"))
+    def _why_ended(self) -> str:
+        return f"the laboratory has ended: {_last_line(self.folder / 'laboratory.log')}"
 
 
 def _below(pid: int, children: dict[int, list[int]]) -> list[int]:

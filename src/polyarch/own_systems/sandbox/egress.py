@@ -12,7 +12,7 @@ from pathlib import Path
 
 from polyarch.supervise.strangers import is_stranger
 
-__all__ = ["Outside"]
+__all__ = ["Outside", "joined"]
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -35,13 +35,13 @@ class Outside:
         servers = []
         for address, listener in self.exits:
             host, _, port = address.rpartition(":")
-            leave = self._joined(lambda host=host, port=port: asyncio.open_connection(host, int(port)))  # type: ignore[misc]
+            leave = joined(lambda host=host, port=port: asyncio.open_connection(host, int(port)))  # type: ignore[misc]
             servers.append(await asyncio.start_unix_server(leave, sock=listener))
         reader, writer = await asyncio.open_connection(sock=orders)
         while line := await reader.readline():
             order = json.loads(line)
             path = order["path"]
-            enter = self._joined(lambda path=path: asyncio.open_unix_connection(path))  # type: ignore[misc]
+            enter = joined(lambda path=path: asyncio.open_unix_connection(path))  # type: ignore[misc]
             try:
                 server = await asyncio.start_server(enter, "127.0.0.1", order["port"])
                 servers.append(server)
@@ -50,22 +50,25 @@ class Outside:
                 answer = {"error": error.strerror or str(error)}
             writer.write(json.dumps(answer).encode() + b"\n")
 
-    def _joined(self, reach: Callable[[], Awaitable[Streams]]) -> Callable[..., Awaitable[None]]:
-        async def come(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            own, peer = writer.get_extra_info("sockname"), writer.get_extra_info("peername")
-            if isinstance(peer, tuple) and is_stranger(own[:2], peer[:2]):
-                writer.close()
-                return
-            try:
-                there = await reach()
-            except OSError:
-                writer.transport.abort()
-                return
-            await asyncio.gather(_copy(reader, there[1]), _copy(there[0], writer))
-            for end in (writer, there[1]):
-                end.close()
 
-        return come
+def joined(reach: Callable[[], Awaitable[Streams]]) -> Callable[..., Awaitable[None]]:
+    """A server's callback that joins each of this user's connections to a new one from ``reach``."""
+
+    async def come(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        own, peer = writer.get_extra_info("sockname"), writer.get_extra_info("peername")
+        if isinstance(peer, tuple) and is_stranger(own[:2], peer[:2]):
+            writer.close()
+            return
+        try:
+            there = await reach()
+        except OSError:
+            writer.transport.abort()
+            return
+        await asyncio.gather(_copy(reader, there[1]), _copy(there[0], writer))
+        for end in (writer, there[1]):
+            end.close()
+
+    return come
 
 
 async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:

@@ -21,6 +21,10 @@ class Started(Record, frozen=True, kw_only=True):
     """The ports on which it listens; none: a worker, or a completed task."""
     datagrams: tuple[int, ...] = ()
     """Ports on which it receives UDP, which is not forwarded."""
+    completed: bool = False
+    """Whether it is a task that has ended successfully."""
+    wired: bool = True
+    """Whether it has links of its own, which can be observed and disturbed."""
 
 
 class State(Record, frozen=True, kw_only=True):

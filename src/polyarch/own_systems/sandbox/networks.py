@@ -39,15 +39,17 @@ class Socket(NamedTuple):
 
 
 class Sockets:
-    """The TCP sockets of the network in which this object was created."""
+    """The TCP sockets of the network in which this object, or the ``netlink`` socket, was created."""
 
-    def __init__(self) -> None:
+    def __init__(self, netlink: socket.socket | None = None) -> None:
         self._tables = [
             (family, open(f"/proc/thread-self/net/{name}"))  # noqa: SIM115
             for name, family in (("tcp", socket.AF_INET), ("tcp6", socket.AF_INET6))
             if os.path.exists(f"/proc/thread-self/net/{name}")
         ]
-        self._netlink: socket.socket | None = None
+        self._netlink = netlink
+        if netlink is not None:
+            return
         try:
             self._netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _DIAGNOSIS)
             self._asked(_LISTENS)
@@ -57,6 +59,10 @@ class Sockets:
     def connected(self) -> list[Socket]:
         """The connected sockets."""
         return self._all(_CONNECTED)
+
+    def listeners(self) -> list[Socket]:
+        """The listening sockets."""
+        return self._all(_LISTENS)
 
     def listening(self, own: Container[int] | None = None) -> Ports:
         """The ports with a listener; ``own``: only of the sockets with these inodes."""

@@ -17,6 +17,7 @@ import msgspec
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
+from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.sandbox.messages import Ended, State
 from polyarch.own_systems.sandbox.networks import Ports
 from polyarch.supervise.enter import ENTER
@@ -37,9 +38,6 @@ MORE_PORTS = 0.5
 QUIET, ALONE = 2.0, 12.0
 """Seconds of inactivity after which a process without a port is considered a waiting worker: with a
 connection to another service, and without."""
-_COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|FATAL|panic|fatal|error)\b( \[\w+\])?:")
-_FRAME = re.compile(r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw ")
-"""Lines of a traceback that contain a location and not the error."""
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -68,13 +66,13 @@ class Instance:
     others: Mapping[str, str] = {}
     """Addresses of the other services, by name."""
 
-    def __init__(self, service: Service, index: int, folder: Path) -> None:
+    def __init__(self, service: Service, index: int, folder: Path, logs: Path | None = None) -> None:
         self.service = service
         self.name = f"{service.name}-{index}"
         self.lab = folder
         self.folder = folder / "places" / self.name
         self.folder.mkdir(parents=True)
-        self.log = folder / f"{self.name}.log"
+        self.log = (logs or folder) / f"{self.name}.log"
         self.logged = 0
         """The size of the log in bytes when it was last checked."""
         self.process: Process | None = None
@@ -288,14 +286,8 @@ class Instance:
         with contextlib.suppress(OSError):
             with self.log.open("rb") as log:
                 log.seek(max(0, self.log.stat().st_size - 65536))
-                lines = [line.strip() for line in log.read().decode(errors="replace").splitlines()]
-            lines = [line for line in lines if line]
-            if lines:
-                recent = [line for line in lines[-60:] if not _FRAME.match(line)]
-                telling = [line for line in recent if _COMPLAINT.search(line)] or [
-                    line for line in recent if "error" in line.lower()
-                ]
-                said = (telling or recent or lines)[-1]
+                said = cause_in(log.read().decode(errors="replace"))
+            if said:
                 for (
                     name,
                     address,

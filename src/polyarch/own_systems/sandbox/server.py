@@ -19,6 +19,7 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description
+from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import SERVER, answer
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes
 from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
@@ -29,7 +30,7 @@ from polyarch.supervise import kernel
 from polyarch.supervise.binds import hear_binds
 from polyarch.supervise.guardian import Janitor
 
-__all__ = ["DESCRIPTION", "DOOR", "PUBLIC", "receive", "send"]
+__all__ = ["DESCRIPTION", "DOOR", "PUBLIC"]
 
 DESCRIPTION, DOOR, PUBLIC = "description.json", "lab", "public"
 """In the laboratory's folder: the description, the socket for commands, and a link to a folder that is
@@ -39,16 +40,6 @@ NAMES, INSTANCES = "10.201", "10.202"
 LOOK_SECONDS = 0.25
 USER = 1000
 """The uid for services that refuse to run as root."""
-
-
-async def receive(reader: asyncio.StreamReader) -> bytes:
-    """The next frame; IncompleteReadError at the end of the stream."""
-    return await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
-
-
-def send(writer: asyncio.StreamWriter, frame: bytes) -> None:
-    """Write a frame."""
-    writer.write(len(frame).to_bytes(4) + frame)
 
 
 def _address(network: str, number: int) -> str:
@@ -69,7 +60,10 @@ class Laboratory:
         self.instances = {
             instance.name: instance
             for service in description.services
-            for instance in (Instance(service, index, folder) for index in range(service.replicas))
+            for instance in (
+                Instance(service, index, folder, Path(description.logs or folder))
+                for index in range(service.replicas)
+            )
         }
         external = dict.fromkeys(address.rpartition(":")[0] for address in description.outside)
         self.addresses = {
@@ -498,16 +492,7 @@ class Laboratory:
             send(writer, msgspec.json.encode({"mode": self.mode, "limits": self.limits}))
             with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
                 while True:
-                    self.keep(self.obey(msgspec.json.decode(await receive(reader)), writer))
-
-    async def obey(self, command: dict[str, Any], writer: asyncio.StreamWriter) -> None:
-        """Execute a command and answer it."""
-        number, do = command.pop("id"), command.pop("do")
-        try:
-            answer = {"id": number, "result": await getattr(self, f"do_{do}")(**command)}
-        except ComponentError as error:
-            answer = {"id": number, "error": str(error)}
-        send(writer, msgspec.msgpack.encode(answer))
+                    self.keep(obey(self, msgspec.msgpack.decode(await receive(reader)), writer))
 
     do_start, do_door = start, door
 

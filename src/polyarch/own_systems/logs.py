@@ -1,0 +1,55 @@
+"""Where the services' logs are kept after a run, and which line of a log explains a failure."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import tempfile
+import time
+from pathlib import Path
+
+from polyarch.core.listing import items_of
+
+__all__ = ["cause_in", "log_folder", "with_logs"]
+
+_KEPT = 20
+"""Number of runs whose logs stay in the cache."""
+_DAY = 86_400.0
+_COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|FATAL|panic|fatal|error)\b( \[\w+\])?:")
+_FRAME = re.compile(r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw ")
+"""Lines of a traceback that contain a location and not the error."""
+
+
+def log_folder(project: str, chosen: str = "") -> Path:
+    """Create the folder for a run's logs: the chosen one, or a new one in the user's cache."""
+    if chosen:
+        Path(chosen).mkdir(parents=True, exist_ok=True)
+        return Path(chosen).absolute()
+    prefix = f"{re.sub(r'[^A-Za-z0-9_-]', '', project)[:40] or 'system'}-"
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "polyarch", "logs")
+    try:
+        cache.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for changed, old in sorted((one.stat().st_mtime, one) for one in cache.iterdir())[:-_KEPT]:
+            if changed < time.time() - _DAY:  # a newer one may belong to a run that has not ended
+                shutil.rmtree(old, ignore_errors=True)
+        return Path(tempfile.mkdtemp(prefix=prefix, dir=cache))
+    except OSError:  # a user without a writable home folder
+        return Path(tempfile.mkdtemp(prefix=f"logs-{prefix}"))
+
+
+def with_logs(message: str, folder: Path | str) -> str:
+    """A message about a failed start, which also says where the logs are."""
+    if len(items_of(message)) == 1:
+        return f"{message}; the logs are in {folder}"
+    return message.replace(":\n", f" (the logs are in {folder}):\n", 1)
+
+
+def cause_in(log: str) -> str:
+    """The line of a log that most likely explains why its program ended; empty if the log is."""
+    lines = [line for line in map(str.strip, log.splitlines()) if line]
+    recent = [line for line in lines[-60:] if not _FRAME.match(line)]
+    telling = [line for line in recent if _COMPLAINT.search(line)] or [
+        line for line in recent if "error" in line.lower()
+    ]
+    return (telling or recent or lines or [""])[-1]

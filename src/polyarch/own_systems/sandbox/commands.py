@@ -1,0 +1,105 @@
+"""Commands to the process that runs a sandbox's wires: frames on a stream, each answered by its number."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from polyarch.components.base import ComponentError
+from polyarch.components.ledger import Exchange, told
+from polyarch.own_systems.sandbox.messages import Rule
+
+__all__ = ["Commander", "obey", "receive", "send"]
+
+
+async def receive(reader: asyncio.StreamReader) -> bytes:
+    """The next frame; IncompleteReadError at the end of the stream."""
+    return await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
+
+
+def send(writer: Any, frame: bytes) -> None:
+    """Write a frame."""
+    writer.write(len(frame).to_bytes(4) + frame)
+
+
+async def obey(server: object, command: dict[str, Any], writer: asyncio.StreamWriter) -> None:
+    """Execute a command with the ``do_`` method of its name, and answer it."""
+    number, do = command.pop("id"), command.pop("do")
+    try:
+        answer = {"id": number, "result": await getattr(server, f"do_{do}")(**command)}
+    except (ComponentError, OSError) as error:
+        answer = {"id": number, "error": str(error)}
+    send(writer, msgspec.msgpack.encode(answer))
+
+
+class Commander:
+    """The side that sends commands."""
+
+    _writer: Any
+    _listening: asyncio.Task[None]
+
+    def __init__(self) -> None:
+        self._waiting: dict[int, asyncio.Future[Any]] = {}
+        self._asked = 0
+        self._speaks: dict[int, str] = {}
+        """By connection: its protocol, if that is not plain HTTP."""
+
+    def _why_ended(self) -> str:
+        """The error after the other side has ended."""
+        raise NotImplementedError
+
+    def _heard(self, message: list[Any]) -> None:
+        """Handle a frame that answers no command."""
+
+    async def disturb(self, rules: Sequence[Rule]) -> None:
+        """Replace all rules in force."""
+        await self.ask("disturb", rules=msgspec.to_builtins(rules))
+
+    async def exchanges(self) -> list[Exchange]:
+        """The exchanges on the wires since the last call."""
+        found = []
+        for exchange in map(told, await self.ask("exchanges")):
+            if exchange.protocol or exchange.status == 101:
+                self._speaks[exchange.connection] = exchange.protocol or "WebSocket"
+            elif speaks := self._speaks.get(
+                exchange.connection
+            ):  # only the beginning of the connection shows this
+                shared = "" if speaks == "WebSocket" else speaks
+                exchange = msgspec.structs.replace(exchange, what=f"{speaks} message", protocol=shared)
+            found.append(exchange)
+        return found
+
+    async def spent(self) -> float:
+        """Core seconds used for forwarding so far."""
+        return float(await self.ask("spent"))
+
+    async def ask(self, do: str, **arguments: Any) -> Any:
+        """Execute a command: one of the other side's ``do_`` methods."""
+        if self._listening.done():
+            raise ComponentError(self._why_ended())
+        self._asked += 1
+        answer = self._waiting[self._asked] = asyncio.get_running_loop().create_future()
+        send(self._writer, msgspec.msgpack.encode({"id": self._asked, "do": do, **arguments}))
+        return await answer
+
+    async def _listen(self, reader: asyncio.StreamReader) -> None:
+        with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
+            while True:
+                answer = msgspec.msgpack.decode(await receive(reader))
+                if isinstance(answer, list):
+                    self._heard(answer)
+                    continue
+                waiting = self._waiting.pop(answer["id"])
+                if waiting.done():  # the caller may have been cancelled
+                    continue
+                if "error" in answer:
+                    waiting.set_exception(ComponentError(answer["error"]))
+                else:
+                    waiting.set_result(answer["result"])
+        for waiting in self._waiting.values():
+            if not waiting.done():
+                waiting.set_exception(ComponentError(self._why_ended()))

@@ -1,0 +1,41 @@
+"""``polyarch.yaml``: what a user tells Polyarch about a system, beside its Compose file."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from polyarch.own_systems.readers.located_yaml import Map, Place, load
+from polyarch.own_systems.readers.variables import interpolate, read_variables
+
+__all__ = ["FILE", "KEYS", "read_settings", "texts"]
+
+FILE = "polyarch.yaml"
+KEYS = {
+    "front",
+    "ask",
+    "audit",
+    "outside",
+    "allow",
+    "visits",
+    "setup",
+    "adapter",
+    "members",
+    "machines",
+    "promises",
+}
+"""Its fields, besides those of a Compose file."""
+
+
+def read_settings(main: Path, environment: Mapping[str, str]) -> Map:
+    """The settings beside a system's file, with their variables replaced; empty if there are none."""
+    file, dotenv = main.with_name(FILE), main.with_name(".env")
+    if not file.is_file():
+        return Map(Place(str(file), 1))
+    variables = {**(read_variables(dotenv, environment) if dotenv.is_file() else {}), **environment}
+    return load(file, lambda text: interpolate(text, variables, lambda _: None))
+
+
+def texts(value: object) -> tuple[str, ...]:
+    """A field that holds one text or a list of them."""
+    return tuple(map(str, value if isinstance(value, list) else [value] if value else []))
