@@ -20,6 +20,11 @@ settings.register_profile("explore", max_examples=1000, **_BUSY)
 settings.load_profile("explore" if os.environ.get("POLYARCH_EXPLORE") else "same")
 
 
+# Only make docker-test uses an engine, and only its own.
+if not os.environ.get("POLYARCH_TEST_ENGINE"):
+    os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
+
+
 class RayNodes:
     """Two Ray nodes on this machine, which stand for two machines."""
 

@@ -128,7 +128,7 @@ MAY_IMPORT = {
     # L4
     "report": ["core", "faults", "measure", "experiment", "diagnosis", "deploy", "report"],
     # L5
-    "api": ["core", "own_systems", "experiment", "diagnosis", "deploy", "report", "api"],
+    "api": ["core", "runtimes.hints", "own_systems", "experiment", "diagnosis", "deploy", "report", "api"],
     # L6: evidence runs its comparisons through the API, as a user would
     "evidence": ["core", "runtimes.base", "experiment", "laws", "machines", "report", "api", "evidence"],
     # L7

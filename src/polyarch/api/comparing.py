@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Literal, overload
 
 from polyarch.api.background import Progress, performed, reporting
+from polyarch.api.own_system import choosing_the_sandbox
 from polyarch.api.watching import recorded
 from polyarch.api.wording import held_against, in_words, judged, scaled
 from polyarch.core.job import Job
@@ -44,7 +45,7 @@ def compare(
     job: str | Path | type[Job] | Job,
     architectures: str | Path | type[Architecture] | Architecture | Sequence[Any] = ...,
     *,
-    on: Literal["sim", "local", "cluster"] | None = ...,
+    on: Literal["sim", "local", "docker", "cluster"] | None = ...,
     seed: int = ...,
     duration: float | None = ...,
     rate: float | None = ...,
@@ -79,7 +80,7 @@ def compare(
     job: str | Path | type[Job] | Job,
     architectures: str | Path | type[Architecture] | Architecture | Sequence[Any] = ...,
     *,
-    on: Literal["sim", "local", "cluster"] | None = ...,
+    on: Literal["sim", "local", "docker", "cluster"] | None = ...,
     seed: int = ...,
     duration: float | None = ...,
     rate: float | None = ...,
@@ -109,11 +110,12 @@ def compare(
 ) -> Comparison: ...
 
 
+@choosing_the_sandbox
 def compare(
     job: str | Path | type[Job] | Job,
     architectures: str | Path | type[Architecture] | Architecture | Sequence[Any] = (),
     *,
-    on: Literal["sim", "local", "cluster"] | None = None,
+    on: Literal["sim", "local", "docker", "cluster"] | None = None,
     seed: int = 0,
     duration: float | None = None,
     rate: float | None = None,
@@ -168,7 +170,7 @@ def compare(
             elif profile is not None:
                 raise BadUse("--profile does not cover other setups: give for example --vary replicas=1,2,4")
             elif not architectures:
-                architectures, gaps = setups_of(str(job))
+                architectures, gaps = setups_of(str(job), on == "docker")
             job = Requests
         wanted = resolve.job(job)
         asked = ComparisonRequest(
@@ -216,13 +218,14 @@ def compare(
         return performed(work, conditions.on or wanted.kind.runtime, progress)
 
 
+@choosing_the_sandbox
 def scale(
     architecture: str | Path | type[Architecture] | Architecture,
     job: str | Path | type[Job] | Job | None = None,
     *,
     nodes: str | Sequence[int] | None = None,
     of: str | None = None,
-    on: Literal["sim", "local", "cluster"] = "sim",
+    on: Literal["sim", "local", "docker", "cluster"] | None = "sim",
     seed: int = 0,
     rounds: int = 3,
     duration: float | None = None,
@@ -252,10 +255,11 @@ def scale(
     """
     if isinstance(architecture, str | Path) and is_system(str(architecture)):
         of = "replicas"
-        if on != "cluster":
+        if on not in ("cluster", "docker"):
             on = "local" if profile is None else "sim"
         if isinstance(nodes, str) and "=" in nodes:
             parameters["replicated"], _, nodes = nodes.partition("=")
+    on = on or "sim"
     with one_line():
         conditions = Conditions.among(locals())
         integer("rounds", rounds, most=1000)
@@ -265,7 +269,7 @@ def scale(
         computing = parse_workers(workers)
 
     effort = Effort(rounds=rounds, clients=clients, seconds=duration or 1.0)
-    if (runtime := on or "sim") != "sim":
+    if on != "sim":
         effort = dataclasses.replace(effort, most_clients=512)
 
     def work(tell: Progress | None) -> Scale:
@@ -279,7 +283,7 @@ def scale(
         )
 
     with spread_over(computing):
-        return performed(work, runtime, progress)
+        return performed(work, on, progress)
 
 
 def place(

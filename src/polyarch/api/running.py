@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.api.background import Progress, performed, reporting
+from polyarch.api.own_system import choosing_the_sandbox
 from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.core.job import Job
@@ -27,11 +28,12 @@ from polyarch.experiment.trial.trial import run as _run
 from polyarch.own_systems.system import OwnSystem
 
 
+@choosing_the_sandbox
 def run(
     architecture: str | Path | type[Architecture] | Architecture,
     job: str | Path | type[Job] | Job | None = None,
     *,
-    on: Literal["sim", "local", "cluster"] | None = None,
+    on: Literal["sim", "local", "docker", "cluster"] | None = None,
     seed: int = 0,
     duration: float | None = None,
     rate: float | None = None,

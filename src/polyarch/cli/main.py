@@ -35,6 +35,7 @@ from polyarch.cli.lesson import lesson_, new_, solved
 from polyarch.cli.running import calibrate_, export_, run_
 from polyarch.cli.topics import question_of
 from polyarch.cli.view import view_
+from polyarch.core.listing import compact
 from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
@@ -177,7 +178,7 @@ def _named(tokens: list[str]) -> list[Any]:
 
 def _explained(error: Exception, tokens: list[str]) -> tuple[str, int]:
     """One line for the user, and the exit code."""
-    line = " ".join((error.line if isinstance(error, BadUse) else str(error)).split())
+    line = compact(error.line if isinstance(error, BadUse) else str(error))
     if isinstance(error, cyclopts.CycloptsError):
         return _misread(error, line, tokens), 2
     if isinstance(error, SessionError):

@@ -73,10 +73,10 @@ class Place:
     """Where and how it runs."""
 
     on: Annotated[
-        Literal["sim", "local", "cluster"] | None,
+        Literal["sim", "local", "docker", "cluster"] | None,
         Option(
-            help="In the simulator, live on this machine, or live on the machines of a Ray cluster.  "
-            "[default: the job's own]"
+            help="In the simulator, live on this machine, in containers, or on a Ray cluster.  "
+            "[default: the job's own; docker for a Compose file if an engine answers]"
         ),
     ] = None
     seed: Seed = 0
@@ -193,10 +193,6 @@ class Contest(Load):
 class Sizes(Place):
     """The options of a scaling experiment."""
 
-    on: Annotated[
-        Literal["sim", "local", "cluster"],
-        Option(help="In the simulator, live on this machine, or live on the machines of a Ray cluster."),
-    ] = "sim"
     duration: Annotated[float | None, Option(help="local: seconds of each measurement.  [default: 1]")] = None
     clients: Annotated[
         int | None, _Int, Option(help="Number of clients used to saturate it.  [default: as many as needed]")

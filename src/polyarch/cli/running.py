@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import dataclasses
 from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import Parameter as Option
 
 from polyarch import api
+from polyarch.api.own_system import in_a_sandbox
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.serve import serve as serve_
@@ -39,6 +39,13 @@ def run_(
         ),
     ] = (),
     quick: Annotated[bool, Option(help="Your own system: only kill its parts.", negative=())] = False,
+    allow: Annotated[
+        str | None,
+        Option(help="Containers: consent to some of privileged,network,processes,devices,socket,mounts."),
+    ] = None,
+    logs: Annotated[
+        str | None, Option(help="Your own system: the folder for its logs.  [default: in ~/.cache/polyarch]")
+    ] = None,
     expect: options.Expect = (),
     json: options.Json = None,
     report: options.Report = None,
@@ -53,14 +60,20 @@ def run_(
     The default job is the first that the architecture offers.  The parameters of the architecture and the job
     are further options: ``polyarch run raft --help`` lists them.
     """
-    parameters = {**parameters, **({"ask": "\n".join(ask)} if ask else {})}
+    own = {"ask": "\n".join(ask), "allow": allow, "logs": logs}
+    parameters = {**parameters, **{name: value for name, value in own.items() if value}}
     if serve:
-        conditions = Conditions(**vars(dataclasses.replace(load, on=load.on or "local")))
-        question = resolve.question(architecture, job, conditions, parameters)
         for name, given in ("record", record), ("view", view):
             if given:
                 raise BadUse(f"--{name} goes with a load, not with --serve")
-        return serve_(question, port, load.duration, json)
+
+        def served(chosen: dict[str, str]) -> int:
+            conditions = Conditions.among({**vars(load), "on": load.on or "local", **chosen})
+            return serve_(
+                resolve.question(architecture, job, conditions, parameters), port, load.duration, json
+            )
+
+        return in_a_sandbox(architecture, {**vars(load), **parameters}, served)
     if port:
         raise BadUse("--port goes with --serve")
     if "," in (load.isolation or ""):  # with itself

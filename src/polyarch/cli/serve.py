@@ -16,7 +16,7 @@ from polyarch.experiment.trial.trial import Trial
 
 def serve(question: Question, port: int, duration: float | None, json: str | None) -> int:
     """Keep it running for ``duration`` seconds, or until Ctrl-C."""
-    if question.runtime != "local":
+    if question.runtime not in ("local", "docker"):
         raise BadUse("--serve needs real sockets: use --on local")
     for name, given in (
         ("rate", question.rate), ("clients", question.clients), ("trace", question.trace),

@@ -104,6 +104,10 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """Requests that always fail, and failures that are severe only shortly after others."""
     notes: tuple[str, ...] = ()
     """Differences from the user's file, and what could not be observed."""
+    runtime: str = ""
+    """``local``, ``docker`` or ``cluster``."""
+    logs: str = ""
+    """The folder with the services' logs."""
     interrupted: bool = False
 
     @property
@@ -143,7 +147,7 @@ class _Examination:
         description = subject.system.description
         self.services = {service.name: service for service in description.services}
         self.roles = _twins_last(
-            [role for role in trial.system.roles.values() if not self.services[role.name].completes],
+            [role for role in trial.system.roles.values() if not self.is_task(role.name)],
             lambda role: self.services[role.name].command,
         )
         self.failures: list[BlastRadius] = []
@@ -158,6 +162,10 @@ class _Examination:
         """For each command, the monotonic time at which a service with it was last broken."""
         self.never: dict[str, str] = {}
         """The kinds of request that always fail, and how."""
+
+    def is_task(self, service: str) -> bool:
+        """Whether a service does its work and ends, so that there is nothing to break."""
+        return self.services[service].completes or self.subject.programs[f"{service}-0"].started.completed
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
         trial = self.trial
@@ -194,7 +202,8 @@ class _Examination:
             for role in (
                 self.roles if usual else ()
             ):  # if nothing works normally, faults have no visible effect
-                for way in self.ways:
+                wired = self.subject.programs[f"{role.name}-0"].started.wired
+                for way in (way for way in self.ways if wired or way in ("crash", "pause")):
                     self.failures.append(self.broken(role.name, way, usual))
         except KeyboardInterrupt:
             trial.stop()
@@ -377,6 +386,8 @@ class _Examination:
             failures=tuple(self.failures),
             remarks=tuple(self.remarks),
             notes=(*notes, *self.sandbox.limits),
+            runtime=q.runtime,
+            logs=self.sandbox.description.logs,
         )
 
     def memory(self) -> dict[str, float]:

@@ -19,9 +19,12 @@ from polyarch.own_systems.readers.images import NotInstalled, nginx_program
 from polyarch.own_systems.readers.nginx import FOLDERS
 from polyarch.own_systems.readers.variables import interpolate
 
-__all__ = ["SETUPS", "Setup", "change", "kept_for", "with_replicas"]
+__all__ = ["LOCAL_ONLY", "SETUPS", "Setup", "change", "kept_for", "with_replicas"]
 
 Setup = Literal["as-is", "replicas", "workers", "cache", "timeout", "functions", "together"]
+
+LOCAL_ONLY = ("functions", "together")
+"""The setups that make no sense for containers."""
 
 _HAS_WORKERS = ("gunicorn", "uvicorn", "hypercorn", "puma")
 """Servers whose number of workers is set by ``WEB_CONCURRENCY``."""
@@ -116,11 +119,14 @@ def cache(description: Description, front: str) -> Description:
     port = next(iter(said), 0) or _port_in_source(service)
     if not port:
         raise ValueError(f"on which port {front} listens is unknown before it runs: say `ports` in the file")
+    text = _CACHE.format(front=service.declared_as or front, port=port)
+    if description.project is not None:
+        new = _cache_container(description, service, text)
+        return msgspec.structs.replace(_replaced(description, [new]), front=new.name)
     try:
         program = nginx_program(service.environment.get("PATH", os.defpath))
     except NotInstalled as error:
         raise ValueError(str(error)) from None
-    text = _CACHE.format(front=front, port=port)
     write = ("/bin/sh", "-c", f'cd /tmp; {FOLDERS}; printf %s "$1" > cache.conf', "sh", text)
     command = (program, "-p", "/tmp", "-c", "/tmp/cache.conf", "-g", "daemon off;")
     new = Service(
@@ -128,6 +134,26 @@ def cache(description: Description, front: str) -> Description:
         needs={front: "started"},
     )  # fmt: skip
     return msgspec.structs.replace(_replaced(description, [new]), front="cache")
+
+
+def _cache_container(description: Description, front: Service, configuration: str) -> Service:
+    """The cache on an engine, in the project's own nginx image if it has one."""
+    images = [s.container.get("image") for s in description.services if s.what == "nginx"]
+    start = (
+        f'cd /tmp; {FOLDERS}; printf %s "$1" > cache.conf; exec nginx -p /tmp -c cache.conf -g "daemon off;"'
+    )
+    container = {
+        "image": next(filter(None, images), "nginx:alpine"),
+        "entrypoint": ["/bin/sh", "-c", start.replace("$", "$$"), "sh", configuration],
+        "user": "root",
+        "networks": dict.fromkeys(front.container.get("networks", ["default"])),
+        "depends_on": {front.declared_as: {"condition": "service_started"}},
+    }
+    name = "polyarch-cache" if any(s.name == "cache" for s in description.services) else "cache"
+    return Service(
+        name=name, what="nginx", command=("nginx",), folder="", ports=(8999,), needs={front.name: "started"},
+        places={"": description.file}, declared_as=name, container=container,
+    )  # fmt: skip
 
 
 def functions(description: Description, front: str) -> Description:
@@ -266,4 +292,6 @@ not apply."""
 
 def change(description: Description, setup: Setup, front: str) -> Description:
     """The description in another setup; ``ValueError`` if the setup does not apply."""
+    if description.project is not None and setup in LOCAL_ONLY:
+        raise ValueError(f"the setup {setup} needs programs of this machine, not containers: use --on local")
     return description if setup == "as-is" else SETUPS[setup](description, front)

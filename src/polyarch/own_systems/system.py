@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, get_args
 from weakref import WeakKeyDictionary
 
+import msgspec
 import psutil
 
 from polyarch.components.base import Component as LiveComponent
@@ -19,8 +20,10 @@ from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
 from polyarch.own_systems.description import Description, Service, front_of
+from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system_file
+from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
 from polyarch.own_systems.workload.job import Requests, User
 
@@ -47,6 +50,10 @@ class OwnSystem(Architecture):
         1.0, "for which an idle process is kept, if services run as functions", least=0.1, unit="s"
     )
     replicated: str = parameter("", "which service that is, unless it is the one that users talk to")
+    engine: bool = parameter(False, "whether it runs on a container engine; --on sets it")
+    allow: str = parameter("", "what containers may use: privileged,network,processes,devices,socket,mounts")
+    overrides: str = parameter("", "further Compose files, one a line")
+    logs: str = parameter("", "the folder in which the services' logs are kept")
 
     def __init__(self, **values: Any) -> None:
         super().__init__(**values)
@@ -55,7 +62,12 @@ class OwnSystem(Architecture):
     @property
     def description(self) -> Description:
         """The file's description in the selected setup."""
-        description = described(self.file)
+        description = described(self.file, self.engine, self.overrides)
+        allowed, project = check_kinds((self.allow,)), description.project
+        if project is not None:
+            project = msgspec.structs.replace(project, allow=(*project.allow, *allowed))
+        logs = str(Path(self.logs, self.setup.replace("as-is", ""))) if self.logs else ""
+        description = msgspec.structs.replace(description, project=project, logs=logs)
         front = self.front or front_of(description)
         if self.replicas:
             description = with_replicas(description, self.replicated or front, self.replicas)
@@ -139,10 +151,10 @@ def is_system(name: str) -> bool:
     return name.startswith("$ ") or is_system_file(name)
 
 
-def setups_of(file: str) -> tuple[list[str], dict[str, str]]:
+def setups_of(file: str, engine: bool = False) -> tuple[list[str], dict[str, str]]:
     """The unmodified system and all other applicable setups as contestants of a comparison, and the reasons
     why the remaining setups do not apply."""
-    description, found = described(file), [file]
+    description, found = described(file, engine), [file]
     gaps: dict[str, str] = {}
     for setup in get_args(Setup)[1:]:
         try:
@@ -153,9 +165,12 @@ def setups_of(file: str) -> tuple[list[str], dict[str, str]]:
     return found, gaps
 
 
-def settled(values: Mapping[str, Any], file: str) -> dict[str, Any]:
+def settled(values: Mapping[str, Any], file: str, on: str | None = None) -> dict[str, Any]:
     """Options in the job's format: several requests as lines of one text, with the system's file."""
-    own = {"file": file, **values}
+    own = {"file": file, **values, "engine": on == "docker"}
+    for name, separator in ("allow", ","), ("overrides", "\n"), ("logs", ""):
+        if isinstance(given := own.get(name, ""), Path | list | tuple):
+            own[name] = separator.join(map(str, [given] if isinstance(given, Path) else given))
     if not isinstance(ask := own.get("ask", ""), str):
         own["ask"] = "\n".join(ask)
     if "audit" in own:
@@ -197,12 +212,22 @@ laboratories: WeakKeyDictionary[Janitor, asyncio.Task[Sandbox]] = WeakKeyDiction
 
 def laboratory(janitor: Janitor, description: Description) -> asyncio.Task[Sandbox]:
     """The laboratory in which the services of a run are executed."""
+    if janitor not in laboratories:
+        laboratories[janitor] = asyncio.get_running_loop().create_task(_opened(janitor, description))
+    return laboratories[janitor]
+
+
+async def _opened(janitor: Janitor, description: Description) -> Sandbox:
     from polyarch.own_systems.sandbox.client import Lab
 
-    if janitor not in laboratories:
-        opening = Lab.open(janitor, janitor.folder / "laboratory", description)
-        laboratories[janitor] = asyncio.get_running_loop().create_task(opening)
-    return laboratories[janitor]
+    description = msgspec.structs.replace(
+        description, logs=str(log_folder(description.name, description.logs))
+    )
+    if description.project is None:
+        return await Lab.open(janitor, janitor.folder / "laboratory", description)
+    from polyarch.own_systems.sandbox.engine.containers import Containers
+
+    return await Containers.open(janitor, description)
 
 
 class RunningProgram(LiveComponent):
@@ -232,6 +257,14 @@ class RunningProgram(LiveComponent):
 
     async def figures(self) -> dict[str, Any]:
         return await self.wires.figures() if self.declared.front else {}
+
+    async def usage(self) -> dict[str, float] | None:
+        if self.declared.description.project is None:
+            return None
+        found = (await self.wires.used()).get(self.process)
+        if found is None:  # it has ended, or cannot be measured
+            return {"memory_mb": 0.0, "cpu_s": 0.0} if not self.up or self.started.completed else {}
+        return {"memory_mb": found.memory_mb, "cpu_s": found.cpu_s}
 
     async def kill(self, signum: int = signal.SIGKILL) -> None:
         self.up = self.up and signum != signal.SIGKILL

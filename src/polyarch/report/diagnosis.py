@@ -163,7 +163,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
         answer=(*targets({found.system: found.run.targets}), *first),
         warnings=found.remarks,
         brief=[*map(_cost, found.requests), _failures(found), Grid("", [""], [[line] for line in rest])],
-        notes=found.notes,
+        notes=(*found.notes, *([f"The services' logs are in {found.logs}"] if found.logs else [])),
     )
 
 

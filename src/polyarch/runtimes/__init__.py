@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 RUNTIMES = {
     "sim": "polyarch.runtimes.sim.session:SimSession",
     "local": "polyarch.runtimes.local.session:LocalSession",
+    "docker": "polyarch.runtimes.local.session:LocalSession",  # whose components are containers
     "cluster": "polyarch.runtimes.cluster.session:ClusterSession",
 }
 """The session class of each runtime, imported with its dependencies on first use."""

@@ -123,7 +123,7 @@ class Conditions:
         given = {name: value for name, value in simulated.items() if value is not None}
         if self.place is not None:
             placement = options["placement"] = Placement.parse(str(self.place))
-            if runtime == "local" and self.place == "each":
+            if runtime in ("local", "docker") and self.place == "each":
                 raise BadUse(f"--place each needs several machines, and {runtime} has one: use --on sim")
             if placement.places and runtime == "sim" and not str(latency or "regions").startswith("regions"):
                 raise BadUse(f"--place {self.place} names regions: give --latency regions, or none")

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 from polyarch.core import Architecture, Job, Random, System
+from polyarch.core.listing import compact
 from polyarch.core.system import MOST_NODES, field_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
@@ -50,7 +51,7 @@ def one_line() -> Iterator[None]:
     except BadUse:
         raise
     except ValueError as error:
-        raise BadUse(" ".join(str(error).split())) from None
+        raise BadUse(compact(str(error))) from None
 
 
 # -- architectures and jobs -----------------------------------------------------------------------------
@@ -90,14 +91,22 @@ def word(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
+_SETTING = re.compile(r":(?=[A-Za-z_-]+=)")
+"""A colon that no ``name=`` follows belongs to a value."""
+
+
+def without_settings(given: str | Path) -> str:
+    """``two_tier`` for ``two_tier:split=a``."""
+    return _SETTING.split(str(given))[0]
+
+
 def architecture(given: Any, job: Any = None) -> Chosen[Architecture]:
     """An architecture given by name, perhaps with settings (``two_tier:split=a:power=0.02``), by the path of
     its file, as a class or as an instance; or a user's own system, given by its Compose file or Procfile.
     ``job``: the job that it should do, if known."""
     if not isinstance(given, str | Path):
         return _object(given, Architecture, "raft")  # type: ignore[type-abstract]
-    # A colon that no ``name=`` follows belongs to a value.
-    name, *pairs = re.split(r":(?=[A-Za-z_-]+=)", str(given))
+    name, *pairs = _SETTING.split(str(given))
     own = is_system(name)
     kind = OwnSystem if own else catalogue.variant(catalogue.architecture(name), job)
     settings = {"file": name} if own else {}
@@ -152,12 +161,15 @@ def check_offers(kind: type[Architecture], job: type[Job]) -> None:
 
 
 def values_of(
-    given: Mapping[str, Any], chosen: Sequence[Chosen[Architecture]], job: Chosen[Job]
+    given: Mapping[str, Any], chosen: Sequence[Chosen[Architecture]], job: Chosen[Job], on: str | None = None
 ) -> tuple[list[dict[str, Any]], dict[str, Any]]:
     """Separate the remaining options into the parameters of each architecture and of the job."""
     values = {field_of(name): value for name, value in given.items()}
     if chosen[0].kind is OwnSystem:
-        values = settled(values, chosen[0].settings["file"])
+        values = settled(values, chosen[0].settings["file"], on)
+    elif on == "docker":
+        name = chosen[0].kind.name
+        raise BadUse(f"--on docker runs a Compose file; `polyarch export {name}` writes one for {name}")
     for name in values:
         those: list[Chosen[Any]] = [*chosen, job]
         having = [one for one in those if one.has(name)]
@@ -208,7 +220,7 @@ def question(given: Any, job: Any, conditions: Conditions, parameters: Mapping[s
     """The settings for one architecture under a job's load."""
     chosen = architecture(given, job)
     wanted = job_of(chosen.kind, job)
-    (values,), job_values = values_of(parameters, [chosen], wanted)
+    (values,), job_values = values_of(parameters, [chosen], wanted, conditions.on)
     c, made = conditions, chosen.make(values)
     runtime = c.runtime(wanted.kind, [made])
     asked = Question(
@@ -290,7 +302,7 @@ def check_question(question: Question) -> None:
 
 
 def _reason(error: Exception) -> str:
-    text = " ".join(str(error).split())
+    text = compact(str(error))
     return text if isinstance(error, ValueError) and text else f"{type(error).__name__}: {text}"
 
 

@@ -95,7 +95,7 @@ class ComparisonRequest:
     def questions(self) -> tuple[list[Question], Pace]:
         """One question for each architecture, and the durations; ``BadUse`` if the settings are invalid."""
         c, job = self.conditions, self.job.kind
-        values, job_values = resolve.values_of(self.parameters, self.contestants, self.job)
+        values, job_values = resolve.values_of(self.parameters, self.contestants, self.job, c.on)
         made = [contestant.make(own) for contestant, own in zip(self.contestants, values)]
         runtime = c.runtime(job, made)
         integer("rounds", self.rounds, most=1000)
@@ -256,7 +256,7 @@ def scaling(
         raise BadUse(f"--{name} is the scaled parameter: give its values with --nodes")
     if c.duration is not None and runtime == "sim":
         raise BadUse("--duration goes with --on local: on sim each measurement has as many operations")
-    (values,), job_values = resolve.values_of(parameters, [chosen], wanted)
+    (values,), job_values = resolve.values_of(parameters, [chosen], wanted, c.on)
     if runtime == "sim" and c.handler_cost is None and c.profile is None:
         c = dataclasses.replace(c, handler_cost=SCALED_COST)
     session, made = c.session(runtime, wanted.kind), wanted.make(job_values)

@@ -203,7 +203,8 @@ class Trial:
         if self.question.recording is not None and churn and self.recorder is None:
             self.recorder = recorder_of(self.session, led=self.question.architecture.led)
         try:
-            with self.elsewhere.watch() if self.question.runtime != "sim" else contextlib.nullcontext():
+            # Containers are not this process's children, so they would count as other programs.
+            with self.elsewhere.watch() if q.runtime in ("local", "cluster") else contextlib.nullcontext():
                 return self.perform(experiment)
         finally:
             if self.recorder is not None:

@@ -7,7 +7,7 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
@@ -20,11 +20,11 @@ from polyarch.own_systems.readers.dockerfile import Image, read_dockerfile
 from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
 from polyarch.own_systems.readers.variables import read_variables
+from polyarch.own_systems.settings import KEYS
 
 __all__ = ["read_compose"]
 
 _TOP = {"name", "services", "volumes", "networks", "secrets", "configs", "include", "version", "models"}
-_TOP_OURS = {"front", "ask", "audit", "outside"}
 _READ = {
     "build", "command", "configs", "container_name", "depends_on", "deploy", "entrypoint", "env_file",
     "environment", "expose", "extends", "healthcheck", "hostname", "image", "links", "network_mode",
@@ -77,10 +77,10 @@ _GOALS: dict[str, Literal["started", "healthy", "completed"]] = {
 }
 
 
-def read_compose(path: Path, environment: Mapping[str, str]) -> Description:
+def read_compose(path: Path, environment: Mapping[str, str], overrides: Sequence[str] = ()) -> Description:
     """The system that a Compose file describes, or a ``polyarch.yaml`` on its own.  ``ValueError`` names the
     line of anything that cannot be run here, and a remedy."""
-    return _Project(path, environment).description()
+    return _Project(path, environment, overrides).description()
 
 
 _IN_CONTEXT = "FROM scratch\nWORKDIR /app\nCOPY . ."
@@ -88,9 +88,9 @@ _IN_CONTEXT = "FROM scratch\nWORKDIR /app\nCOPY . ."
 
 
 class _Project:
-    def __init__(self, path: Path, environment: Mapping[str, str]) -> None:
+    def __init__(self, path: Path, environment: Mapping[str, str], overrides: Sequence[str]) -> None:
         self.sources = Sources(path, environment)
-        self.whole = self.sources.project()
+        self.whole = self.sources.project(overrides)
         self.notes: Notes = self.sources.notes
         self.environment = environment
         self.root = path.parent.absolute()
@@ -100,8 +100,8 @@ class _Project:
     def description(self) -> Description:
         whole = self.whole
         for key in whole:
-            if key not in _TOP | _TOP_OURS and not key.startswith("x-"):
-                raise ValueError(f"{whole.at(key)}: unknown field {key}{_like(key, _TOP | _TOP_OURS)}")
+            if key not in _TOP | KEYS and not key.startswith("x-"):
+                raise ValueError(f"{whole.at(key)}: unknown field {key}{_like(key, _TOP | KEYS)}")
         services = whole.map("services")
         if not services:
             raise ValueError(f"{whole.place}: no services")

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -35,10 +35,10 @@ class Sources:
         """Variables that files may refer to; the user's environment takes precedence over ``.env``."""
         self._loaded: dict[Path, Map] = {}
 
-    def project(self) -> Map:
-        """Everything merged."""
+    def project(self, overrides: Sequence[str] = ()) -> Map:
+        """Everything merged, with further ``overrides``."""
         whole: Map = merge(None, self._file(self.main))
-        for other in overrides_of(self.main):
+        for other in (*overrides_of(self.main), *map(Path, overrides)):
             whole = merge(whole, self._file(other))
         ours = self.main.with_name(OURS)
         if self.main.name != OURS and ours.is_file():

@@ -13,7 +13,7 @@ import msgspec
 
 from polyarch.own_systems.description import Description, Note
 
-__all__ = ["described", "is_system_file", "read", "read_command"]
+__all__ = ["described", "is_compose_file", "is_system_file", "read", "read_command"]
 
 _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
@@ -36,7 +36,18 @@ def is_system_file(path: str | Path) -> bool:
         return _SERVICES.search(file.read(1 << 20)) is not None
 
 
-def read(source: str | Path, environment: Mapping[str, str] | None = None) -> Description:
+def is_compose_file(path: str | Path) -> bool:
+    """Whether a system's file is one that Compose could read."""
+    return (
+        Path(path).suffix in (".yaml", ".yml")
+        and Path(path).name != "polyarch.yaml"
+        and not str(path).startswith("$ ")
+    )
+
+
+def read(
+    source: str | Path, environment: Mapping[str, str] | None = None, overrides: Sequence[str] = ()
+) -> Description:
     """The system that a Compose file, a Procfile or a ``polyarch.yaml`` describes.
 
     ``environment`` holds the user's variables (default: those of this process).  The message of a
@@ -50,7 +61,7 @@ def read(source: str | Path, environment: Mapping[str, str] | None = None) -> De
         return _renamed(read_procfile(path, environment))
     from polyarch.own_systems.readers.compose import read_compose
 
-    return _renamed(read_compose(path, environment))
+    return _renamed(read_compose(path, environment, overrides))
 
 
 def _renamed(found: Description) -> Description:
@@ -81,6 +92,13 @@ def read_command(words: Sequence[str], environment: Mapping[str, str] | None = N
 
 
 @functools.lru_cache
-def described(source: str) -> Description:
-    """The system described by a file, or by ``$`` and a command line."""
-    return read_command(shlex.split(source[2:])) if source.startswith("$ ") else read(source)
+def described(source: str, engine: bool = False, overrides: str = "") -> Description:
+    """The system described by a file, or by ``$`` and a command line.  ``engine``: for a container engine.
+    ``overrides``: further Compose files, one a line."""
+    if source.startswith("$ "):
+        return read_command(shlex.split(source[2:]))
+    if engine:
+        from polyarch.own_systems.sandbox.engine.project import read_project
+
+        return _renamed(read_project(Path(source), os.environ, overrides.splitlines()))
+    return read(source, overrides=overrides.splitlines())

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from polyarch.components.ledger import Exchange
+from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
 
 if TYPE_CHECKING:
@@ -18,6 +19,8 @@ __all__ = ["Sandbox"]
 class Sandbox(Protocol):
     """The running services.  A *process* is one replica of a service, such as ``users-0``."""
 
+    description: Description
+    """Its ``logs`` name the folder in which each process's log is kept, such as ``users-0.log``."""
     limits: tuple[str, ...]
     """What this sandbox does differently from the user's deployment, as sentences for the user."""
 

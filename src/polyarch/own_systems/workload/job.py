@@ -42,10 +42,10 @@ KEPT = 4_000
 """Maximum number of characters of a body in histories."""
 
 
-def asked(text: str, file: str) -> list[Template]:
+def asked(text: str, file: str, engine: bool = False) -> list[Template]:
     """The users' requests: the given ones, or those in the system's file, or those derived from its
     source."""
-    description = described(file) if file else None
+    description = described(file, engine) if file else None
     lines = text.splitlines() or (description.ask if description else ()) or ()
     if not lines and description is not None:
         return [found for line in guessed(description) for found in requests(line, description.root)]
@@ -129,13 +129,14 @@ class Requests(Job):
     counts = False
     measures = MEASURES
     file: str = parameter("", "the file of the system, which may say what users ask for")
+    engine: bool = parameter(False, "whether the system runs on a container engine; --on sets it")
     ask: str = parameter("", "requests, one a line: GET /order/{1-100}; or a file that has them")
     final: str = parameter("", "a request whose answer names all that has been done")
 
     @functools.cached_property
     def templates(self) -> list[Template]:
         """The users' requests: given, from the system's file, or derived from its source."""
-        return asked(self.ask, self.file)
+        return asked(self.ask, self.file, self.engine)
 
     @property
     def kinds(self) -> list[str]:
@@ -155,10 +156,10 @@ class Requests(Job):
 
     async def audit(self, client: Any) -> Any:
         """The system's report of completed work; None if there is no request for it."""
-        request = self.final or (described(self.file).audit if self.file else "")
+        request = self.final or (described(self.file, self.engine).audit if self.file else "")
         if not request:
             return None
-        made = asked(request, self.file)[0].concrete(Random(0), "audit")
+        made = asked(request, self.file, self.engine)[0].concrete(Random(0), "audit")
         answer = await client.whole(made.method, made.target)
         return answer
 

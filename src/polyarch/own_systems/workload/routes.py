@@ -67,7 +67,7 @@ def _concrete(route: str) -> str:
 def _routes(service: Service, description: Description) -> list[str]:
     """The routes in the order of the files in which they are found."""
     folder = service.here(service.folder)
-    if not folder.is_dir():
+    if not service.folder or not folder.is_dir():
         return []
     files = _files(service, folder)
     routes: list[str] = []

@@ -74,6 +74,7 @@ class Labs(Lab):
 
     async def begin(self, description: Description) -> Lab:
         """Open the laboratories; ``ComponentError`` if a machine lacks the project's files."""
+        self.description = description
         home, files, limits = self._home, fingerprints(description.root), []
 
         async def opened(machine: RemoteMachine) -> None:

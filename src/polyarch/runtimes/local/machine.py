@@ -25,6 +25,7 @@ from polyarch.core import Http, System
 from polyarch.core.control import Use
 from polyarch.core.node import Attachable
 from polyarch.core.placement import CLIENT
+from polyarch.measure.machine import processors
 from polyarch.runtimes.base import Rule, SessionError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.local import template
@@ -230,12 +231,20 @@ class Machine:
 
     async def resources(self) -> dict[str, dict[str, float]]:
         """The memory and processor time of each process."""
-        return {name: measured(pids) for name, pids in self._pids().items()}
+        return {name: measured(pids) for name, pids in self._pids().items()} | await self._reported()
+
+    async def _reported(self) -> dict[str, dict[str, float]]:
+        """The resources of components that measure themselves."""
+        found = await asyncio.gather(*(part.usage() for part in self.components.values()))
+        return {name: usage for name, usage in zip(self.components, found) if usage is not None}
 
     async def used(self) -> dict[str, dict[str, Use]]:
         """For each process, how long its parts have been busy."""
         counted = counted_in(self.folder)
-        return {name: used_by(pids, counted.get(name, ())) for name, pids in self._pids().items()}
+        found = {name: used_by(pids, counted.get(name, ())) for name, pids in self._pids().items()}
+        for name, usage in (await self._reported()).items():
+            found[name] = {"cores": Use(usage["cpu_s"], len(processors()))} if usage else {}
+        return found
 
     async def counted(self) -> dict[str, tuple[int, ...]]:
         """The counters of each process, including dead ones."""

@@ -1,0 +1,101 @@
+"""Decides where a user's own system runs: on a container engine if it can, otherwise as local programs."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any, ParamSpec, TypeVar
+
+from polyarch.core.listing import items_of, listed
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.resolve import one_line
+from polyarch.own_systems.readers.detect import described, is_compose_file
+from polyarch.own_systems.sandbox.engine.connection import NotStarted, find_engine
+from polyarch.own_systems.sandbox.engine.consent import refusals
+from polyarch.own_systems.sandbox.engine.project import local_programs
+from polyarch.own_systems.settings import FILE, read_settings
+from polyarch.own_systems.setups import LOCAL_ONLY
+from polyarch.own_systems.system import OwnSystem, is_system, settled
+from polyarch.runtimes.hints import say
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def choosing_the_sandbox(verb: Callable[P, T]) -> Callable[P, T]:
+    """A function whose first argument may be an own system, with ``on`` chosen if the caller left it open."""
+    first = next(iter(inspect.signature(verb).parameters))
+
+    @functools.wraps(verb)
+    def chosen(*arguments: P.args, **keywords: P.kwargs) -> T:
+        call: Callable[..., T] = verb
+        target = arguments[0] if arguments else keywords.get(first)
+        return in_a_sandbox(target, keywords, lambda on: call(*arguments, **{**keywords, **on}))
+
+    return chosen
+
+
+def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[str, str]], T]) -> T:
+    """Do the work, with the keyword ``on`` if that has to be chosen.  A Compose file runs on an engine; if it
+    cannot, it runs on ``local``, and one line says why."""
+    name = resolve.without_settings(target) if isinstance(target, str | Path) else ""
+    if not is_system(name):
+        return work({})
+    described.cache_clear()  # the files, the variables or the current folder may have changed
+    on = options.get("on")
+    if on == "docker" and not is_compose_file(name):
+        raise BadUse(f"--on docker needs a Compose file, and {name.removeprefix('$ ')} is not one")
+    if on is None and (options.get("profile") is not None or not is_compose_file(name)):
+        return work({})
+    if on not in (None, "docker"):
+        return work({})
+    with one_line():
+        values = {**settled(options, name), **resolve.architecture(target).settings}
+        values = {key: value for key, value in values.items() if key in OwnSystem.parameters}
+    has_engine = False
+    try:
+        find_engine()
+        has_engine = True
+        with one_line():
+            _check(values, chosen=on is not None)
+        return work({"on": "docker"})
+    except NotStarted as error:
+        if on is not None:
+            raise
+        _fall_back(values, error, has_engine)
+    return work({"on": "local"})
+
+
+def _check(values: Mapping[str, Any], *, chosen: bool) -> None:
+    """Raise ``NotStarted`` for what rules out the engine before anything is pulled or built."""
+    file = Path(values["file"])
+    if not chosen and values.get("setup") in LOCAL_ONLY:
+        raise NotStarted(f"the setup {values['setup']} needs programs of this machine")
+    if not chosen and (names := local_programs(read_settings(file, os.environ))):
+        raise NotStarted(f"{FILE} names a local program for {', '.join(names)}")
+    lacking = refusals(OwnSystem(**{**values, "engine": True}).description)
+    if lacking and not chosen and _local_obstacles(values) is None:
+        raise NotStarted(listed("it needs your consent", lacking))
+
+
+def _local_obstacles(values: Mapping[str, Any]) -> ValueError | None:
+    try:
+        described(values["file"], False, values.get("overrides", ""))
+    except ValueError as error:
+        return error
+    return None
+
+
+def _fall_back(values: Mapping[str, Any], error: NotStarted, has_engine: bool) -> None:
+    """Say why the system runs on ``local``.  If it cannot run there either, the error is that of the sandbox
+    which was meant for it."""
+    if _local_obstacles(values) is None:
+        first, *others = items_of(error.obstacles)
+        more = f" (and {len(others)} more: --on docker lists them)" if others else ""
+        say(f"running on local programs, not in containers: {first}{more}")
+    elif has_engine and not error.obstacles.startswith((FILE, "the setup")):
+        raise error

@@ -1,0 +1,170 @@
+"""Runs Compose on the derived project: builds, pulls and starts."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import itertools
+import json
+import os
+import re
+import time
+from collections.abc import Callable, Collection
+from pathlib import Path
+from typing import Any
+
+from polyarch.own_systems.description import Description
+from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.sandbox.engine.connection import Engine, compose_program
+from polyarch.own_systems.sandbox.engine.derive import Derived, Member
+from polyarch.runtimes.hints import say
+from polyarch.supervise.guardian import Janitor, Process
+
+__all__ = ["Compose"]
+
+_SOURCES = "polyarch.sources"
+"""The label of a built image that identifies the files from which it was built."""
+_MOST_FILES = 20_000
+"""A larger build context is left to the engine's own cache."""
+_STEP = re.compile(r"(?:#\d+ \[(?!internal)|Step \d+/\d+|.*(?:Downloading|Extracting|Pull complete))")
+_EVERY = 2.0
+"""Seconds between two lines of progress."""
+
+
+class Compose:
+    """The Compose program, for one run."""
+
+    def __init__(
+        self, janitor: Janitor, engine: Engine, description: Description, derived: Derived, logs: Path
+    ) -> None:
+        self.janitor, self.derived, self.logs = janitor, derived, logs
+        self.file = janitor.folder / "compose.json"
+        self.command = [
+            *compose_program(), "--ansi", "never", "--project-name", derived.model["name"],
+            "--project-directory", description.root, "--file", str(self.file),
+        ]  # fmt: skip
+        self.environment = {"DOCKER_HOST": engine.host, "BUILDKIT_PROGRESS": "plain", "COMPOSE_MENU": "false"}
+        self.running: set[Process] = set()
+
+    def write(self) -> None:
+        """Write the derived project, which may hold passwords, into the run's private folder."""
+        self.file.write_text(json.dumps(self.derived.model))
+
+    async def run(self, *words: str, log: str = "compose", shown: str = "") -> str:
+        """Run a command; returns why it failed, or nothing.  ``shown``: the prefix of its progress lines."""
+        file = self.logs / f"{log}.txt"
+        begin = read = file.stat().st_size if file.exists() else 0
+        process = await self.janitor.spawn([*self.command, *words], log=file, env=self.environment)
+        self.running.add(process)
+        said = 0.0
+        while not process.exited:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(process.wait(), 0.25)
+            if shown and time.monotonic() > said + _EVERY:
+                text = _text(file, read)
+                read += len(text.encode())
+                if steps := [line.strip() for line in text.splitlines() if _STEP.match(line)]:
+                    say(f"{shown}: {_plain(steps[-1])[:60]}")
+                    said = time.monotonic()
+        self.running.discard(process)
+        if not await process.wait():
+            return ""
+        last = [line for line in _text(file, begin).splitlines() if line.strip()][-1:]
+        return (
+            _plain("".join(last) if words[0] != "build" else cause_in(_text(file, begin)))[:300]
+            or "it failed"
+        )
+
+    async def stop(self) -> None:
+        """Kill the commands that still run."""
+        for process in list(self.running):
+            with contextlib.suppress(OSError):
+                await process.kill(whole=True)
+
+    async def obtain_images(
+        self, label_of: Callable[[str, str], str | None], unbuilt: Collection[str]
+    ) -> list[str]:
+        """Pull the images that the engine lacks, and build those whose sources have changed, except for the
+        services in ``unbuilt``.  ``label_of`` returns an image's label, or None if there is no such image.
+        Returns the obstacles."""
+        services = self.derived.model["services"]
+        by_image: dict[str, Member] = {}
+        for member in sorted(self.derived.members.values(), key=lambda m: "build" not in services[m.key]):
+            by_image.setdefault(services[member.key]["image"], member)
+        pulled, built = [], []
+        for image, member in by_image.items():
+            build, label = (
+                services[member.key].get("build"),
+                await asyncio.to_thread(label_of, image, _SOURCES),
+            )
+            if build is None:
+                pulled += [member] if label is None else []
+            elif member.service.name not in unbuilt:
+                sources = await asyncio.to_thread(_fingerprint, build)
+                build["labels"] = {**build.get("labels", {}), _SOURCES: sources}
+                built += [member] if not sources or label != sources else []
+        self.write()
+        obstacles = await asyncio.gather(*map(self._pull, pulled))
+        obstacles += [await self._build(member) for member in _after_their_needs(built)]
+        return list(filter(None, obstacles))
+
+    async def _pull(self, member: Member) -> str:
+        service, image = member.service, self.derived.model["services"][member.key]["image"]
+        say(f"pulling {image}")
+        if error := await self.run("pull", member.key, log=f"{service.name}-pull", shown=f"pulling {image}"):
+            return (
+                f"{service.place('image')}: {service.name}: {image} cannot be pulled ({error}): "
+                "check its name, and docker login"
+            )
+        return ""
+
+    async def _build(self, member: Member) -> str:
+        service = member.service
+        say(f"building {service.name}")
+        if error := await self.run(
+            "build", member.key, log=f"{service.name}-build", shown=f"building {service.name}"
+        ):
+            name = service.name
+            return f"{service.place('build')}: {name} cannot be built ({error}): see {name}-build.txt"
+        return ""
+
+
+def _after_their_needs(members: list[Member]) -> list[Member]:
+    """One image may be the base of another, which then depends on it."""
+    needed = {name for member in members for name in member.service.needs}
+    return sorted(members, key=lambda member: member.service.name not in needed)
+
+
+def _fingerprint(build: dict[str, Any]) -> str:
+    """Changes whenever the build's settings or files do; empty if that cannot be told quickly."""
+    context = build["context"].replace("$$", "$")
+    if (
+        not os.path.isdir(context)
+        or build.get("additional_contexts")
+        or build.get("no_cache")
+        or build.get("pull")
+    ):
+        return ""
+    walk = (
+        os.path.join(folder, name) for folder, inner, files in os.walk(context) for name in (*inner, *files)
+    )
+    paths = sorted(itertools.islice(walk, _MOST_FILES))
+    digest = hashlib.sha256(json.dumps(build, sort_keys=True).encode())
+    for path in [os.path.join(context, build.get("dockerfile", "")), *paths]:
+        with contextlib.suppress(OSError):
+            found = os.lstat(path)
+            changed = (0, 0) if os.path.isdir(path) else (found.st_size, found.st_mtime_ns)
+            digest.update(repr((path, found.st_mode, changed)).encode())
+    return digest.hexdigest()[:16] if len(paths) < _MOST_FILES else ""
+
+
+def _text(file: Path, offset: int) -> str:
+    with file.open("rb") as log:
+        log.seek(offset)
+        return log.read().decode(errors="replace")
+
+
+def _plain(line: str) -> str:
+    """A line without terminal codes."""
+    return "".join(filter(str.isprintable, re.sub(r"\x1b\[[0-9;]*[A-Za-z]", "", line))).strip()

@@ -1,0 +1,373 @@
+"""The services of a run as containers: starts the project, and kills, pauses and restarts its processes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import secrets
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Coroutine, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from polyarch.components.base import ComponentError
+from polyarch.components.ledger import Exchange
+from polyarch.core.listing import listed
+from polyarch.own_systems.description import Description
+from polyarch.own_systems.sandbox.engine import sweeper
+from polyarch.own_systems.sandbox.engine.compose import Compose
+from polyarch.own_systems.sandbox.engine.connection import NotStarted, connect, find_engine, reason_of
+from polyarch.own_systems.sandbox.engine.consent import hazards_of, refusals
+from polyarch.own_systems.sandbox.engine.container import Container
+from polyarch.own_systems.sandbox.engine.copies import copied_paths, write_archive
+from polyarch.own_systems.sandbox.engine.derive import SHARED, derive
+from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
+from polyarch.own_systems.sandbox.engine.own_image import HOLDER, ensure_image, image_name
+from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.runtimes.hints import say
+from polyarch.supervise.guardian import Janitor
+
+__all__ = ["Containers"]
+
+_LONGEST_START = 900.0
+"""Seconds for which one-off tasks and health checks may delay the start."""
+_THREADS = 32
+_UDP = "UDP between services can be cut and lost, but it is neither delayed nor counted."
+_TUNNELLED = "The engine is on another machine, so users' requests pass through its API, which adds latency."
+
+
+class Containers:
+    """A sandbox (``interface.Sandbox``) on a container engine."""
+
+    limits: tuple[str, ...] = ()
+
+    def __init__(self, janitor: Janitor, description: Description) -> None:
+        self.janitor, self.description = janitor, description
+        self.logs = Path(description.logs)
+        self.engine = find_engine()
+        self.client = connect(self.engine)
+        self.run = f"polyarch-{secrets.token_hex(5)}"
+        self.hub = HubClient(self.client, self.run, janitor.folder / "doors")
+        self.containers: dict[str, Container] = {}
+        self.compose: Compose | None = None
+        self._ended: list[Ended] = []
+        self._up = False
+        """Whether all services have started."""
+        self._events: Any = None
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._turns: dict[str, asyncio.Lock] = {}
+        """By network: its processes start and end one at a time."""
+        self._open: set[str] = set()
+        """The networks whose holders run."""
+        self._threads = ThreadPoolExecutor(_THREADS)
+        self._sweeper = sweeper.start_sweeper(*self.engine, self.run)
+
+    @classmethod
+    async def open(cls, janitor: Janitor, description: Description) -> Containers:
+        """Start all services.  ``NotStarted`` lists the obstacles.  Everything ends with the janitor."""
+        self = cls(janitor, description)
+        janitor.before_stop.append(self.close)
+        asyncio.get_running_loop().set_default_executor(self._threads)
+        try:
+            obstacles = await self._prepare() or await self._start_all()
+        except (ComponentError, OSError) as error:
+            obstacles = [reason_of(error) if isinstance(error, OSError) else str(error)]
+        if obstacles:
+            raise NotStarted(listed(f"{description.file} does not start on the engine", obstacles), self.logs)
+        self._ended.clear()  # crashes while their dependencies were starting
+        self._up = True
+        return self
+
+    # -- starting -----------------------------------------------------------------------------------------
+
+    async def _prepare(self) -> list[str]:
+        """Obtain the images, copy the mounted files, and start the hub.  Returns the obstacles."""
+        description, client, image = self.description, self.client, image_name()
+        assert description.project is not None
+        labels = {sweeper.LABEL: self.run}
+        for run in await asyncio.to_thread(sweeper.abandoned, client):
+            await asyncio.to_thread(sweeper.sweep, client, run)
+        await asyncio.to_thread(client.create_volume, f"{self.run}_{SHARED}", labels=labels)
+        copies = await asyncio.to_thread(client.create_volume, f"{self.run}_{COPIES}", labels=labels)
+        derived = derive(description, self.run, (image, HOLDER), copies["Mountpoint"])
+        self.containers = {name: Container(one, client, self.hub) for name, one in derived.members.items()}
+        self._turns = {one.network: asyncio.Lock() for one in derived.members.values()}
+        self.compose = Compose(self.janitor, self.engine, description, derived, self.logs)
+        project, root = description.project, description.root
+        unbuilt = [
+            s.name
+            for s in description.services
+            if any(h.field == "build" for h in hazards_of(s, project, root))
+        ]
+        await asyncio.to_thread(ensure_image, client, image)
+        obstacles = [*refusals(description), *await self.compose.obtain_images(self._label, unbuilt)]
+        self.limits = tuple(derived.notes)
+        return obstacles or await self._create(image)
+
+    def _label(self, image: str, name: str) -> str | None:
+        from docker.errors import NotFound
+
+        try:
+            return str((self.client.inspect_image(image)["Config"].get("Labels") or {}).get(name, ""))
+        except NotFound:
+            return None
+
+    async def _create(self, image: str) -> list[str]:
+        """Start the hub, and have Compose create everything else."""
+        assert self.compose is not None
+
+        async def start_hub() -> None:
+            await self.hub.begin(await asyncio.to_thread(self.hub.create, image), self.description.outside)
+
+        copied = copied_paths(self.description)
+        if copied:  # they must exist before the containers that mount them
+            await start_hub()
+            await asyncio.to_thread(self._copy, copied)
+        creating = self.compose.run("up", "--no-start", "--no-build", "--pull", "never")
+        error = await creating if copied else (await asyncio.gather(creating, start_hub()))[0]
+        if not self.hub.direct:
+            self.limits += (_TUNNELLED,)
+        if "overlap" in error.lower() or "already used" in error:
+            return [f"a fixed subnet of the project is in use ({error}): stop the copy that is running"]
+        return [f"the engine cannot create its containers ({error}): see compose.txt"] if error else []
+
+    def _copy(self, paths: list[Path]) -> None:
+        rootless = any("rootless" in option for option in self.client.info().get("SecurityOptions") or ())
+        file = self.janitor.folder / "copies.tar"
+        write_archive(paths, file, rootless=rootless)
+        with file.open("rb") as archive:
+            self.client.put_archive(self.hub.container, f"/{COPIES}", archive)
+        file.unlink()
+
+    async def _start_all(self) -> list[str]:
+        """Open the networks, have Compose start the services in their order, and wait until all are ready."""
+        assert self.compose is not None
+        mine = {"label": f"{sweeper.LABEL}={self.run}"}
+        found = await asyncio.to_thread(self.client.containers, all=True, filters=mine)
+        ids = {one["Labels"].get("com.docker.compose.service"): one["Id"] for one in found}
+        for one in self.containers.values():
+            one.id, one.holder = ids[one.member.key], ids.get(one.member.holder, "")
+        await asyncio.gather(*map(self._open_network, self.containers.values()))
+        self._events = await asyncio.to_thread(self.client.events, decode=True, filters=mine)
+        threading.Thread(target=self._watch, args=(asyncio.get_running_loop(),), daemon=True).start()
+        words = ("up", "--detach", "--no-recreate", "--no-build", "--pull", "never")
+        up = asyncio.create_task(self.compose.run(*words))
+        starting = [asyncio.create_task(self._first_start(one, up)) for one in self.containers.values()]
+        try:
+            _, late = await asyncio.wait([up, *starting], timeout=_LONGEST_START)
+        finally:
+            for task in (up, *starting):
+                task.cancel()
+        obstacles = [
+            task.result()
+            if task not in late
+            else f"{one.service.place()}: {one.service.name} is not ready after {_LONGEST_START:g} s"
+            for one, task in zip(self.containers.values(), starting)
+        ]
+        if not any(obstacles) and up not in late and up.result():
+            return [f"Compose cannot start it ({up.result()}): see compose.txt"]
+        self.limits += await self._remarks()
+        return list(filter(None, obstacles))
+
+    async def _first_start(self, container: Container, up: asyncio.Task[str]) -> str:
+        """Wait until Compose has started a container, and until it is ready.  Returns its obstacle, unless
+        that is only the failure of another one."""
+        while True:
+            over, state = up.done(), (await container.inspect())["State"]
+            if state["Status"] not in ("created", "configured", "initialized") or state.get("Error"):
+                break
+            if over or any(
+                one.failed for one in self.containers.values() if one.service.name in container.service.needs
+            ):
+                container.failed = not over
+                return ""
+            await asyncio.sleep(0.1)
+        try:
+            container.started = await container.until_ready(time.monotonic())
+        except ComponentError as error:
+            if self.compose is not None and any(
+                container.service.name in s.needs for s in self.description.services
+            ):
+                await self.compose.stop()  # it might wait for this one for ever
+            return str(error)
+        return ""
+
+    async def _remarks(self) -> tuple[str, ...]:
+        """Declared ports that are not open, and the limits that concern this system."""
+        remarks = []
+        for one in self.containers.values():
+            service, seen = one.service, await one.activity()
+            if one.started is not None and (closed := [p for p in service.ports if p not in seen.ports]):
+                ports = ", ".join(map(str, closed[:5]))
+                remarks.append(f"{service.place('ports')}: {service.name} does not listen on port {ports}")
+            remarks += [_UDP] if seen.datagrams else []
+        return tuple(dict.fromkeys(remarks))
+
+    async def _open_network(self, container: Container) -> None:
+        network = container.member.network
+        if network and network not in self._open:
+            self._open.add(network)
+            await self.containers[network].open_network()
+
+    # -- ends ---------------------------------------------------------------------------------------------
+
+    def _watch(self, loop: asyncio.AbstractEventLoop) -> None:
+        by_id = {one.id: one for one in self.containers.values()}
+        with contextlib.suppress(Exception):  # the stream is closed, or the loop
+            for event in self._events:
+                actor = event.get("Actor", {})
+                if event.get("Action") in ("die", "died") and actor.get("ID") in by_id:
+                    attributes = actor.get("Attributes", {})
+                    status = int(attributes.get("exitCode") or attributes.get("containerExitCode") or 0)
+                    loop.call_soon_threadsafe(self._on_death, by_id[actor["ID"]], status)
+
+    def _on_death(self, container: Container, status: int) -> None:
+        expected, container.killed, container.paused = container.killed, False, False
+        self._keep(self._bury(container, status, expected))
+
+    def _keep(self, work: Coroutine[Any, Any, None]) -> None:
+        self._tasks.add(task := asyncio.create_task(work))
+        task.add_done_callback(self._tasks.discard)
+
+    async def _bury(self, container: Container, status: int, expected: bool) -> None:
+        """Note why a container has ended, and remove its network unless the engine restarts it."""
+        network, service = container.member.network, container.service
+        with contextlib.suppress(ComponentError, OSError):  # the run is ending
+            async with self._turns[network]:
+                if not expected and (status or not (service.completes or container.is_task)):
+                    status = status if status <= 128 else 128 - status
+                    self._ended.append(
+                        Ended(process=container.process, status=status, cause=await container.cause())
+                    )
+                state = (await container.inspect())["State"]
+                returns = not expected and (state["Running"] or state.get("Restarting") or service.restarts)
+                sharers = [one for one in self.containers.values() if one.member.network == network]
+                alone = all(one is container or one.down.is_set() for one in sharers)
+                if network and alone and self._up and not returns:
+                    self._open.discard(network)
+                    await container.close_network()
+                elif network and alone:
+                    await self.hub.ask("hang_up", process=network)
+                if returns:
+                    return
+        container.down.set()
+
+    # -- the sandbox's interface --------------------------------------------------------------------------
+
+    async def start(self, process: str) -> Started:
+        """Restart a process, unless it runs, and return when it is ready."""
+        container, began = self.containers[process], time.monotonic()
+        assert container.started is not None
+        if not container.was_asked or container.is_task:
+            container.was_asked = True
+            return container.started
+        try:
+            async with self._turns[container.member.network]:
+                state = (await container.inspect())["State"]
+                if not state["Running"] and not state.get("Restarting"):
+                    await self._open_network(container)
+                    container.down.clear()
+                    await asyncio.to_thread(self.client.start, container.id)
+            return await container.until_ready(began)
+        except OSError as error:
+            raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
+
+    async def kill(self, process: str, signum: int = signal.SIGKILL) -> None:
+        """As ``docker kill``; SIGSTOP and SIGCONT are ``docker pause`` and ``docker unpause``."""
+        container = self.containers[process]
+        with contextlib.suppress(OSError):  # it is not running
+            if container.paused and signum != signal.SIGSTOP:
+                container.paused = False
+                await asyncio.to_thread(self.client.unpause, container.id)
+            if signum == signal.SIGSTOP and not container.paused:
+                await asyncio.to_thread(self.client.pause, container.id)
+                container.paused = True
+        if signum in (signal.SIGSTOP, signal.SIGCONT) or container.down.is_set():
+            return
+        container.killed = True
+        with contextlib.suppress(OSError):
+            await asyncio.to_thread(self.client.kill, container.id, int(signum))
+        with contextlib.suppress(TimeoutError):  # it was between two restarts, so no end is reported
+            await asyncio.wait_for(container.down.wait(), 10.0 if signum == signal.SIGKILL else 0.0)
+
+    async def disturb(self, rules: Sequence[Rule]) -> None:
+        """Replace all faults on the links between processes."""
+        named = {name for rule in rules for name in (*(rule.sources or ()), *(rule.targets or ()))}
+        for one in self.containers.values():
+            if one.process in named and one.member.network != one.process:
+                raise ValueError(f"{one.process} has no network of its own, so its links cannot be disturbed")
+        await self.hub.disturb(rules)
+
+    async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
+        """A Unix socket, or with ``tcp`` a port on loopback, that leads to a port of a service."""
+        those = [one for one in self.containers.values() if one.service.name == service]
+        declared, networks = those[0].service, [one.member.network for one in those]
+        if not networks[0]:
+            place = declared.place("network_mode")
+            raise NotStarted(f"{place}: users' requests cannot reach {service}: give it a network and ports")
+        if port is None:
+            deadline = time.monotonic() + (0.0 if those[0].is_task else declared.start_seconds)
+            while not (ports := (await those[0].activity()).ports) and time.monotonic() < deadline:
+                await asyncio.sleep(0.1)  # it is not a worker, but slow
+            if not ports:
+                raise NotStarted(str(await those[0].not_listening(await those[0].activity())), self.logs)
+            port = next((one for one in (*declared.published, *declared.ports) if one in ports), ports[0])
+        return await self.hub.door(
+            networks, port, f"{list(self.containers).index(those[0].process)}.{port}", tcp
+        )
+
+    async def exchanges(self) -> list[Exchange]:
+        """The round trips between processes since the last call."""
+        return await self.hub.exchanges()
+
+    async def ended(self) -> list[Ended]:
+        """The processes that have ended since the last call without being killed by Polyarch."""
+        ended, self._ended = self._ended, []
+        return ended
+
+    async def used(self) -> dict[str, Usage]:
+        """The resources that each running process has used since its start."""
+        running = {name: one.id for name, one in self.containers.items() if not one.down.is_set()}
+        return msgspec.convert(await self.hub.ask("used", containers=running), dict[str, Usage])
+
+    async def spent(self) -> float:
+        """Core seconds used for forwarding so far."""
+        return await self.hub.spent()
+
+    async def figures(self) -> dict[str, Any]:
+        """Nothing: containers do not run as functions."""
+        return {}
+
+    def first(self, process: str) -> None:
+        """Nothing: the engine's processes are not watched from outside."""
+
+    async def close(self) -> None:
+        """Keep the logs, and remove everything from the engine."""
+        if self.compose is not None:
+            await self.compose.stop()
+        for task in self._tasks:
+            task.cancel()
+        with contextlib.suppress(Exception):  # the stream may have ended
+            self._events.close()
+        self.hub.close()
+        self._threads.shutdown(cancel_futures=True)  # a request under way might still create something
+        with ThreadPoolExecutor(_THREADS) as pool:
+            list(pool.map(lambda one: one.id and one.keep_log(self.logs), self.containers.values()))
+        with contextlib.suppress(OSError):
+            if not self._up:
+                time.sleep(0.2)  # so might one of Compose's
+            if sweeper.sweep(self.client, self.run):
+                self._sweeper.kill()
+        if self._sweeper.stdin is not None:
+            self._sweeper.stdin.close()
+        try:
+            self._sweeper.wait(1.0)
+        except subprocess.TimeoutExpired:
+            say(f"the engine has not yet removed everything with the label {sweeper.LABEL}={self.run}")
+        self.client.close()

@@ -1,0 +1,253 @@
+"""Derives the private project of a run from the user's: its own names, networks, volumes and images, copies
+of writable mounts, no published ports, and a holder for the network of each container."""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+import hashlib
+import ipaddress
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.sandbox.engine.consent import check_kinds, source_of
+from polyarch.own_systems.sandbox.engine.copies import copied_paths, device_of
+
+__all__ = ["SHARED", "Derived", "Member", "derive", "outside_addresses"]
+
+SHARED = "polyarch-sockets"
+"""The volume in which the holders find the hub."""
+_OF_THE_NETWORK = (
+    "networks", "hostname", "domainname", "dns", "dns_opt", "dns_search", "extra_hosts", "mac_address",
+)  # fmt: skip
+"""Fields that belong to a container's network, and therefore to its holder."""
+_REMOVED = (
+    "container_name",
+    "ports",
+    "expose",
+    "links",
+    "external_links",
+    "logging",
+    "profiles",
+    "scale",
+    "develop",
+)
+
+
+@dataclasses.dataclass(frozen=True)
+class Member:
+    """One container of a service."""
+
+    process: str
+    service: Service
+    key: str
+    """Its service in the derived project."""
+    network: str
+    """The process whose holder it joins: itself, or another one (``network_mode: service:…``).  Empty if it
+    has no network, or the host's."""
+    holder: str
+    """That holder's service in the derived project."""
+
+
+@dataclasses.dataclass
+class Derived:
+    """The private project."""
+
+    model: dict[str, Any]
+    """The content of its Compose file."""
+    members: dict[str, Member]
+    """By process."""
+    notes: list[str]
+    """Differences that the user should know about."""
+
+
+def outside_addresses(outside: Sequence[str]) -> dict[str, str]:
+    """By external host, the address at which services reach it: its own, or one on their loopback."""
+    hosts = dict.fromkeys(address.rpartition(":")[0] for address in outside)
+    return {host: host if _is_address(host) else f"127.77.1.{at}" for at, host in enumerate(hosts, 1)}
+
+
+def _is_address(host: str) -> bool:
+    try:
+        ipaddress.IPv4Address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def derive(description: Description, run: str, holder: tuple[str, Sequence[str]], copies: str) -> Derived:
+    """``run``: the project's name.  ``holder``: its image and command.  ``copies``: the folder, on the
+    engine's machine, below which the copied files have their original paths."""
+    return _Deriving(description, run, holder, copies).derived()
+
+
+class _Deriving:
+    def __init__(
+        self, description: Description, run: str, holder: tuple[str, Sequence[str]], copies: str
+    ) -> None:
+        assert description.project is not None
+        self.description, self.run, self.copies = description, run, copies
+        self.image, self.program = holder
+        self.allowed = check_kinds(description.project.allow)
+        self.model = copy.deepcopy(description.project.resources)
+        self.copied = copied_paths(description)
+        self.services = {service.declared_as: service for service in description.services}
+        self.notes: list[str] = []
+        folder = hashlib.sha256(description.root.encode()).hexdigest()[:8]
+        built = [service for service in description.services if "build" in service.container]
+        prefix = f"polyarch-{re.sub('[^a-z0-9]', '', description.name)}{folder}"
+        self.built = {
+            one.declared_as: f"{prefix}:{first.declared_as}"
+            for one in built
+            for first in [next(s for s in built if _same_build(s.container, one.container))]
+        }
+        """The image of each service that is built.  It never replaces one of the user's."""
+        self.renamed = {
+            s.container["image"]: self.built[s.declared_as] for s in built if "image" in s.container
+        }
+
+    def derived(self) -> Derived:
+        members = {
+            f"{service.name}-{index}": self.member(service, index)
+            for service in self.description.services
+            for index in range(service.replicas)
+        }
+        self.model |= {"name": self.run, "services": {}}
+        for member in members.values():
+            container = self.model["services"][member.key] = self.container(member)
+            if member.network == member.process:
+                self.model["services"][member.holder] = self.holder(member, container)
+            if member.network:
+                container["network_mode"] = f"service:{member.holder}"
+        self.private_networks()
+        self.private_volumes()
+        return Derived(self.model, members, list(dict.fromkeys(self.notes)))
+
+    def member(self, service: Service, index: int) -> Member:
+        key, process = _key(service.declared_as, index), f"{service.name}-{index}"
+        mode = service.container.get("network_mode", "")
+        if (owner := self.services.get(mode.removeprefix("service:"))) and mode.startswith("service:"):
+            self.note(service, "network_mode", f"its connections count as those of {owner.name}")
+            shared = self.member(owner, 0)
+            return Member(process, service, key, shared.network, shared.holder)
+        if mode == "host":
+            self.note(
+                service, "network_mode", "other services cannot reach it, and its links are not disturbed"
+            )
+        if mode in ("host", "none"):
+            return Member(process, service, key, "", "")
+        return Member(process, service, key, process, f"polyarch-holder-{key}")
+
+    def note(self, service: Service, field: str, text: str) -> None:
+        self.notes.append(f"{service.place(field)}: {service.name}: {text}")
+
+    def container(self, member: Member) -> dict[str, Any]:
+        service = member.service
+        made = {key: copy.deepcopy(value) for key, value in service.container.items() if key not in _REMOVED}
+        made.get("deploy", {}).pop("replicas", None)
+        if service.environment:
+            made["environment"] = {**made.get("environment", {}), **service.environment}
+        if "build" in made:
+            made["image"] = self.built[service.declared_as]
+            for key in ("tags", "cache_to"):
+                made["build"].pop(key, None)
+        else:
+            made["image"] = self.renamed.get(made["image"], made["image"])
+        if "external_links" in service.container:
+            self.note(service, "external_links", "containers outside the project cannot be reached")
+        if "socket" not in self.allowed and "labels" in made:  # a running Traefik would send it requests
+            made["labels"] = {k: v for k, v in made["labels"].items() if not k.startswith("traefik.")}
+        if needs := made.pop("depends_on", None):
+            made["depends_on"] = {
+                _key(name, index): need
+                for name, need in needs.items()
+                for index in range(self.services[name].replicas if name in self.services else 0)
+            }
+        for mount in made.get("volumes", ()):
+            if mount["type"] == "bind" and (private := self.copy_of(source_of(mount))):
+                mount["source"] = private
+        return made
+
+    def copy_of(self, path: Path) -> str:
+        """The place of a path's copy; empty if it has none."""
+        is_copied = any(path.is_relative_to(outer) for outer in self.copied)
+        return f"{self.copies}{path}".replace("$", "$$") if is_copied else ""
+
+    def holder(self, member: Member, container: dict[str, Any]) -> dict[str, Any]:
+        """The holder of a container, which takes over the fields of its network."""
+        made: dict[str, Any] = {key: container.pop(key) for key in _OF_THE_NETWORK if key in container}
+        sysctls = container.pop("sysctls", {})
+        if others := {key: value for key, value in sysctls.items() if not key.startswith("net.")}:
+            container["sysctls"] = others
+        sysctls = {key: value for key, value in sysctls.items() if key not in others}
+        if member.service.restarts:  # it returns into the same network, where old sockets would keep its port
+            sysctls.setdefault("net.ipv4.tcp_max_tw_buckets", "0")
+        names = self.names(member)
+        made["networks"] = {
+            name: {**(own or {}), "aliases": list(dict.fromkeys([*names, *(own or {}).get("aliases", ())]))}
+            for name, own in (made.get("networks") or {"default": None}).items()
+        }
+        outside = {h: a for h, a in outside_addresses(self.description.outside).items() if h != a}
+        hosts = [
+            line
+            for line in made.get("extra_hosts", ())
+            if line.replace("=", ":").split(":")[0] not in outside
+        ]
+        return made | {
+            "image": self.image,
+            "command": [*(word.replace("$", "$$") for word in self.program), member.process],
+            "cap_add": ["NET_ADMIN"],
+            "security_opt": ["label=disable"],
+            "sysctls": sysctls,
+            "extra_hosts": [*hosts, *(f"{host}:{address}" for host, address in outside.items())],
+            "volumes": [{"type": "volume", "source": SHARED, "target": "/shared"}],
+        }
+
+    def names(self, member: Member) -> list[str]:
+        """The host names that the container would have had."""
+        name, number = member.service.declared_as, int(member.process.rpartition("-")[2]) + 1
+        links = [link.partition(":") for s in self.services.values() for link in s.container.get("links", ())]
+        own = member.service.container.get("container_name") or f"{self.description.name}-{name}-{number}"
+        hostname = member.service.container.get("hostname")
+        return [
+            name,
+            own,
+            *filter(None, [hostname]),
+            *(alias for to, _, alias in links if to == name and alias),
+        ]
+
+    def private_networks(self) -> None:
+        networks: dict[str, Any] = self.model.setdefault("networks", {})
+        used = {name for service in self.model["services"].values() for name in service.get("networks", ())}
+        for name in sorted(used | set(networks)):
+            given: Mapping[str, Any] = networks.get(name) or {}
+            if given.get("external") or given.get("driver", "bridge") != "bridge":
+                self.notes.append(f"the network {name} is replaced by a private one")
+            kept = {key: given[key] for key in ("enable_ipv4", "enable_ipv6", "labels") if key in given}
+            subnets = given.get("ipam", {}).get("config")
+            networks[name] = {**kept, **({"ipam": {"config": subnets}} if subnets else {}), "internal": True}
+
+    def private_volumes(self) -> None:
+        volumes: dict[str, Any] = self.model.setdefault("volumes", {})
+        for name, given in volumes.items():
+            device, options = device_of(given), given.get("driver_opts") or {}
+            volumes[name] = {key: given[key] for key in ("labels",) if key in given}
+            if device is not None and (private := self.copy_of(device)):
+                volumes[name]["driver_opts"] = {**options, "device": private}
+            elif options.get("type") == "tmpfs":
+                volumes[name]["driver_opts"] = options
+            elif given.get("external") or options or given.get("driver", "local") != "local":
+                self.notes.append(f"the volume {name} is replaced by an empty one")
+        volumes[SHARED] = {"name": f"{self.run}_{SHARED}", "external": True}
+
+
+def _key(name: str, index: int) -> str:
+    """Each replica is a service of its own, because it needs its own holder."""
+    return f"{name}-replica-{index}" if index else name
+
+
+def _same_build(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+    return all(one.get(key) == other.get(key) for key in ("build", "platform"))

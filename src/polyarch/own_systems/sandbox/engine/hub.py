@@ -1,0 +1,244 @@
+"""The program in Polyarch's own container: the wires between all services.
+
+It takes commands on its standard input, and ends when that is closed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import os
+import resource
+import socket
+import sys
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from polyarch.components.base import ComponentError
+from polyarch.components.wires import Wire, Wires
+from polyarch.own_systems.sandbox.commands import obey, receive, send
+from polyarch.own_systems.sandbox.engine.cgroups import usage_of
+from polyarch.own_systems.sandbox.engine.firewall import Cut
+from polyarch.own_systems.sandbox.engine.held import Activity, Attachment, HeldNetwork
+from polyarch.own_systems.sandbox.engine.holder import HUB
+from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
+from polyarch.own_systems.sandbox.messages import CLIENT, Rule, Usage
+
+__all__ = ["DOORS", "PROBE", "Hub", "main"]
+
+DOORS = "/doors"
+"""The folder that the hub shares with Polyarch, if they share a kernel."""
+PROBE = "probe"
+"""Polyarch's socket in that folder, which shows whether they do."""
+_PATIENCE = 30.0
+"""Seconds within which a holder must report after its start."""
+
+Chosen = tuple[str, socket.socket, Any] | None
+
+
+class _Intercepting(Wire):
+    """The connections that the rules of one network hand over, each with its original destination."""
+
+    def __init__(self, wire_to: Callable[[str, int], Wire]) -> None:
+        self.wire_to = wire_to
+
+    def of(self, accepted: socket.socket) -> Wire:
+        return self.wire_to(*accepted.getsockname()[:2])
+
+
+class Hub:
+    """The networks of all processes, and the wires between them."""
+
+    def __init__(self, writer: asyncio.StreamWriter) -> None:
+        self.wires = Wires()
+        self.doors = Path(DOORS)
+        self.tunnel = Tunnel(
+            Path("/tunnel"), lambda frame: send(writer, msgspec.msgpack.encode(frame)), side=1
+        )
+        self.reported: dict[str, socket.socket] = {}
+        """Holders that have started, and whose addresses are not known yet."""
+        self.networks: dict[str, HeldNetwork] = {}
+        self.patience: dict[str, float] = {}
+        self.by_address: dict[str, str] = {}
+        self.outside: dict[tuple[str, int], tuple[str, str]] = {}
+        """By the address and port that stand for an external service: its host, and Polyarch's socket."""
+        self.listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self.listener.bind(HUB)
+        self.listener.listen(1024)
+        asyncio.get_running_loop().add_reader(self.listener, self.accept_holder)
+
+    def accept_holder(self) -> None:
+        holder, _ = self.listener.accept()
+        self.reported[holder.recv(1024).decode()] = holder
+
+    # -- wires --------------------------------------------------------------------------------------------
+
+    def wire_to(self, process: str, address: str, port: int) -> Wire:
+        """The wire for a connection that was intercepted in the network of a process."""
+
+        def leave(_: str) -> Chosen:
+            host, name = self.outside[address, port]
+            return (
+                host,
+                socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK),
+                str(self.doors / name),
+            )
+
+        def enter(source: str) -> Chosen:
+            caller = self.networks.get(source if source != CLIENT else process)
+            if caller is None or self.by_address.get(address) != process:
+                return None
+            with contextlib.suppress(OSError):  # the holder has just ended
+                return process, caller.socket(address), (address, port)
+            return None
+
+        if (address, port) in self.outside:
+            return Wire(port, leave)
+        return Wire(port, enter, patience=self.patience[process])
+
+    def source_in(self, process: str) -> Callable[[Any], str]:
+        """Names the caller by its address.  A connection to an external service begins in this network."""
+        own = {address for address, _ in self.outside}
+        return lambda peer: (
+            self.by_address.get(peer[0])
+            or (process if peer[0].startswith("127.") or peer[0] in own else CLIENT)
+        )
+
+    def in_turn(self, processes: list[str], port: int) -> Wire:
+        """The wire that spreads users' connections over the processes that listen on a port."""
+        turns = itertools.count()
+
+        def able() -> Iterator[tuple[str, HeldNetwork]]:
+            first = next(turns) % len(processes)
+            for process in processes[first:] + processes[:first]:
+                network = self.networks.get(process)
+                if network is not None and (len(processes) == 1 or port in network.activity().ports):
+                    yield process, network
+
+        addresses: dict[HeldNetwork, str] = {}
+
+        def connect(_: str) -> Chosen:
+            for process, network in able():
+                with contextlib.suppress(OSError):
+                    if len(network.addresses) > 1 or network not in addresses:
+                        addresses[network] = network.address_of(port)
+                    return process, network.socket(addresses[network]), (addresses[network], port)
+            return None
+
+        return Wire(port, connect, patience=self.patience.get(processes[0], 0.0))
+
+    def drop_packets(self) -> None:
+        """Bring the firewalls into line with the faults."""
+        for target, network in self.networks.items():
+            cuts = [
+                Cut(address, self.wires.is_cut(source, target), self.wires.link(source, target).loss)
+                for address, source in self.by_address.items()
+                if source != target
+            ]
+            network.firewall.cut([cut for cut in cuts if cut.connections or cut.datagrams])
+
+    # -- commands -----------------------------------------------------------------------------------------
+
+    async def do_begin(self, outside: list[tuple[str, str, int, str]]) -> bool:
+        """``outside``: host, address, port and socket of each external service.  Returns whether Polyarch's
+        sockets can be reached directly."""
+        self.outside = {(address, port): (host, name) for host, address, port, name in outside}
+        with socket.socket(socket.AF_UNIX) as probe:
+            if probe.connect_ex(f"{DOORS}/{PROBE}") == 0:
+                return True
+        self.doors = self.tunnel.folder
+        self.doors.mkdir()
+        for _, name in self.outside.values():
+            await self.tunnel.listen(name)
+        return False
+
+    async def do_adopt(self, process: str, attachment: dict[str, Any], patience: float) -> None:
+        """Take over the network of a holder that has been started."""
+        deadline = time.monotonic() + _PATIENCE
+        while process not in self.reported:
+            if time.monotonic() > deadline:
+                raise ComponentError(f"the network of {process} did not start")
+            await asyncio.sleep(0.002)
+        try:
+            place = msgspec.convert(attachment, Attachment)
+            network = HeldNetwork(self.reported.pop(process), place, list(self.outside))
+        except OSError as error:
+            raise ComponentError(
+                f"the engine's kernel refuses to redirect connections ({error.strerror or error}): "
+                "it needs the modules nf_tables, nft_socket, nft_tproxy and nft_reject"
+            ) from None
+        self.networks[process], self.patience[process] = network, patience
+        self.by_address |= dict.fromkeys(network.addresses, process)
+        wire = _Intercepting(lambda address, port: self.wire_to(process, address, port))
+        for listener in network.listeners:
+            self.wires.listen(listener, wire, self.source_in(process))
+        self.drop_packets()
+
+    async def do_release(self, process: str) -> None:
+        """End the connections of a process that has died, and let go of its network.  Its holder ends."""
+        if (network := self.networks.pop(process, None)) is not None:
+            await self.do_hang_up(process)
+            for listener in network.listeners:
+                self.wires.unlisten(listener)
+            network.close()
+            self.by_address = {address: name for address, name in self.by_address.items() if name != process}
+
+    async def do_hang_up(self, process: str) -> None:
+        await asyncio.sleep(0.01)  # first, what it has sent is forwarded
+        self.wires.hang_up(process)
+
+    async def do_door(self, processes: list[str], port: int, name: str) -> None:
+        if not (path := self.doors / name).exists():
+            listener = socket.socket(socket.AF_UNIX)
+            listener.bind(str(path))
+            path.chmod(0o777)  # for the user; the folder keeps others out
+            listener.listen(1024)
+            self.wires.listen(listener, self.in_turn(processes, port), lambda _: CLIENT)
+
+    async def do_disturb(self, rules: list[Any]) -> None:
+        self.wires.disturb(msgspec.convert(rules, list[Rule]))
+        self.drop_packets()
+
+    async def do_activity(self, process: str) -> Activity:
+        return self.networks[process].activity() if process in self.networks else Activity()
+
+    async def do_used(self, containers: dict[str, str]) -> dict[str, Usage]:
+        return {process: usage for process, one in containers.items() if (usage := usage_of(one))}
+
+    async def do_exchanges(self) -> list[Any]:
+        return self.wires.exchanges()
+
+    async def do_spent(self) -> float:
+        return time.process_time()
+
+    async def do_clock(self) -> float:
+        return time.monotonic()
+
+
+async def _serve() -> None:
+    loop, reader, tasks = asyncio.get_running_loop(), asyncio.StreamReader(), set()
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    transport, protocol = await loop.connect_write_pipe(asyncio.streams.FlowControlMixin, sys.stdout)
+    writer = asyncio.StreamWriter(transport, protocol, None, loop)
+    hub = Hub(writer)
+    with contextlib.suppress(asyncio.IncompleteReadError):
+        while True:
+            message = msgspec.msgpack.decode(await receive(reader))
+            if isinstance(message, list):
+                hub.tunnel.received(*message)
+            else:
+                tasks.add(task := loop.create_task(obey(hub, message, writer)))
+                task.add_done_callback(tasks.discard)
+    os._exit(0)
+
+
+def main() -> None:
+    """Serve Polyarch until it disconnects."""
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    asyncio.run(_serve())
