@@ -13,17 +13,21 @@ import os
 import re
 import shutil
 import subprocess
+import sys
+import sysconfig
 import tarfile
+from importlib import metadata
 from pathlib import Path
 
+from polyarch.components.base import find_program
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
 
 POSTGRESQL = Path(os.environ.get("POLYARCH_TEST_POSTGRESQL", Path(__file__).parents[2] / ".venv-engine"))
 
 USERS = {
-    "/etc/passwd": "root:x:0:0::/root:/bin/sh\npostgres:x:70:70::/var/lib/postgresql:/bin/sh\n"
+    "/etc/passwd": "root:x:0:0::/root:/bin/sh\npostgres:x:999:999::/var/lib/postgresql:/bin/sh\n"
     "nobody:x:65534:65534::/:/bin/false\n",
-    "/etc/group": "root:x:0:\npostgres:x:70:\nnogroup:x:65534:\n",
+    "/etc/group": "root:x:0:\npostgres:x:999:\nnogroup:x:65534:\n",
     "/etc/nsswitch.conf": "hosts: files dns\n",
 }
 
@@ -68,11 +72,13 @@ def libraries(programs):
     return {os.path.normpath(path) for path in re.findall(r"(/\S+) \(0x", said)}
 
 
-def image(client, name, *, programs=(), trees=(), texts=None, links=None, folders=(), changes=()):
+def image(client, name, *, programs=(), trees=(), files=(), texts=None, links=None, folders=(), changes=()):
     """Import an image of BusyBox, the programs with their libraries, whole folders, and the given files."""
     busybox = program("busybox")
+    below = (str(path) for tree in trees for path in Path(tree).rglob("*") if path.is_file())
     inner = [
-        str(p) for tree in trees for p in Path(tree).rglob("*") if p.is_file() and "/test/" not in str(p)
+        *files,
+        *(path for path in below if not re.search(r"/(test|site-packages|config-[^/]*)/|\.opt-", path)),
     ]
     loaded = [*programs, *(path for path in inner if path.endswith(".so"))]
     files = {busybox, *programs, *inner, *(libraries(loaded) if loaded else ())}
@@ -151,6 +157,23 @@ def make_all(client):
             "VOLUME /var/lib/postgresql/data", "EXPOSE 5432",
         ],
     )  # fmt: skip
+
+
+def make_for_exports(client):
+    """The images that exported architectures name.  Python's has their packages, so pip needs no index."""
+    assert os.environ.get("POLYARCH_TEST_ENGINE"), "these images would replace the public ones of their names"
+    python, packages = os.path.realpath(sys.executable), sysconfig.get_path("purelib")
+    names = "asyncpg cffi httptools msgspec nats-py pip psutil pycparser pynacl uvloop wasmtime"
+    files = [os.path.normpath(file.locate()) for name in names.split() for file in metadata.files(name)]
+    image(
+        client, f"python:3.{sys.version_info.minor}-slim", programs=[python],
+        trees=[sysconfig.get_path("stdlib")], files=filter(os.path.exists, files),
+        links={"/bin/python": python},
+        texts={"/bin/pip": '#!/bin/sh\nexec python -m pip --disable-pip-version-check "$@" --no-index\n'},
+        changes=[f"ENV PYTHONPATH={packages}"],
+    )  # fmt: skip
+    nats = str(find_program("nats-server", "make install"))
+    image(client, "nats:2.11", programs=[nats], changes=[f"ENTRYPOINT {json.dumps([nats])}"])
 
 
 if __name__ == "__main__":

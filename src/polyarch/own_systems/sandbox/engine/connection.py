@@ -40,6 +40,7 @@ class Engine(NamedTuple):
     """Its address, in the form of ``DOCKER_HOST``."""
     version: str
     """The version of its API."""
+    is_podman: bool = False
 
 
 def connect(engine: Engine, timeout: float = 120) -> Any:
@@ -64,7 +65,9 @@ def find_engine() -> Engine:
         else:
             try:
                 with connect(Engine(host, "auto"), _PATIENCE) as client:
-                    return Engine(host, client.api_version)
+                    return Engine(
+                        host, client.api_version, "Podman" in str(client.version().get("Components"))
+                    )
             except Exception as error:  # the client passes on the errors of several libraries
                 reasons.append(f"{host}: {reason_of(error)}")
     raise NotStarted(f"no container engine answers ({(reasons or ['start Docker, or podman.socket'])[0]})")

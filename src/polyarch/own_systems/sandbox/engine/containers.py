@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import secrets
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -26,7 +27,8 @@ from polyarch.own_systems.sandbox.engine.connection import NotStarted, connect, 
 from polyarch.own_systems.sandbox.engine.consent import hazards_of, refusals
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.copies import copied_paths, write_archive
-from polyarch.own_systems.sandbox.engine.derive import SHARED, derive
+from polyarch.own_systems.sandbox.engine.derive import SHARED, Run, derive
+from polyarch.own_systems.sandbox.engine.firewall import LISTENERS
 from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, ensure_image, image_name
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
@@ -66,7 +68,7 @@ class Containers:
         self._open: set[str] = set()
         """The networks whose holders run."""
         self._threads = ThreadPoolExecutor(_THREADS)
-        self._sweeper = sweeper.start_sweeper(*self.engine, self.run)
+        self._sweeper = sweeper.start_sweeper(self.engine.host, self.engine.version, self.run)
 
     @classmethod
     async def open(cls, janitor: Janitor, description: Description) -> Containers:
@@ -95,7 +97,9 @@ class Containers:
             await asyncio.to_thread(sweeper.sweep, client, run)
         await asyncio.to_thread(client.create_volume, f"{self.run}_{SHARED}", labels=labels)
         copies = await asyncio.to_thread(client.create_volume, f"{self.run}_{COPIES}", labels=labels)
-        derived = derive(description, self.run, (image, HOLDER), copies["Mountpoint"])
+        # Podman answers unknown names itself, and would replace its own server by ours.
+        resolvers = [] if self.engine.is_podman else [LISTENERS[socket.AF_INET]]
+        derived = derive(description, Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers))
         self.containers = {name: Container(one, client, self.hub) for name, one in derived.members.items()}
         self._turns = {one.network: asyncio.Lock() for one in derived.members.values()}
         self.compose = Compose(self.janitor, self.engine, description, derived, self.logs)
@@ -241,10 +245,8 @@ class Containers:
         with contextlib.suppress(ComponentError, OSError):  # the run is ending
             async with self._turns[network]:
                 if not expected and (status or not (service.completes or container.is_task)):
-                    status = status if status <= 128 else 128 - status
-                    self._ended.append(
-                        Ended(process=container.process, status=status, cause=await container.cause())
-                    )
+                    status, cause = status if status <= 128 else 128 - status, await container.cause()
+                    self._ended.append(Ended(process=container.process, status=status, cause=cause))
                 state = (await container.inspect())["State"]
                 returns = not expected and (state["Running"] or state.get("Restarting") or service.restarts)
                 sharers = [one for one in self.containers.values() if one.member.network == network]

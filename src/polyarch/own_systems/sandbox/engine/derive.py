@@ -10,13 +10,13 @@ import ipaddress
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.sandbox.engine.consent import check_kinds, source_of
 from polyarch.own_systems.sandbox.engine.copies import copied_paths, device_of
 
-__all__ = ["SHARED", "Derived", "Member", "derive", "outside_addresses"]
+__all__ = ["SHARED", "Derived", "Member", "Run", "derive", "outside_addresses"]
 
 SHARED = "polyarch-sockets"
 """The volume in which the holders find the hub."""
@@ -78,19 +78,28 @@ def _is_address(host: str) -> bool:
     return True
 
 
-def derive(description: Description, run: str, holder: tuple[str, Sequence[str]], copies: str) -> Derived:
-    """``run``: the project's name.  ``holder``: its image and command.  ``copies``: the folder, on the
-    engine's machine, below which the copied files have their original paths."""
-    return _Deriving(description, run, holder, copies).derived()
+class Run(NamedTuple):
+    """What a run adds to the user's project."""
+
+    name: str
+    image: str
+    holder: Sequence[str]
+    """The holders' command in that image."""
+    copies: str
+    """The folder, on the engine's machine, below which the copied files have their original paths."""
+    resolvers: Sequence[str] = ()
+    """Name servers for names that the engine does not know."""
+
+
+def derive(description: Description, run: Run) -> Derived:
+    """The private project of a run."""
+    return _Deriving(description, run).derived()
 
 
 class _Deriving:
-    def __init__(
-        self, description: Description, run: str, holder: tuple[str, Sequence[str]], copies: str
-    ) -> None:
+    def __init__(self, description: Description, run: Run) -> None:
         assert description.project is not None
-        self.description, self.run, self.copies = description, run, copies
-        self.image, self.program = holder
+        self.description, self.run = description, run
         self.allowed = check_kinds(description.project.allow)
         self.model = copy.deepcopy(description.project.resources)
         self.copied = copied_paths(description)
@@ -115,7 +124,7 @@ class _Deriving:
             for service in self.description.services
             for index in range(service.replicas)
         }
-        self.model |= {"name": self.run, "services": {}}
+        self.model |= {"name": self.run.name, "services": {}}
         for member in members.values():
             container = self.model["services"][member.key] = self.container(member)
             if member.network == member.process:
@@ -174,7 +183,7 @@ class _Deriving:
     def copy_of(self, path: Path) -> str:
         """The place of a path's copy; empty if it has none."""
         is_copied = any(path.is_relative_to(outer) for outer in self.copied)
-        return f"{self.copies}{path}".replace("$", "$$") if is_copied else ""
+        return f"{self.run.copies}{path}".replace("$", "$$") if is_copied else ""
 
     def holder(self, member: Member, container: dict[str, Any]) -> dict[str, Any]:
         """The holder of a container, which takes over the fields of its network."""
@@ -197,11 +206,12 @@ class _Deriving:
             if line.replace("=", ":").split(":")[0] not in outside
         ]
         return made | {
-            "image": self.image,
-            "command": [*(word.replace("$", "$$") for word in self.program), member.process],
+            "image": self.run.image,
+            "command": [*(word.replace("$", "$$") for word in self.run.holder), member.process],
             "cap_add": ["NET_ADMIN"],
             "security_opt": ["label=disable"],
             "sysctls": sysctls,
+            "dns": [*made.get("dns", ()), *self.run.resolvers],
             "extra_hosts": [*hosts, *(f"{host}:{address}" for host, address in outside.items())],
             "volumes": [{"type": "volume", "source": SHARED, "target": "/shared"}],
         }
@@ -241,7 +251,7 @@ class _Deriving:
                 volumes[name]["driver_opts"] = options
             elif given.get("external") or options or given.get("driver", "local") != "local":
                 self.notes.append(f"the volume {name} is replaced by an empty one")
-        volumes[SHARED] = {"name": f"{self.run}_{SHARED}", "external": True}
+        volumes[SHARED] = {"name": f"{self.run.name}_{SHARED}", "external": True}
 
 
 def _key(name: str, index: int) -> str:

@@ -4,7 +4,8 @@ The hub has no program but Python, and is outside that network, so it cannot use
 
     chain cut        ip saddr CUT_OFF tcp flags syn drop;  ip saddr LOSSY udp numgen random < LOSS drop
     chain intercept  iif != lo tcp flags syn ip ttl != OURS socket transparent <= 1 tproxy to LISTENER
-    chain confine    what leaves for anything but the project's own networks is rejected
+    chain confine    what leaves for anything but the project's own networks is rejected;
+                     DNS queries for LISTENER move to its port, so that port 53 stays free for the service
 
 ``socket`` matches only if the service listens on the port, so a closed port is still refused by the kernel.
 The numbers are those of linux/netfilter/nf_tables.h.
@@ -36,6 +37,8 @@ _BEGIN, _END = 16, 17
 _REQUEST, _CREATE, _APPEND, _NESTED = 1, 0x400, 0x800, 0x8000
 _PREROUTING, _OUTPUT = 0, 3
 _EQUAL, _UNEQUAL, _AT_MOST = 0, 1, 3
+_SOURCE, _TARGET = 0, 2
+"""Offsets of the ports in the header of TCP or UDP."""
 _TABLE = b"polyarch\0"
 
 
@@ -84,6 +87,10 @@ class Firewall:
             intercept.append(_interface(4, _UNEQUAL) + _SYN + foreign + _LISTENS + _hand_over(family))
             confine = [address + _TCP + port + _ACCEPT for address, port in exits]
             confine += [address + _SYN + _reject(family, _TCP) for address, _ in exits]
+            if family == socket.AF_INET:
+                hub = LISTENERS[family]
+                confine.append(_within(at.target, hub) + _UDP + _port(53) + _set_port(_TARGET, PORT))
+                confine.append(_within(at.source, hub) + _UDP + _port(PORT, _SOURCE) + _set_port(_SOURCE, 53))
             confine.append(_interface(5, _EQUAL) + _ACCEPT)
             for protocol in (_TCP, _UDP):
                 confine += [_within(at.target, one) + protocol + _port(53) + _ACCEPT for one in mine]
@@ -207,8 +214,14 @@ def _within(offset: int, network: str) -> bytes:
     return _load(1, offset, len(bits)) + _mask(bits) + _compare(_EQUAL, subnet.network_address.packed)
 
 
-def _port(port: int) -> bytes:
-    return _load(2, 2, 2) + _compare(_EQUAL, struct.pack("!H", port))
+def _port(port: int, offset: int = _TARGET) -> bytes:
+    return _load(2, offset, 2) + _compare(_EQUAL, struct.pack("!H", port))
+
+
+def _set_port(offset: int, port: int) -> bytes:
+    """Only for the loopback interface, which ignores checksums."""
+    value = _expression("immediate", _number(1, 1), _data(2, struct.pack("!H", port)))
+    return value + _expression("payload", _number(5, 1), _number(2, 2), _number(3, offset), _number(4, 2))
 
 
 def _sometimes(share: float) -> bytes:

@@ -62,6 +62,8 @@ class HeldNetwork:
             self._order(socket.AF_NETLINK, socket.SOCK_RAW, PROTOCOL)[0], attachment.subnets
         )
         self.listeners = [self._listener(family) for family in self.firewall.families]
+        (self.resolver,) = self._order(socket.AF_INET, socket.SOCK_DGRAM)
+        self.resolver.bind((LISTENERS[socket.AF_INET], PORT))
         with contextlib.closing(Netlink(self._order(socket.AF_NETLINK, socket.SOCK_RAW, 0)[0])) as routes:
             for address in dict.fromkeys(address for address, _ in outside if not address.startswith("127.")):
                 routes.address("lo", address)
@@ -111,7 +113,7 @@ class HeldNetwork:
     def close(self) -> None:
         """Release the network, which exists for as long as one of its sockets does."""
         spare = [one for those in self.spare.values() for one in those]
-        for one in (self.holder, self.diagnosis, self.firewall.netlink, *spare):
+        for one in (self.holder, self.diagnosis, self.resolver, self.firewall.netlink, *spare):
             one.close()
 
 

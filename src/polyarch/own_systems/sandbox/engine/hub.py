@@ -22,6 +22,7 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.wires import Wire, Wires
 from polyarch.own_systems.sandbox.commands import obey, receive, send
+from polyarch.own_systems.sandbox.dns import answer
 from polyarch.own_systems.sandbox.engine.cgroups import usage_of
 from polyarch.own_systems.sandbox.engine.firewall import Cut
 from polyarch.own_systems.sandbox.engine.held import Activity, Attachment, HeldNetwork
@@ -75,6 +76,14 @@ class Hub:
     def accept_holder(self) -> None:
         holder, _ = self.listener.accept()
         self.reported[holder.recv(1024).decode()] = holder
+
+    def resolve(self, server: socket.socket) -> None:
+        """Answer a query for a name that the engine does not know, such as that of a dead service.  Without
+        an answer the caller would wait for seconds, which it does not on a machine with working DNS."""
+        with contextlib.suppress(OSError, ValueError):
+            query, client = server.recvfrom(512, socket.MSG_DONTWAIT)
+            known = {host.lower(): address for (address, _), (host, _) in self.outside.items()}
+            server.sendto(answer(query, known), client)
 
     # -- wires --------------------------------------------------------------------------------------------
 
@@ -177,6 +186,7 @@ class Hub:
         wire = _Intercepting(lambda address, port: self.wire_to(process, address, port))
         for listener in network.listeners:
             self.wires.listen(listener, wire, self.source_in(process))
+        asyncio.get_running_loop().add_reader(network.resolver, self.resolve, network.resolver)
         self.drop_packets()
 
     async def do_release(self, process: str) -> None:
@@ -185,6 +195,7 @@ class Hub:
             await self.do_hang_up(process)
             for listener in network.listeners:
                 self.wires.unlisten(listener)
+            asyncio.get_running_loop().remove_reader(network.resolver)
             network.close()
             self.by_address = {address: name for address, name in self.by_address.items() if name != process}
 
