@@ -4,6 +4,8 @@
 #   make demo    compare the shop's architectures on this machine; answer and out/report/index.html
 #   make test    all tests
 #   make systems  other people's programs, run unmodified and broken; under 10 minutes
+#   make docker-test  --on docker, on a private engine that it installs and starts; needs root and Debian
+#                (ENGINE=podman tries Podman; make docker-bench measures there)
 #   make cluster-test  --on cluster and --workers ray, on two Ray nodes that it starts here; under 8 minutes
 #   make fast    compile the simulator's kernel in any case: without a C compiler it installs the ziglang wheel
 #                (POLYARCH_KERNEL=python leaves the compiled kernel aside)
@@ -59,10 +61,17 @@ INSTALLED_FAST := $(VENV)/.installed-fast
 INSTALLED_ZIG := $(VENV)/.installed-zig
 INSTALLED_CLUSTER := $(VENV)/.installed-cluster
 
+# The private engine is Debian's.  Compose, and the PostgreSQL of its test image, are conda-forge's.
+ENGINE ?= docker
+FOR_ENGINE := .venv-engine
+ENGINE_PACKAGES := docker.io docker-registry iptables iproute2 busybox-static nginx-light redis-server python3 \
+	$(if $(filter podman,$(ENGINE)),podman netavark aardvark-dns)
+ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/compose" tests/engine/private_engine.sh $(ENGINE)
+
 BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
 ON_EACH_KERNEL := tests/conformance $(addprefix tests/runtimes/test_,determinism.py calls_as_tasks.py garbage.py)
 
-.PHONY: install demo test fast wheel test-fast systems cluster-test browser-test pictures seeds web programs docs answers lint bench bench-test lock clean
+.PHONY: install demo test fast wheel test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs answers lint bench bench-test lock clean
 .DELETE_ON_ERROR:
 
 install: $(INSTALLED_FAST)
@@ -93,6 +102,12 @@ pictures: $(INSTALLED_BROWSER)
 
 systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS)
 	$(WITH_PROGRAMS) $(BIN)/python -m pytest -m systems --durations 0 tests/systems tests/machines tests/runtimes/test_isolation.py tests/architectures/test_edges.py
+
+docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE)
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m docker --durations 10 $(AGAIN) tests/engine'
+
+docker-bench: install $(FOR_ENGINE)/.installed-$(ENGINE)
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python benchmarks/engine.py'
 
 cluster-test: $(INSTALLED_CLUSTER)
 	$(BIN)/python -m pytest -m cluster --durations 0 tests/cluster tests/conformance
@@ -169,6 +184,17 @@ $(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 	$(WITH_PROGRAMS) npm install --prefix $(PROGRAMS)/npm --silent --ignore-scripts --no-audit --no-fund json-server@0.17.4
 	@touch $@
 
+# RUNLEVEL: the packages do not start their servers.
+$(FOR_ENGINE)/.installed-%:
+	@test "$$(id -u)" = 0 && command -v apt-get >/dev/null && test -n "$(CONDA)" || { \
+		echo "polyarch: a private engine needs root, Debian's apt-get, and micromamba or conda" >&2; exit 1; }
+	dpkg --status $(ENGINE_PACKAGES) >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 \
+		DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(ENGINE_PACKAGES) >/dev/null; }
+	test -x $(FOR_ENGINE)/bin/docker-compose || $(CONDA) create --yes --quiet --prefix $(CURDIR)/$(FOR_ENGINE) \
+		--override-channels --channel conda-forge docker-compose postgresql >/dev/null
+	mkdir -p $(FOR_ENGINE)/compose && ln -sf ../bin/docker-compose $(FOR_ENGINE)/compose/
+	@touch $@
+
 # Each lock holds one layer; the upper ones are resolved under the pins of the first.
 COMPILE := $(UV) pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate \
 	--no-header --no-emit-index-url --no-emit-find-links --upgrade
@@ -187,5 +213,5 @@ lock:
 		--output-file requirements/browser.lock
 
 clean:
-	rm -rf $(VENV) $(PROGRAMS) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
 	find src tests benchmarks -name __pycache__ -prune -exec rm -rf {} +

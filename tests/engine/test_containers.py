@@ -97,13 +97,14 @@ def test_every_obstacle_before_the_start_is_listed_with_its_line(tmp_path):
   absent:
     image: 127.0.0.1:5000/absent
   unbuilt:
-    build: {{dockerfile_inline: "FROM busybox\\nRUN echo 'error: no compiler'; false"}}
+    build: .
   powerful:
     image: busybox
     privileged: true
     volumes: ["{tmp_path}/elsewhere:/elsewhere"]
 """
-    code, _, err = polyarch("run", project(tmp_path, text), "--on", "docker", "--logs", tmp_path / "logs")
+    file = project(tmp_path, text, Dockerfile="FROM busybox\nRUN echo 'error: no compiler'; false")
+    code, _, err = polyarch("run", file, "--on", "docker", "--logs", tmp_path / "logs")
     items = err.split("\n  - ")[1:]
     assert code == 2
     assert [item.split("compose.yaml:")[1].split(":")[0] for item in items] == ["8", "9", "3", "5"]
@@ -135,6 +136,26 @@ def test_every_service_that_does_not_start_is_listed_and_its_logs_are_kept(tmp_p
     assert "compose.yaml:10: hidden listens on port 8000 of its own localhost only" in hidden
     assert f"the logs are in {tmp_path / 'logs'}" in err
     assert (tmp_path / "logs/crashing-0-files/tmp_error.log").read_text() == "the cause\n"
+
+
+def test_what_compose_would_leave_running_is_examined_with_notes(tmp_path):
+    text = """x-asking: &asking {command: sh -c 'nc slow 80 -e true && exec httpd -f'}
+services:
+  slow:
+    image: busybox
+    command: sh -c 'sleep 4; exec httpd -f -p 80'
+    expose: ["80"]
+    healthcheck: {test: curl localhost, interval: 1s, retries: 1}
+  hasty: {image: busybox, <<: *asking, expose: ["80"], depends_on: [slow]}
+  retrying: {image: busybox, <<: *asking, expose: ["80"], restart: always}
+  once: {image: busybox, command: "true"}
+"""
+    with Running(project(tmp_path, text), engine=True) as system:
+        assert [name for name, one in system.started.items() if one.completed] == ["once-0"]
+        unhealthy, raced = system.sandbox.limits
+        assert "compose.yaml:7: slow runs, but its health check has not succeeded" in unhealthy
+        assert "hasty ended at its first start, before slow was ready" in raced
+        assert system.wait(system.sandbox.ended()) == []
 
 
 def test_an_image_is_pulled_and_consent_is_honoured(tmp_path):

@@ -1,4 +1,4 @@
-"""One container of a service, with its holder: its state, its readiness, its end, and its log."""
+"""One container of a service, with its holder: its state, its end, and its log."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ import io
 import ipaddress
 import re
 import tarfile
-import time
 from pathlib import Path
 from typing import Any
 
@@ -23,16 +22,6 @@ from polyarch.own_systems.sandbox.messages import Started
 
 __all__ = ["Container"]
 
-_LOOK = 0.05
-_MORE_PORTS = 0.5
-"""Seconds in which a service may open its other declared ports after the first."""
-_QUIET_CONNECTED, _QUIET, _ALONE = 0.5, 2.0, 12.0
-"""Seconds without computing after which a service that listens on no port counts as a waiting worker: with a
-connection, without one, and if its image announces a port."""
-_IDLE = 0.03
-"""The share of a core below which it is not computing."""
-_CRASHES = 5
-"""Restarts in a row after which a service is given up."""
 _LOG_FILE = re.compile(r"\.(log|err|out|txt)$|/logs?/")
 _MOST_FILES, _MOST_BYTES, _MOST_LINES = 20, 1 << 20, 20_000
 
@@ -54,7 +43,11 @@ class Container:
         """Whether Polyarch has killed it and the engine has not reported its end yet."""
         self.down = asyncio.Event()
         """Set while it is dead for good."""
+        self.starting = False
+        self.ready_at = 0.0
+        """When it last became ready, by the monotonic clock."""
         self.failed = False
+        self.remarks: list[str] = []
         self.was_asked = False
         """Whether the session has asked for its first start, which Compose has performed."""
 
@@ -83,6 +76,7 @@ class Container:
             for pool in (await asyncio.to_thread(self.client.inspect_network, name))["IPAM"]["Config"]:
                 first = ipaddress.ip_network(pool.get("IPRange") or pool["Subnet"])
                 gateways.append((pool.get("Gateway") or str(first[1])).partition("/")[0])
+        self.hub.names |= {str(one.ip): self.service.name for one in interfaces}
         attachment = Attachment(
             addresses=tuple(str(one.ip) for one in interfaces),
             subnets=tuple(str(one.network) for one in interfaces),
@@ -101,58 +95,22 @@ class Container:
         """What its sockets show now."""
         return msgspec.convert(await self.hub.ask("activity", process=self.member.network), Activity)
 
-    async def until_ready(self, began: float) -> Started:
-        """Wait until it listens and is healthy, or is a waiting worker, or has completed its task.  After a
-        restart it only needs to listen again.  ``ComponentError`` names the obstacle."""
-        service, again = self.service, self.started is not None
-        expected = self.started.ports if self.started is not None else service.ports
-        first = quiet_since = measured = now = time.monotonic()
-        deadline, computed, seen = now + service.start_seconds, 0.0, Activity()
-        crashes = None
-        while True:
-            found, seen, now = await self.inspect(), await self.activity(), time.monotonic()
-            state = found["State"]
-            crashes = found.get("RestartCount", 0) if crashes is None else crashes
-            if not state["Running"] and not state.get("Restarting"):
-                if state["ExitCode"] == 0 and (service.completes or not expected):
-                    return Started(process=self.process, seconds=now - began, ports=(), completed=True)
-                raise await self.failure(f"ended with status {state['ExitCode']}")
-            if found.get("RestartCount", 0) - crashes >= _CRASHES:
-                raise await self.failure(f"crashes again and again (status {state['ExitCode']})")
-            health = "healthy" if again else (state.get("Health") or {}).get("Status") or "healthy"
-            if health == "unhealthy":
-                raise await self.unhealthy(state)
-            if now - measured > 0.25:
-                used = (await self.hub.ask("used", containers={"": self.id})).get("", {}).get("cpu_s", 0.0)
-                busy = state.get("Restarting") or abs(used - computed) > _IDLE * (now - measured)
-                quiet_since, computed, measured = now if busy else quiet_since, used, now
-            first = first if seen.ports else now
-            listens = bool(seen.ports) and (set(expected) <= set(seen.ports) or now - first > _MORE_PORTS)
-            announced = found["Config"].get("ExposedPorts") and not again and not seen.datagrams
-            quiet = _QUIET_CONNECTED if seen.connected else _ALONE if announced else _QUIET
-            waits = not (expected and self.member.network) and (
-                again or min(measured, now) - quiet_since > quiet or now - began > 2 * _ALONE
-            )
-            if (
-                (listens or waits)
-                and health == "healthy"
-                and not service.completes
-                and not state.get("Restarting")
-            ):
-                return Started(
-                    process=self.process, seconds=now - began, ports=seen.ports,
-                    wired=self.member.network == self.process,
-                )  # fmt: skip
-            if now > deadline and health != "starting" and not service.completes:
-                raise await self.not_listening(seen)
-            await asyncio.sleep(min(_LOOK + 0.02 * (now - began), 0.25))
+    async def computed(self) -> float:
+        """The core seconds that it has used; 0 if that is unknown."""
+        return float((await self.hub.ask("used", containers={"": self.id})).get("", {}).get("cpu_s", 0.0))
 
     # -- failures -----------------------------------------------------------------------------------------
 
     async def cause(self) -> str:
         """The line of its log that most likely explains its end."""
         log = await asyncio.to_thread(self.client.logs, self.id, tail=100)
-        return cause_in(log.decode(errors="replace"))[:300] or "it printed nothing"
+        names = self.hub.names
+        line = re.sub(
+            r"\b\d+(?:\.\d+){3}\b",
+            lambda found: names.get(found[0], found[0]),
+            cause_in(log.decode(errors="replace")),
+        )
+        return line[:300] or "it printed nothing"
 
     async def failure(self, what: str) -> ComponentError:
         """The obstacle of a container that has ended."""

@@ -31,6 +31,7 @@ from polyarch.own_systems.sandbox.engine.derive import SHARED, Run, derive
 from polyarch.own_systems.sandbox.engine.firewall import LISTENERS
 from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, ensure_image, image_name
+from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor
@@ -39,6 +40,8 @@ __all__ = ["Containers"]
 
 _LONGEST_START = 900.0
 """Seconds for which one-off tasks and health checks may delay the start."""
+_PATIENCE = 30.0
+"""Seconds within which the engine must report the end of a killed container."""
 _THREADS = 32
 _UDP = "UDP between services can be cut and lost, but it is neither delayed nor counted."
 _TUNNELLED = "The engine is on another machine, so users' requests pass through its API, which adds latency."
@@ -186,18 +189,15 @@ class Containers:
             over, state = up.done(), (await container.inspect())["State"]
             if state["Status"] not in ("created", "configured", "initialized") or state.get("Error"):
                 break
-            if over or any(
-                one.failed for one in self.containers.values() if one.service.name in container.service.needs
-            ):
-                container.failed = not over
+            if over:
                 return ""
             await asyncio.sleep(0.1)
+        others = [one for one in self.containers.values() if one is not container]
         try:
-            container.started = await container.until_ready(time.monotonic())
+            container.started = await first_start(container, others)
         except ComponentError as error:
-            if self.compose is not None and any(
-                container.service.name in s.needs for s in self.description.services
-            ):
+            awaited = {one.service.needs.get(container.service.name) for one in others} - {None, "started"}
+            if awaited and self.compose is not None:
                 await self.compose.stop()  # it might wait for this one for ever
             return str(error)
         return ""
@@ -210,7 +210,7 @@ class Containers:
             if one.started is not None and (closed := [p for p in service.ports if p not in seen.ports]):
                 ports = ", ".join(map(str, closed[:5]))
                 remarks.append(f"{service.place('ports')}: {service.name} does not listen on port {ports}")
-            remarks += [_UDP] if seen.datagrams else []
+            remarks += [*one.remarks, *([_UDP] if seen.datagrams else [])]
         return tuple(dict.fromkeys(remarks))
 
     async def _open_network(self, container: Container) -> None:
@@ -276,7 +276,7 @@ class Containers:
                     await self._open_network(container)
                     container.down.clear()
                     await asyncio.to_thread(self.client.start, container.id)
-            return await container.until_ready(began)
+            return await Readiness(container, (), began).wait()
         except OSError as error:
             raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
 
@@ -293,10 +293,14 @@ class Containers:
         if signum in (signal.SIGSTOP, signal.SIGCONT) or container.down.is_set():
             return
         container.killed = True
-        with contextlib.suppress(OSError):
+        try:
             await asyncio.to_thread(self.client.kill, container.id, int(signum))
-        with contextlib.suppress(TimeoutError):  # it was between two restarts, so no end is reported
-            await asyncio.wait_for(container.down.wait(), 10.0 if signum == signal.SIGKILL else 0.0)
+        except OSError:  # it has just ended, or is between two restarts: no further end will be reported
+            with contextlib.suppress(OSError):
+                await asyncio.to_thread(self.client.stop, container.id, 0)
+            self._on_death(container, 0)
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(container.down.wait(), _PATIENCE if signum == signal.SIGKILL else 0.0)
 
     async def disturb(self, rules: Sequence[Rule]) -> None:
         """Replace all faults on the links between processes."""

@@ -56,6 +56,8 @@ class HubClient(Commander):
         self.ahead = 0.0
         """Seconds by which the hub's monotonic clock is ahead of this machine's."""
         self.complaint = b""
+        self.names: dict[str, str] = {}
+        """The service at each address, because addresses mean nothing after the run."""
 
     def create(self, image: str) -> Any:
         """Create and start the container; returns the stream of its standard input and output."""

@@ -1,0 +1,129 @@
+"""Decides when a container is ready, or why it never will be."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Collection
+from typing import Any
+
+from polyarch.components.base import ComponentError
+from polyarch.own_systems.sandbox.engine.container import Container
+from polyarch.own_systems.sandbox.engine.held import Activity
+from polyarch.own_systems.sandbox.messages import Started
+
+__all__ = ["Readiness", "first_start"]
+
+_LOOK = 0.05
+_MORE_PORTS = 0.5
+"""Seconds in which a service may open its other declared ports after the first."""
+_QUIET_CONNECTED, _QUIET, _ALONE = 0.5, 2.0, 12.0
+"""Seconds without computing after which a service that listens on no port counts as a waiting worker: with a
+connection, without one, and if its image announces a port."""
+_BUSY_WORKER = 25.0
+"""Seconds after which it counts as a worker although it computes."""
+_IDLE = 0.03
+"""The share of a core below which it is not computing."""
+_HEALTH = 15.0
+"""Seconds for which a health check is awaited if no service depends on it."""
+_CRASHES = 4
+"""Restarts, while no other service is starting, after which a service is given up."""
+
+
+class Readiness:
+    """Watches one start of a container."""
+
+    def __init__(self, container: Container, others: Collection[Container], began: float) -> None:
+        """``others``: the containers that start at the same time, and that it may be waiting for."""
+        self.container, self.others, self.began = container, others, began
+        self.service, first = container.service, container.started
+        self.again = first is not None
+        self.expected = self.service.ports if first is None else first.ports
+        self.health_matters = any(one.service.needs.get(self.service.name) == "healthy" for one in others)
+        self.quiet_since = self.measured = self.listening_since = self.working_since = time.monotonic()
+        self.computed = 0.0
+        self.restarts: int | None = None
+
+    async def wait(self) -> Started:
+        """Return when it listens and is healthy, or is a waiting worker, or has completed its task.  After a
+        restart it only needs to listen again.  ``ComponentError`` names the obstacle."""
+        self.container.starting = True
+        try:
+            while (started := await self._look()) is None:
+                await asyncio.sleep(min(_LOOK + 0.02 * (time.monotonic() - self.began), 0.25))
+        finally:
+            self.container.starting = False
+        self.container.ready_at = time.monotonic()
+        return started
+
+    async def _look(self) -> Started | None:
+        container, service = self.container, self.service
+        found, seen, now = await container.inspect(), await container.activity(), time.monotonic()
+        state, progress = found["State"], max([self.began, *(one.ready_at for one in self.others)])
+        late = now > progress + service.start_seconds
+        down = state.get("Restarting") or not state["Running"]
+        if down and state["ExitCode"] == 0 and (service.completes or not self.expected):
+            return Started(process=container.process, seconds=now - self.began, ports=(), completed=True)
+        if down and not state.get("Restarting"):
+            raise await container.failure(f"ended with status {state['ExitCode']}")
+        if self.restarts is None or any(one.starting for one in self.others):
+            self.restarts = found.get("RestartCount", 0)
+        if down and (late or found.get("RestartCount", 0) - self.restarts >= _CRASHES):
+            raise await container.failure(f"crashes again and again (status {state['ExitCode']})")
+        health = "healthy" if self.again else (state.get("Health") or {}).get("Status") or "healthy"
+        if health == "unhealthy" and self.health_matters:
+            raise await container.unhealthy(state)
+        if down or service.completes or not await self._works(found, seen, now):
+            self.working_since, self.quiet_since = now, now if down else self.quiet_since
+            if late and not service.completes and not (health == "starting" and self.health_matters):
+                raise await container.not_listening(seen)
+            return None
+        if health == "starting" and (self.health_matters or now < self.working_since + _HEALTH):
+            return None
+        if health != "healthy":
+            container.remarks.append(
+                f"{service.place('healthcheck')}: {service.name} runs, but its health check has not succeeded"
+            )
+        wired = container.member.network == container.process
+        return Started(process=container.process, seconds=now - self.began, ports=seen.ports, wired=wired)
+
+    async def _works(self, found: dict[str, Any], seen: Activity, now: float) -> bool:
+        """Whether it listens, or waits for work without a port."""
+        if seen.ports:
+            return set(self.expected) <= set(seen.ports) or now - self.listening_since > _MORE_PORTS
+        self.listening_since = now
+        if self.expected and self.container.member.network:
+            return False
+        if now - self.measured > 0.25:
+            computed = await self.container.computed()
+            if abs(computed - self.computed) > _IDLE * (now - self.measured):
+                self.quiet_since = now
+            self.computed, self.measured = computed, now
+        announced = found["Config"].get("ExposedPorts") and not seen.datagrams
+        quiet = _QUIET_CONNECTED if seen.connected else _ALONE if announced else _QUIET
+        return self.again or self.measured - self.quiet_since > quiet or now - self.began > _BUSY_WORKER
+
+
+async def first_start(container: Container, others: Collection[Container]) -> Started:
+    """Wait for a container that Compose has started.  One that ends because another service was not ready yet
+    gets a second start, since that race is decided by chance."""
+    began = time.monotonic()
+    try:
+        return await Readiness(container, others, began).wait()
+    except ComponentError:
+        state = (await container.inspect())["State"]
+        if state["Running"] or state.get("Restarting") or state.get("Error"):
+            raise
+        needed = [one for one in others if one.service.name in container.service.needs]
+        while any(one.starting for one in needed):
+            await asyncio.sleep(0.1)
+        if not (slow := [one.service.name for one in needed if one.ready_at > began]):
+            raise
+    container.failed = False
+    container.down.clear()
+    container.remarks.append(
+        f"{container.service.place('depends_on')}: {container.service.name} ended at its first start, before "
+        f"{slow[0]} was ready, and was started again: let it depend on a health check"
+    )
+    await asyncio.to_thread(container.client.start, container.id)
+    return await Readiness(container, others, time.monotonic()).wait()
