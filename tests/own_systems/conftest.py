@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from labs import Here
 
+from polyarch.core.listing import compact
 from polyarch.own_systems import read
 from polyarch.own_systems.description import Description, Service
 
@@ -67,7 +68,7 @@ class Project:
         with pytest.raises(ValueError) as error:
             self.read(text, name, **environment)
         complaint = str(error.value)
-        assert "\n" not in complaint
+        assert complaint == compact(complaint)
         return complaint.replace(f"{self.folder}/", "")
 
 

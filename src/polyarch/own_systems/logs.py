@@ -10,13 +10,14 @@ import time
 from pathlib import Path
 
 from polyarch.core.listing import items_of
+from polyarch.core.printable import printable
 
-__all__ = ["cause_in", "log_folder", "with_logs"]
+__all__ = ["cause_in", "complains", "log_folder", "with_logs"]
 
 _KEPT = 20
 """Number of runs whose logs stay in the cache."""
 _DAY = 86_400.0
-_COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|FATAL|panic|fatal|error)\b( \[\w+\])?:")
+_COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|ERROR|FATAL|panic|fatal|error)\b( \[\w+\])?:")
 _FRAME = re.compile(r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw ")
 """Lines of a traceback that contain a location and not the error."""
 
@@ -52,4 +53,9 @@ def cause_in(log: str) -> str:
     telling = [line for line in recent if _COMPLAINT.search(line)] or [
         line for line in recent if "error" in line.lower()
     ]
-    return (telling or recent or lines or [""])[-1]
+    return printable((telling or recent or lines or [""])[-1])
+
+
+def complains(line: str) -> bool:
+    """Whether a line of a log reports an error."""
+    return "error" in line.lower() or _COMPLAINT.search(line) is not None

@@ -45,11 +45,13 @@ def run(
     own: list[str] | None = None,
     binds: str = "",
     name: str = "",
+    prepared: str = "",
 ) -> int:
     """Run commands one after another until one fails; returns the last exit status.  ``network`` and
     ``files`` are namespaces (paths), ``host`` is a host name, ``user`` the uid as seen by the service, and
     ``own`` the folders that belong to that user.  ``binds``: the socket at which the ports that it binds are
-    reported, under a ``name``."""
+    reported, under a ``name``.  ``prepared``: a file that is written to before the last command starts."""
+    mark = os.open(prepared or os.devnull, os.O_WRONLY | os.O_CREAT, 0o600)
     if binds:
         report_binds(name, binds)
     spaces = [(os.open(path, os.O_RDONLY), kind) for path, kind in
@@ -66,12 +68,12 @@ def run(
     kernel.control_process(kernel.ADOPT, 1)
     for number in _FOR_THE_SERVICE:
         signal.signal(number, signal.SIG_IGN)
-    status = 0
-    for command in commands:
-        status = finish(start(command, environment))
-        if status:
-            break
-    return status
+    for command in commands[:-1]:
+        if status := finish(start(command, environment)):
+            return status
+    os.write(mark, b"+")
+    os.close(mark)
+    return finish(start(commands[-1], environment))
 
 
 NOBODY = 65534

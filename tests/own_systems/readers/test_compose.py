@@ -138,7 +138,7 @@ def test_a_service_that_cannot_run_can_be_replaced_or_left_out(project) -> None:
     text = """services:
   web: {command: npm start, depends_on: [auth]}
   auth: {image: corp/auth, environment: {MODE: test}}
-  metrics: {image: grafana/grafana}
+  metrics: {image: corp/metrics}
 """
     complaint = project.refused(text)
     assert "polyarch.yaml" in complaint

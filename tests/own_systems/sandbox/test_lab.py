@@ -292,8 +292,10 @@ def test_a_service_that_ends_says_why(here: Here) -> None:
 
     failed, after = here.run(start())
     assert isinstance(failed, ComponentError)
-    assert "bad-0 ended with status 1: ValueError: no such table at next:80" in str(failed)
-    assert "next-0 needs bad-0, which did not start" in str(after)
+    assert str(failed).startswith(
+        "bad ended with status 1 (ValueError: no such table at next:80): see bad-0.log"
+    )
+    assert str(after) == str(failed)
     assert [(e.process, e.status) for e in here.run(lab.ended())] == [("bad-0", 1)]
     here.run(lab.close())
 

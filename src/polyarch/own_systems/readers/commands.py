@@ -8,7 +8,7 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -53,6 +53,13 @@ class Start(NamedTuple):
     """PATH, in folders of this machine."""
     files: Files = Files()
     """Files whose paths differ between the program and this machine."""
+    note: Callable[[str], object] = str
+    """Told when another program runs than the command names."""
+
+    def _is_of_the_image(self, program: str) -> bool:
+        """Whether a path names an installed program, and not one of the project."""
+        installed = os.path.basename(os.path.dirname(program)) in ("bin", "sbin")
+        return program.startswith("/") and (installed or self.files.where(program) is None)
 
     def find(self, program: str) -> Path | None:
         """The file to which the first word of a command refers."""
@@ -78,6 +85,9 @@ class Start(NamedTuple):
             name = os.path.basename(words[0])
             if re.fullmatch(r"python[\d.]*", name):
                 return (shutil.which("python3", path=self.path) or sys.executable, *words[1:])
+            if self._is_of_the_image(words[0]) and (here := self.find(name)):
+                self.note(f"{words[0]} is a path of its image: {here} runs instead")
+                return (name, *words[1:])
             other = _OTHER_NAMES.get(name)
             if other and self.find(other):
                 return (other, *words[1:])

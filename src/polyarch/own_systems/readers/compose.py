@@ -2,20 +2,32 @@
 
 from __future__ import annotations
 
-import difflib
+import contextlib
+import ipaddress
 import os
 import re
-import shlex
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal
+from typing import Literal
 
 import msgspec
 
+from polyarch.core.listing import items_of, listed
 from polyarch.own_systems.description import Description, Health, Service, Volume
-from polyarch.own_systems.readers.commands import Start, search_path, split
+from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.readers.commands import Start, search_path
 from polyarch.own_systems.readers.compose_merge import OURS, Sources
+from polyarch.own_systems.readers.compose_values import (
+    as_number,
+    as_ports,
+    as_seconds,
+    as_text,
+    as_texts,
+    as_words,
+    like,
+)
+from polyarch.own_systems.readers.container_paths import MACHINE
 from polyarch.own_systems.readers.dockerfile import Image, read_dockerfile
 from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
@@ -63,13 +75,6 @@ _DOCKER = "/var/run/docker.sock"
 _MACHINES_OWN = {
     f"/etc/{name}" for name in ("localtime", "timezone", "passwd", "group", "hosts", "resolv.conf")
 }
-_MACHINE = {
-    "/", "/bin", "/etc", "/home", "/lib", "/lib64", "/opt", "/root", "/run", "/sbin", "/srv", "/tmp",
-    "/usr", "/usr/bin", "/usr/lib", "/usr/local", "/usr/local/bin", "/usr/local/lib", "/usr/sbin",
-    "/usr/share", "/usr/src", "/var", "/var/lib", "/var/log", "/var/www",
-}  # fmt: skip
-"""Folders of this machine that a service uses; what an image adds to them appears in them."""
-_UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _GOALS: dict[str, Literal["started", "healthy", "completed"]] = {
     "service_started": "started",
     "service_healthy": "healthy",
@@ -78,8 +83,8 @@ _GOALS: dict[str, Literal["started", "healthy", "completed"]] = {
 
 
 def read_compose(path: Path, environment: Mapping[str, str], overrides: Sequence[str] = ()) -> Description:
-    """The system that a Compose file describes, or a ``polyarch.yaml`` on its own.  ``ValueError`` names the
-    line of anything that cannot be run here, and a remedy."""
+    """The system that a Compose file describes, or a ``polyarch.yaml`` on its own.  ``ValueError`` lists
+    everything that cannot be run here, each with its line and a remedy."""
     return _Project(path, environment, overrides).description()
 
 
@@ -96,15 +101,24 @@ class _Project:
         self.root = path.parent.absolute()
         self.contents: dict[str, str] = {}
         """Project folders that provide the initial content of named volumes."""
+        self.wrong: list[str] = []
+
+    @contextlib.contextmanager
+    def _collected(self) -> Iterator[None]:
+        """Remember an obstacle, and go on to find the others."""
+        try:
+            yield
+        except ValueError as error:
+            self.wrong += items_of(str(error))
 
     def description(self) -> Description:
         whole = self.whole
         for key in whole:
             if key not in _TOP | KEYS and not key.startswith("x-"):
-                raise ValueError(f"{whole.at(key)}: unknown field {key}{_like(key, _TOP | KEYS)}")
+                self.wrong.append(f"{whole.at(key)}: unknown field {key}{like(key, _TOP | KEYS)}")
         services = whole.map("services")
         if not services:
-            raise ValueError(f"{whole.place}: no services")
+            raise ValueError(self.wrong[0] if self.wrong else f"{whole.place}: no services")
         self.active = self._active(services)
         self.completing = [
             name
@@ -112,31 +126,35 @@ class _Project:
             for name, told in service.map("depends_on").items()
             if isinstance(told, Map) and told.get("condition") == "service_completed_successfully"
         ]
-        made, wrong = [], {}
-        for name, service in self.active.items():
-            try:
+        made = []
+        needed = {other for service in self.active.values() for other in service.map("depends_on")}
+        front = as_text(whole.get("front"))
+        for name, service in list(self.active.items()):
+            before = len(self.wrong)
+            with self._collected():
                 made.append(self._service(name, service, services.at(name)))
-            except ValueError as error:
-                wrong[name] = str(error)
-        if wrong:
-            first, *others = wrong
-            more = f" (and see to {', '.join(others)})" if others else ""
-            raise ValueError(wrong[first] + more)
-        front = _text(whole.get("front"))
+            is_spare = name not in (*needed, front) and len(self.active) > 1
+            if self.wrong[before:] and is_spare and is_side_tool(as_text(service.get("image"))):
+                del self.wrong[before:], self.active[name]
+                made = [one for one in made if one.name != name]
+                self.notes.add(
+                    services.at(name), f"{name} is left out: it is a side tool that cannot run here"
+                )
         if front and front not in self.active:
-            raise ValueError(
-                f"{whole.at('front')}: front: no service {front}; there are: {', '.join(self.active)}"
-            )
+            names = ", ".join(self.active)
+            self.wrong.append(f"{whole.at('front')}: front: no service {front}; there are: {names}")
+        if self.wrong:
+            raise ValueError(listed(f"{self.sources.main} does not start on local programs", self.wrong))
         return Description(
-            name=_text(whole.get("name")) or re.sub(r"[^a-z0-9_-]", "", self.root.name.lower()) or "system",
+            name=as_text(whole.get("name")) or re.sub(r"[^a-z0-9_-]", "", self.root.name.lower()) or "system",
             file=str(self.sources.main),
             root=str(self.root),
             services=tuple(self._with_contents(service) for service in made),
             notes=self.notes.all(),
             front=front,
-            ask=_texts(whole.get("ask")),
-            audit=_text(whole.get("audit")),
-            outside=_texts(whole.get("outside")),
+            ask=as_texts(whole.get("ask")),
+            audit=as_text(whole.get("audit")),
+            outside=as_texts(whole.get("outside")),
         )
 
     def _with_contents(self, service: Service) -> Service:
@@ -177,12 +195,22 @@ class _Project:
                 if other in services:
                     waiting.append(other)
                 elif not isinstance(told, Map) or told.get("required") is not False:
-                    raise ValueError(f"{needs.at(other)}: {name} depends on {other}, which is no service"
-                                     f"{_like(other, services)}")  # fmt: skip
+                    self.wrong.append(f"{needs.at(other)}: {name} depends on {other}, which is no service"
+                                      f"{like(other, services)}")  # fmt: skip
         return {name: active[name] for name in services if name in active}
 
     def _service(self, name: str, told: Map, place: Place) -> Service:
+        before = len(self.wrong)
         self._check_fields(told)
+        if self.wrong[before:] and not told.keys() & {"image", "build", "command"}:
+            raise ValueError(self.wrong.pop())  # one of those is misspelt
+        ports = published = tuple[int, ...]()
+        with self._collected():
+            ports, published = self._ports(told)
+        places = {"": str(place)} | {key: str(told.at(key)) for key in told if key != "ports"}
+        if ports:
+            places["ports"] = str(told.at("ports" if published else "expose"))
+        addresses = self._addresses(told)
         image = self._image(name, told, place)
         mounts = self._volumes(told, image)
         for target, need in image.unbuilt.items():
@@ -192,8 +220,8 @@ class _Project:
         health = told.map("healthcheck")
         if image.health is not None and "test" not in health:
             health = Map(place, {**image.health_options, "test": image.health, **health}.items())
-        entrypoint = _words(told.get("entrypoint"))
-        command = _words(told.get("command"), bool(entrypoint or image.entrypoint))
+        entrypoint = as_words(told.get("entrypoint"))
+        command = as_words(told.get("command"), bool(entrypoint or image.entrypoint))
         words = entrypoint + command
         if "entrypoint" not in told:
             words = image.entrypoint + (command or image.command)
@@ -202,7 +230,7 @@ class _Project:
         search = search_path((here, self.root), self.environment)
         if _EXPORTED in words:  # written by Polyarch: it needs this Python's packages
             search = f"{os.path.dirname(sys.executable)}{os.pathsep}{search}"
-        start = Start(folder, search, image.files)
+        start = Start(folder, search, image.files, lambda text: self.notes.add(place, f"{name}: {text}"))
         program = self._product(name, image, words, environment, told, start, mounts)
         if program is None:
             program = self._own(name, image, words, start, told, place)
@@ -210,8 +238,7 @@ class _Project:
             start = start._replace(path=f"{program.programs}{os.pathsep}{start.path}")
         # The project's own packages are at the path at which the program sees the project.
         path = start.path.replace(f"{here}/", f"{folder}/")
-        ports, published = self._ports(told)
-        replicas = _number(told.map("deploy").get("replicas") or told.get("scale") or 1, told.at("deploy"))
+        replicas = as_number(told.map("deploy").get("replicas") or told.get("scale") or 1, told.at("deploy"))
         if not replicas:
             self.notes.add(told.at("deploy"), f"{name} has no replicas: one runs")
         options, restart = told.map("deploy").map("restart_policy"), told.get("restart")
@@ -227,20 +254,22 @@ class _Project:
             ports=tuple(dict.fromkeys((*ports, *image.ports, *program.ports))),
             published=published,
             aliases=self._aliases(name, told),
+            addresses=addresses,
+            places=places,
             needs=self._needs(told),
             health=self._health(health, start),
             restarts=restart not in (None, False, "no") or options.get("condition", "none") != "none",
             completes=name in self.completing,
             volumes=_with_own_folders(mounts, program, self.notes, told),
-            start_seconds=max(60.0, _seconds(health.get("start_period"), 0.0, health) + 30),
+            start_seconds=max(60.0, as_seconds(health.get("start_period"), 0.0, health) + 30),
         )
 
     def _check_fields(self, told: Map) -> None:
         for key in told:
             if instead := next((text for text, keys in _DIFFERENT.items() if key in keys), ""):
-                self.notes.add(told.at(key), f"{key}: {instead}")
+                self.notes.add(told.at(key), f"{key}: {instead}; --on docker applies it")
             elif key not in _READ | _SAME and not key.startswith("x-"):
-                raise ValueError(f"{told.at(key)}: unknown field {key}{_like(key, _READ | _SAME)}")
+                self.wrong.append(f"{told.at(key)}: unknown field {key}{like(key, _READ | _SAME)}")
         if mode := told.get("network_mode"):
             self.notes.add(
                 told.at("network_mode"), f"network_mode: {mode}: it gets a network like all others"
@@ -248,23 +277,23 @@ class _Project:
 
     def _image(self, name: str, told: Map, place: Place) -> Image:
         if "build" not in told:
-            return Image(_text(told.get("image")))
+            return Image(as_text(told.get("image")))
         build = told.map("build")
-        context = Path(_text(build["context"]))
+        context = Path(as_text(build["context"]))
         if not context.is_dir():
             missing = f"{name} is built from {build['context']}, which is no folder here"
             raise ValueError(f"{told.at('build')}: {missing}: {_instead(name)}")
         arguments = {
-            key: _text(value) if value is not None else self.sources.variables.get(key, "")
+            key: as_text(value) if value is not None else self.sources.variables.get(key, "")
             for key, value in build.map("args").items()
         }
-        target = _text(build.get("target"))
+        target = as_text(build.get("target"))
         if "dockerfile_inline" in build:
             line = build.at("dockerfile_inline")
             return read_dockerfile(
-                _text(build["dockerfile_inline"]), line.file, context, arguments, target, self.notes
+                as_text(build["dockerfile_inline"]), line.file, context, arguments, target, self.notes
             )
-        file = context / (_text(build.get("dockerfile")) or "Dockerfile")
+        file = context / (as_text(build.get("dockerfile")) or "Dockerfile")
         if not file.is_file() and "command" in told:
             return Image("")
         if not file.is_file():
@@ -291,11 +320,11 @@ class _Project:
             elif file.get("required") is not False:
                 examples = sorted(path.parent.glob(f"{path.name}.*")) + sorted(path.parent.glob("*.env.*"))
                 hint = f"; copy {examples[0].name}" if examples else "; write it, or say required: false"
-                raise ValueError(f"{told.at('env_file')}: no such file: {path}{hint}")
+                self.wrong.append(f"{told.at('env_file')}: no such file: {path}{hint}")
         given = told.map("environment")
         for name, value in given.items():
             if value is not None:
-                found[str(name)] = _text(value)
+                found[str(name)] = as_text(value)
             elif name in self.sources.variables:
                 found[str(name)] = self.sources.variables[name]
             elif isinstance(told.get("environment"), Map) and given.at(name):
@@ -307,13 +336,13 @@ class _Project:
         """Volumes by target.  Adds the mounted files to those of the image."""
         found: dict[str, Volume] = {}
         start = image.folder or "/"
-        if start not in _MACHINE and (around := image.files.find(start)):
+        if start not in MACHINE and (around := image.files.find(start)):
             image.files.add(start, around)
         for target, copied in image.files.sources.items():
             found.update(_shown(target, copied))
         volumes = told.map("volumes")
         for target, entry in volumes.items():
-            source, kind = _text(entry.get("source")), entry.get("type", "volume")
+            source, kind = as_text(entry.get("source")), entry.get("type", "volume")
             is_read_only = entry.get("read_only") in (True, "true")
             if source in (_DOCKER, _DOCKER.removeprefix("/var")):
                 self.notes.add(volumes.at(target), "docker.sock: there is no Docker to talk to")
@@ -348,10 +377,10 @@ class _Project:
             if not isinstance(definition, Map):
                 raise ValueError(f"{used.at(name)}: {name} is not among the {kind} of the file")
             target = (
-                os.path.join(folder, _text(entry.get("target")) if isinstance(entry, Map) else "") or name
+                os.path.join(folder, as_text(entry.get("target")) if isinstance(entry, Map) else "") or name
             )
             target = target if isinstance(entry, Map) and entry.get("target") else folder + name
-            source = _text(definition.get("file"))
+            source = as_text(definition.get("file"))
             if not source:
                 self.notes.add(known.at(name), f"{name}: only those with a file are mounted")
             elif not os.path.isfile(source):
@@ -364,13 +393,13 @@ class _Project:
     def _folder(self, told: Map, image: Image, volumes: dict[str, Volume]) -> str:
         """The program's working directory: in the container if the project is mounted there, otherwise the
         folder of this machine that corresponds to it."""
-        inside = _text(told.get("working_dir")) or image.folder
+        inside = as_text(told.get("working_dir")) or image.folder
         if inside.startswith("/"):
             if any(inside == target or inside.startswith(f"{target}/") for target in volumes):
                 return inside
         elif inside:
             return os.path.normpath(self.root / inside)
-        return _text(told["build"]["context"]) if "build" in told else str(self.root)
+        return as_text(told["build"]["context"]) if "build" in told else str(self.root)
 
     def _product(
         self,
@@ -388,7 +417,17 @@ class _Project:
         place = told.at("build" if "build" in told else "image")
         try:
             return make(
-                Container(image.base, words, environment, image.files, self.notes, place, start.path, mounts)
+                Container(
+                    image.base,
+                    words,
+                    environment,
+                    image.files,
+                    self.notes,
+                    place,
+                    start.path,
+                    mounts,
+                    image.steps,
+                )
             )
         except NotInstalled as error:
             raise ValueError(f"{place}: {name}: {error}, or {_instead(name)}") from None
@@ -420,18 +459,40 @@ class _Project:
         published: list[int] = []
         for entry in told.get("ports") or ():
             at = place_of(entry, told.at("ports"))
-            text = _text(entry.get("target")) if isinstance(entry, Map) else str(entry).rpartition(":")[2]
-            kind = _text(entry.get("protocol")) if isinstance(entry, Map) else text.partition("/")[2]
+            text = as_text(entry.get("target")) if isinstance(entry, Map) else str(entry).rpartition(":")[2]
+            kind = as_text(entry.get("protocol")) if isinstance(entry, Map) else text.partition("/")[2]
             if kind.lower() == "udp":
                 self.notes.add(at, f"port {text.partition('/')[0]}: only TCP is connected")
             else:
-                published += _range(text.partition("/")[0], at)
+                published += as_ports(text.partition("/")[0], at)
         exposed = [port for entry in told.get("expose") or () if not str(entry).endswith("/udp")
-                   for port in _range(str(entry).partition("/")[0], told.at("expose"))]  # fmt: skip
+                   for port in as_ports(str(entry).partition("/")[0], told.at("expose"))]  # fmt: skip
         return (*published, *exposed), tuple(dict.fromkeys(published))
 
+    def _addresses(self, told: Map) -> tuple[str, ...]:
+        found = []
+        for network in (one for one in told.map("networks").values() if isinstance(one, Map)):
+            if "ipv6_address" in network:
+                instead = "only IPv4 addresses are given; --on docker applies it"
+                self.notes.add(network.at("ipv6_address"), f"ipv6_address: {instead}")
+            if address := as_text(network.get("ipv4_address")):
+                place = network.at("ipv4_address")
+                try:
+                    parsed = ipaddress.IPv4Address(address)
+                except ValueError:
+                    self.wrong.append(f"{place}: {address} is not an IPv4 address")
+                    continue
+                if (
+                    parsed.is_loopback
+                    or parsed.is_multicast
+                    or address.startswith(("0.", "10.201.", "10.202."))
+                ):
+                    self.wrong.append(f"{place}: {address} is reserved here: use --on docker")
+                found.append(address)
+        return tuple(dict.fromkeys(found))
+
     def _aliases(self, name: str, told: Map) -> tuple[str, ...]:
-        found = [_text(told.get("container_name")), _text(told.get("hostname"))]
+        found = [as_text(told.get("container_name")), as_text(told.get("hostname"))]
         for network in told.map("networks").values():
             found += (network.get("aliases") or []) if isinstance(network, Map) else []
         for other in self.active.values():  # a link gives the other service an alias
@@ -475,9 +536,9 @@ class _Project:
         return Health(
             command=command,
             interval=min(
-                _seconds(told.get("interval"), 1.0, told), 1.0
+                as_seconds(told.get("interval"), 1.0, told), 1.0
             ),  # the usual 30 s would be long for a test
-            timeout=_seconds(told.get("timeout"), 30.0, told),
+            timeout=as_seconds(told.get("timeout"), 30.0, told),
         )
 
 
@@ -485,7 +546,7 @@ def _shown(target: str, source: Path) -> dict[str, Volume]:
     """The image's files at ``target``, without hiding those of the machine."""
     if not source.exists():
         return {}
-    if target not in _MACHINE:
+    if target not in MACHINE:
         return {target: Volume(source=str(source), target=target)}
     found: dict[str, Volume] = {}
     for inner in sorted(source.iterdir()) if target != "/" else ():
@@ -515,57 +576,5 @@ def _with_own_folders(
 
 
 def _instead(name: str) -> str:
-    return (f"say in {OURS} beside it what to run: services: {{{name}: {{command: ...}}}}, "
-            f"or {{{name}: null}} for nothing")  # fmt: skip
-
-
-def _like(name: str, known: Any) -> str:
-    found = difflib.get_close_matches(name, sorted(known), 1)
-    return f"; did you mean {found[0]}?" if found else ""
-
-
-def _text(value: Any) -> str:
-    """A scalar as plain text."""
-    if value is None:
-        return ""
-    return str(value).lower() if isinstance(value, bool) else str(value)
-
-
-def _texts(value: Any) -> tuple[str, ...]:
-    return tuple(map(_text, value if isinstance(value, list) else [value] if value else []))
-
-
-def _words(value: Any, arguments: bool = False) -> tuple[str, ...]:
-    if isinstance(value, list):
-        return tuple(map(_text, value))
-    if not value:
-        return ()
-    try:
-        return tuple(shlex.split(_text(value))) if arguments else split(_text(value))
-    except ValueError as error:
-        raise ValueError(f"{place_of(value, Place('', 0))}: {error}") from None
-
-
-def _number(value: Any, place: Place) -> int:
-    try:
-        return int(value)
-    except (TypeError, ValueError):
-        raise ValueError(f"{place_of(value, place)}: {value} is no number") from None
-
-
-def _range(text: str, place: Place) -> list[int]:
-    first, _, last = text.partition("-")
-    low = _number(first, place)
-    return list(range(low, _number(last or first, place) + 1))
-
-
-def _seconds(value: Any, otherwise: float, told: Map) -> float:
-    """``1m30s`` in seconds."""
-    if value is None:
-        return otherwise
-    parts = re.findall(r"(\d+(?:\.\d+)?)(us|ms|s|m|h|d)", str(value))
-    if not parts or "".join(map("".join, parts)) != str(value):
-        if re.fullmatch(r"\d+", str(value)):
-            return float(value)
-        raise ValueError(f"{place_of(value, told.place)}: {value} is no duration; write 10s or 1m30s")
-    return sum(float(number) * _UNITS[unit] for number, unit in parts)
+    return (f"use --on docker, or say in {OURS} what to run (services: {{{name}: {{command: ...}}}}, "
+            f"or {{{name}: null}} for nothing)")  # fmt: skip

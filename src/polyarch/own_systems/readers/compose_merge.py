@@ -14,14 +14,24 @@ from polyarch.own_systems.readers.variables import interpolate, read_variables
 __all__ = ["OURS", "Sources", "overrides_of"]
 
 OURS = "polyarch.yaml"
-_OVERRIDDEN = ("compose", "docker-compose")
+_DEFAULTS = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+_OVERRIDES = tuple(
+    f"{stem}.override.{end}" for stem in ("compose", "docker-compose") for end in ("yml", "yaml")
+)
+"""The files that Compose looks for, in its order; it takes the first of each kind."""
 _NEVER_INHERITED = ("depends_on", "links", "volumes_from", "extends")
 
 
 def overrides_of(main: Path) -> list[Path]:
     """The override files that belong to a Compose file."""
-    others = (main.with_name(f"{main.stem}.override{end}") for end in (".yaml", ".yml"))
-    return [other for other in others if main.stem in _OVERRIDDEN and other.is_file()]
+    others = [main.with_name(name) for name in _OVERRIDES] if main.name in _DEFAULTS else []
+    own = [other for other in others if other.name.startswith(f"{main.stem}.")]
+    return [other for other in (others if _is_default(main) else own) if other.is_file()][:1]
+
+
+def _is_default(main: Path) -> bool:
+    """Whether it is the file that Compose takes if it is given none."""
+    return main.name == next((name for name in _DEFAULTS if main.with_name(name).is_file()), "")
 
 
 class Sources:
@@ -37,13 +47,25 @@ class Sources:
 
     def project(self, overrides: Sequence[str] = ()) -> Map:
         """Everything merged, with further ``overrides``."""
-        whole: Map = merge(None, self._file(self.main))
-        for other in (*overrides_of(self.main), *map(Path, overrides)):
+        first, *others = self._files(overrides)
+        whole: Map = merge(None, self._file(first))
+        for other in others:
             whole = merge(whole, self._file(other))
         ours = self.main.with_name(OURS)
         if self.main.name != OURS and ours.is_file():
             whole = _with_ours(whole, merge(None, self._file(ours)))
         return whole
+
+    def _files(self, overrides: Sequence[str]) -> list[Path]:
+        """The Compose files, in the order in which they apply."""
+        named = self.variables.get("COMPOSE_FILE", "")
+        if not named or overrides or not _is_default(self.main):
+            return [self.main, *overrides_of(self.main), *map(Path, overrides)]
+        names = named.split(self.variables.get("COMPOSE_PATH_SEPARATOR") or os.pathsep)
+        if missing := [name for name in names if not (self.main.parent / name).is_file()]:
+            raise ValueError(f"{self.main}: COMPOSE_FILE names {missing[0]}, which does not exist")
+        self.notes.add(None, f"COMPOSE_FILE selects the files: {', '.join(names)}")
+        return [self.main.parent / name for name in names]
 
     def _file(self, path: Path, variables: Mapping[str, str] | None = None) -> Map:
         if path in self._loaded:
@@ -110,6 +132,8 @@ def _with_ours(whole: Map, ours: Map) -> Map:
     for name, own in ours.map("services").items():
         if own is None:
             services.pop(name, None)
+            for other in filter(None, services.values()):
+                other.map("depends_on").pop(name, None)
         elif "command" in own and name in services:
             for replaced in ("image", "build", "entrypoint"):
                 services[name].pop(replaced, None)

@@ -6,7 +6,19 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-__all__ = ["Files"]
+__all__ = ["IMAGE_FOLDERS", "MACHINE", "Files"]
+
+MACHINE = frozenset({
+    "/", "/bin", "/etc", "/home", "/lib", "/lib64", "/opt", "/root", "/run", "/sbin", "/srv", "/tmp",
+    "/usr", "/usr/bin", "/usr/lib", "/usr/local", "/usr/local/bin", "/usr/local/lib", "/usr/sbin",
+    "/usr/share", "/usr/src", "/var", "/var/lib", "/var/log", "/var/www",
+})  # fmt: skip
+"""Folders of this machine that a service uses; what an image adds to them appears in them."""
+IMAGE_FOLDERS = MACHINE | {
+    "/docker-entrypoint-initdb.d", "/docker-entrypoint.d", "/etc/caddy", "/etc/mysql", "/etc/mysql/conf.d",
+    "/etc/nginx", "/etc/nginx/conf.d", "/usr/local/etc", "/usr/share/nginx/html",
+}  # fmt: skip
+"""Folders that well-known images have: a file that is copied to one lands in it."""
 
 
 class Files:

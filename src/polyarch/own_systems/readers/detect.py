@@ -51,7 +51,7 @@ def read(
     """The system that a Compose file, a Procfile or a ``polyarch.yaml`` describes.
 
     ``environment`` holds the user's variables (default: those of this process).  The message of a
-    ``ValueError`` is one line: the problem, its position, and a remedy.
+    ``ValueError`` has one line for each problem: its position, and a remedy.
     """
     path = Path(source)
     environment = os.environ if environment is None else environment

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from polyarch.own_systems.readers.container_paths import Files
+from polyarch.own_systems.readers.container_paths import IMAGE_FOLDERS, Files
 from polyarch.own_systems.readers.located_yaml import Notes, Place
 from polyarch.own_systems.readers.variables import interpolate
 
@@ -50,6 +50,10 @@ class Image:
         """The step that compiles the program, if there is one."""
         self.unbuilt: dict[str, str] = {}
         """Required files that do not exist, by path in the container, with instructions for creating them."""
+        self.steps: tuple[tuple[Place, str], ...] = ()
+        """The commands of its ``RUN`` instructions, none of which is run."""
+        self.folders: frozenset[str] = IMAGE_FOLDERS
+        """Folders that are known to exist in it."""
 
     def copy(self) -> Image:
         """A copy for a stage that is based on this one."""
@@ -95,6 +99,7 @@ def read_dockerfile(
             image.environment.update(_pairs(rest))
         elif word == "WORKDIR":
             image.folder = os.path.normpath(os.path.join(image.folder or "/", rest.strip("\"'")))
+            image.folders |= {image.folder}
         elif word == "EXPOSE":
             ports = (port.partition("/") for port in rest.split())
             image.ports += tuple(int(n) for n, _, kind in ports if n.isdigit() and kind != "udp")
@@ -118,6 +123,11 @@ def read_dockerfile(
             while option := _OPTION.match(rest):
                 rest = rest[option.end() :]
             step = " ".join(f"{rest} {document}".split())
+            image.steps += ((place, step),)
+            for made in re.findall(r"\bmkdir\s([^;&|]*)", step):
+                image.folders |= {
+                    os.path.normpath(os.path.join(image.folder or "/", n)) for n in made.split()
+                }
             if _BUILD.search(step):
                 image.builds = f"{_short(step)} ({place})"
             for folder, installs in _PACKAGES.items():
@@ -207,7 +217,9 @@ def _copy(
                 return
     *patterns, target = _listed(rest) or shlex.split(rest)
     into = os.path.normpath(os.path.join(image.folder or "/", target))
-    is_folder = target.endswith(("/", ".")) or len(patterns) > 1 or into == image.folder
+    is_folder = target.endswith(("/", ".")) or len(patterns) > 1 or into in image.folders
+    is_folder = is_folder or any(path.startswith(f"{into}/") for path in image.files.sources)
+    is_folder = is_folder or ((there := image.files.find(into)) is not None and there.is_dir())
     for pattern in patterns:
         if "://" in pattern:
             notes.add(place, f"{pattern} is not downloaded")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import glob
 import importlib.util
+import locale
 import os
 import re
 import shlex
@@ -20,7 +21,7 @@ from typing import NamedTuple
 from polyarch.components.base import installed_postgresql
 from polyarch.own_systems.readers.container_paths import Files
 from polyarch.own_systems.readers.located_yaml import Notes, Place
-from polyarch.own_systems.readers.nginx import nginx_files
+from polyarch.own_systems.readers.nginx import GREETING, PAGES, nginx_files
 
 __all__ = ["Container", "NotInstalled", "Program", "find_product", "nginx_program"]
 
@@ -42,6 +43,8 @@ class Container(NamedTuple):
     """The PATH on which its programs are searched."""
     mounts: Collection[str]
     """Paths at which the user's files are mounted."""
+    steps: Sequence[tuple[Place, str]] = ()
+    """The ``RUN`` commands of its Dockerfile."""
 
     def setting(self, *names: str) -> str:
         """The first of these variables that is set, directly or through a file
@@ -128,14 +131,16 @@ def _arguments(container: Container, program: str, *names: str, fixed: Sequence[
     return (program, *fixed, *words)
 
 
-_CREATE_CLUSTER = """set -e
+_CREATE_CLUSTER = """set -e${BASH:+o pipefail}
 test -s "$PGDATA/PG_VERSION" && exit 0
 secret=$(mktemp)
 trap 'rm -f "$secret"' EXIT
 printf '%s\\n' "$POSTGRES_PASSWORD" > "$secret"
 mkdir -p "$PGDATA"
-initdb -D "$PGDATA" -U "$POSTGRES_USER" --pwfile="$secret" --auth-local=trust --auth-host=scram-sha-256 \\
-    -E UTF8 --locale=C --no-sync --no-instructions $POSTGRES_INITDB_ARGS >/dev/null
+# Connections of other services arrive from localhost, so the method applies there too.
+eval 'initdb -D "$PGDATA" -U "$POSTGRES_USER" --pwfile="$secret" --auth-local=trust -E UTF8 --no-sync \\
+    --auth-host="$POSTGRES_HOST_AUTH_METHOD" --locale="$LANG" --lc-messages=C --no-instructions \\
+    >/dev/null '"$POSTGRES_INITDB_ARGS"
 printf 'host all all all %s\\n' "$POSTGRES_HOST_AUTH_METHOD" >> "$PGDATA/pg_hba.conf"
 pg_ctl -D "$PGDATA" -w -l "$PGDATA/first.log" -o "-c listen_addresses= -c unix_socket_directories='$PGDATA' \\
     -c dynamic_shared_memory_type=mmap -c min_dynamic_shared_memory=0" start >/dev/null
@@ -152,6 +157,8 @@ for file in "$@"; do
         *.sh) if test -x "$file"; then "$file"; else . "$file"; fi ;;
         *.sql) psql -q -v ON_ERROR_STOP=1 -f "$file" ;;
         *.sql.gz) gunzip -c "$file" | psql -q -v ON_ERROR_STOP=1 ;;
+        *.sql.xz) xzcat "$file" | psql -q -v ON_ERROR_STOP=1 ;;
+        *.sql.zst) zstd -dc "$file" | psql -q -v ON_ERROR_STOP=1 ;;
     esac
 done
 """
@@ -175,6 +182,7 @@ def _postgresql(container: Container) -> Program:
         "POSTGRES_PASSWORD": password or "-",
         "POSTGRES_DB": container.setting("POSTGRES_DB", "POSTGRESQL_DATABASE") or user,
         "POSTGRES_HOST_AUTH_METHOD": access,
+        "LANG": _locale(container),
         "LC_ALL": "C",
     }
     kind = container.image.rpartition("/")[2].partition(":")[0]
@@ -195,11 +203,32 @@ def _postgresql(container: Container) -> Program:
         _arguments(container, f"{programs}/postgres", "postgres", fixed=fixed),
         (5432,),
         environment,
-        prepare=(("/bin/sh", "-c", _CREATE_CLUSTER, "sh", *_first_files(container, ".sql", ".sh", ".gz")),),
+        prepare=((_bash(), "-c", _CREATE_CLUSTER, "sh", *_first_files(container)),),
         volumes=(data,),
         root=False,
         programs=programs,
     )
+
+
+def _locale(container: Container) -> str:
+    """The locale of the image's databases, or the nearest that this machine has."""
+    if "alpine" in container.image:  # its C library sorts by code point in every locale
+        return "C.UTF-8"
+    wanted, before = container.environment.get("LANG", "en_US.UTF-8"), locale.setlocale(locale.LC_COLLATE)
+    try:
+        locale.setlocale(locale.LC_COLLATE, wanted)
+        locale.setlocale(locale.LC_COLLATE, before)
+    except locale.Error:
+        container.notes.add(
+            container.place, f"PostgreSQL sorts text by code point: this machine lacks {wanted}"
+        )
+        return "C.UTF-8"
+    return wanted
+
+
+def _bash() -> str:
+    """The shell in which the images run initialization scripts."""
+    return "/bin/bash" if os.path.exists("/bin/bash") else "/bin/sh"
 
 
 def _postgresql_programs(container: Container) -> str:
@@ -275,10 +304,37 @@ def nginx_program(path: str) -> str:
     return found
 
 
+def _default_site(container: Container) -> str:
+    """What remains of the image's own site.  Its greeting answers only if the user adds nothing to it."""
+    is_gone = "/etc/nginx" in container.mounts or "/etc/nginx/conf.d" in container.mounts
+    for place, step in container.steps:
+        for command in (part for part in re.split(r"&&|;", step) if "nginx/" in part):
+            if command.split()[0] == "rm":
+                is_gone = (
+                    is_gone or re.search(r"conf\.d(/default\.conf|/\*\S*|/)?(\s|$)", command) is not None
+                )
+            elif command.split()[0] not in ("chown", "chmod", "mkdir", "touch"):
+                container.notes.add(
+                    place, "nginx runs without the changes of this step: --on docker makes them"
+                )
+    if any(path.startswith("/usr/share/nginx/html") for path in container.mounts):
+        site = "" if is_gone else PAGES
+    else:
+        site = "" if container.mounts or container.steps or container.words else GREETING
+    return site.replace("listen 80;", "listen 8080;") if "unprivileged" in container.image else site
+
+
 def _nginx(container: Container) -> Program:
     program = nginx_program(container.path)
-    pages = any(path.startswith("/usr/share/nginx/html") for path in container.mounts)
-    prepare = nginx_files(container.files, container.environment, pages, container.notes, container.place)
+    prepare = nginx_files(
+        container.files, container.environment, _default_site(container), container.notes, container.place
+    )
+    has_site = any(re.search(r"^[^#\n]*\bserver\s*\{", text, re.MULTILINE) for text in prepare)
+    if not has_site and container.words[:1] in ((), ("nginx",)) and "-c" not in container.words:
+        raise ValueError(
+            f"{container.place}: nginx gets neither a site nor pages from the project, so only a built-in "
+            "page could answer: mount them, or use --on docker"
+        )
     fixed = ["-p", "/etc/nginx", "-c", "/etc/nginx/nginx.conf"]
     command = _arguments(container, program, "nginx", "nginx-debug", fixed=fixed)
     if command[0] == program and not any("daemon" in word for word in command):
@@ -297,7 +353,7 @@ def _nginx(container: Container) -> Program:
     )
 
 
-_CREATE_MYSQL = """set -e
+_CREATE_MYSQL = """set -e${BASH:+o pipefail}
 cd /var/lib/mysql
 test -d mysql && exit 0
 if command -v mariadb-install-db >/dev/null; then
@@ -307,15 +363,24 @@ else
     mysqld --no-defaults --initialize-insecure --datadir="$PWD"
 fi
 mysqld --no-defaults --datadir="$PWD" --pid-file="$PWD/first.pid" \\
-    --socket="$PWD/first.sock" --skip-networking &
-ask() { mysql --no-defaults --socket="$PWD/first.sock" -u root "$@"; }
-until ask -e 'SELECT 1' >/dev/null 2>&1; do kill -0 $!; sleep 0.1; done
-printf %s "$1" | ask
-last="$2"
+    --socket="$MYSQL_UNIX_PORT" --skip-networking &
+server=$! password=
+ask() { MYSQL_PWD=$password mysql --no-defaults --socket="$MYSQL_UNIX_PORT" -u root "$@"; }
+until ask -e 'SELECT 1' >/dev/null 2>&1; do kill -0 $server; sleep 0.1; done
+printf %s "$1$2" | ask
+password=$MYSQL_ROOT_PASSWORD
 shift 2
-for file in "$@"; do ask "$MYSQL_DATABASE" < "$file"; done
-printf %s "$last" | ask
-wait
+for file in "$@"; do
+    case "$file" in
+        *.sh) if test -x "$file"; then "$file"; else . "$file"; fi ;;
+        *.sql) ask "$MYSQL_DATABASE" < "$file" ;;
+        *.sql.gz) gunzip -c "$file" | ask "$MYSQL_DATABASE" ;;
+        *.sql.xz) xzcat "$file" | ask "$MYSQL_DATABASE" ;;
+        *.sql.zst) zstd -dc "$file" | ask "$MYSQL_DATABASE" ;;
+    esac
+done
+ask -e SHUTDOWN
+wait $server
 """
 """Creates a database as the image does: passwords, user, database, and initialization scripts."""
 
@@ -328,30 +393,30 @@ def _mysql(container: Container) -> Program:
     )
     lines = [f"CREATE USER 'root'@'%' IDENTIFIED BY {_quoted(root)};"]
     lines.append("GRANT ALL ON *.* TO 'root'@'%' WITH GRANT OPTION;")
+    named = f"`{base.replace('`', '``')}`"
     if base:
-        lines.append(f"CREATE DATABASE `{base}`;")
+        lines.append(f"CREATE DATABASE {named};")
     if user:
         lines.append(f"CREATE USER {_quoted(user)}@'%' IDENTIFIED BY {_quoted(password)};")
-        lines.append(f"GRANT ALL ON {f'`{base}`' if base else '*'}.* TO {_quoted(user)}@'%';")
-    last = f"ALTER USER 'root'@'localhost' IDENTIFIED BY {_quoted(root)}; SHUTDOWN;"
-    data = "/var/lib/mysql"
+        lines.append(f"GRANT ALL ON {named if base else '*'}.* TO {_quoted(user)}@'%';")
+    last = f"ALTER USER 'root'@'localhost' IDENTIFIED BY {_quoted(root)};"
+    data, door = "/var/lib/mysql", "/run/mysqld/mysqld.sock"
     fixed = ["--no-defaults", f"--datadir={data}", f"--pid-file={data}/mysqld.pid", "--bind-address=*"]
     return Program(
         "MySQL",
-        _arguments(container, program, "mysqld", "mariadbd", fixed=[*fixed, f"--socket={data}/mysqld.sock"]),
+        _arguments(container, program, "mysqld", "mariadbd", fixed=[*fixed, f"--socket={door}"]),
         (3306,),
-        {"MYSQL_UNIX_PORT": f"{data}/mysqld.sock", "MYSQL_DATABASE": base},
-        prepare=(
-            ("/bin/sh", "-c", _CREATE_MYSQL, "sh", "\n".join(lines), last, *_first_files(container, ".sql")),
-        ),
-        volumes=(data,),
+        {"MYSQL_UNIX_PORT": door, "MYSQL_DATABASE": base, "MYSQL_ROOT_PASSWORD": root},
+        prepare=((_bash(), "-c", _CREATE_MYSQL, "sh", "\n".join(lines), last, *_first_files(container)),),
+        volumes=(data, os.path.dirname(door)),
         root=False,
+        programs=os.path.dirname(program),
     )
 
 
-def _first_files(container: Container, *ends: str) -> list[str]:
+def _first_files(container: Container) -> list[str]:
     """The scripts that a database runs at its first start, sorted by name."""
-    folder = "/docker-entrypoint-initdb.d"
+    folder, ends = "/docker-entrypoint-initdb.d", (".sh", ".sql", ".sql.gz", ".sql.xz", ".sql.zst")
     names = [name for name, _ in container.files.below(folder)]
     return [f"{folder}/{name}" for name in names if "/" not in name and name.endswith(ends)]
 

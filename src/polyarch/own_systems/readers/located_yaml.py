@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
+from polyarch.core.listing import listed
 from polyarch.own_systems.description import Note
 
 __all__ = ["Map", "Notes", "Override", "Place", "Text", "load", "merge", "place_of"]
@@ -107,9 +108,10 @@ def load(path: Path, change: Callable[[str], str] = str) -> Map:
         raise ValueError(f"no such file: {path}") from None
     except (OSError, UnicodeDecodeError) as error:
         raise ValueError(f"{path}: {error}") from None
+    reader = _Reader(str(path), change)
     try:
         root = yaml.compose(text, Loader=_Loader)
-        made = _Reader(str(path), change).value(root) if root is not None else None
+        made = reader.value(root) if root is not None else None
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         line = mark.line + 1 if mark else 1
@@ -118,6 +120,8 @@ def load(path: Path, change: Callable[[str], str] = str) -> Map:
         raise ValueError(f"{path}: this is not YAML: {' '.join(str(error).split())}") from None
     except RecursionError:
         raise ValueError(f"{path}: an alias contains itself, or it is nested too deeply") from None
+    if reader.wrong:
+        raise ValueError(listed(f"{path} cannot be read", reader.wrong))
     if not isinstance(made, Map):
         raise ValueError(f"{path}:1: the file must hold a mapping with services")
     return made
@@ -130,6 +134,7 @@ class _Reader:
         self.file = file
         self.change = change
         self.made: dict[int, Any] = {}
+        self.wrong: list[str] = []
 
     def value(self, node: yaml.Node) -> Any:
         if id(node) not in self.made:
@@ -161,7 +166,8 @@ class _Reader:
         try:
             return Text(self.change(node.value), place)
         except ValueError as error:
-            raise ValueError(f"{place}: {error}") from None
+            self.wrong.append(f"{place}: {error}")
+            return None
 
     def _map(self, node: yaml.MappingNode) -> Map:
         own, inherited = Map(self._place(node)), Map(self._place(node))

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from polyarch.own_systems.readers.container_paths import Files
 from polyarch.own_systems.readers.located_yaml import Notes, Place
 
-__all__ = ["FOLDERS", "nginx_files"]
+__all__ = ["FOLDERS", "GREETING", "PAGES", "nginx_files"]
 
 _MAIN = """worker_processes 2;
 events { worker_connections 1024; }
@@ -21,12 +21,12 @@ http {
     include /etc/nginx/conf.d/*.conf;
 }
 """
-_DEFAULT = """server {
+PAGES = """server {
     listen 80;
     location / { root /usr/share/nginx/html; index index.html index.htm; }
 }
 """
-_GREETING = 'server { listen 80; location / { default_type text/plain; return 200 "nginx\\n"; } }\n'
+GREETING = 'server { listen 80; location / { default_type text/plain; return 200 "nginx\\n"; } }\n'
 _OURS = re.compile(r"^[ \t]*(?:user|pid|daemon|load_module)\s[^;{}]*;", re.MULTILINE)
 """Directives that depend on the image's machine."""
 _LOGS = re.compile(r"/var/log/nginx/[\w.-]*?(access|error)[\w.-]*")
@@ -38,16 +38,37 @@ _WRITE = (
 )
 
 
+_REQUEST = {
+    "QUERY_STRING": "$query_string", "REQUEST_METHOD": "$request_method", "CONTENT_TYPE": "$content_type",
+    "REQUEST_URI": "$request_uri", "DOCUMENT_ROOT": "$document_root", "SERVER_PROTOCOL": "$server_protocol",
+    "REQUEST_SCHEME": "$scheme", "HTTPS": "$https if_not_empty", "REMOTE_ADDR": "$remote_addr",
+    "REMOTE_PORT": "$remote_port", "SERVER_PORT": "$server_port", "SERVER_NAME": "$server_name",
+}  # fmt: skip
+_FASTCGI = _REQUEST | {
+    "CONTENT_LENGTH": "$content_length", "SCRIPT_NAME": "$fastcgi_script_name", "REDIRECT_STATUS": "200",
+    "DOCUMENT_URI": "$document_uri", "SERVER_SOFTWARE": "nginx/$nginx_version", "SERVER_ADDR": "$server_addr",
+    "GATEWAY_INTERFACE": "CGI/1.1",
+}  # fmt: skip
+_PARAMETERS = {
+    "fastcgi_params": _FASTCGI,
+    "fastcgi.conf": _FASTCGI | {"SCRIPT_FILENAME": "$document_root$fastcgi_script_name"},
+    "uwsgi_params": _REQUEST | {"CONTENT_LENGTH": "$content_length", "PATH_INFO": "$document_uri"},
+    "scgi_params": _REQUEST | {"DOCUMENT_URI": "$document_uri", "SCGI": "1"},
+}
+"""The files that configurations include in order to pass requests to application servers."""
+
+
 def nginx_files(
-    files: Files, environment: Mapping[str, str], has_pages: bool, notes: Notes, place: Place
+    files: Files, environment: Mapping[str, str], default: str, notes: Notes, place: Place
 ) -> tuple[str, ...]:
     """The command that writes the user's configuration, without directives that depend on the image's
-    machine. ``has_pages``: whether there are files to serve by default."""
-    texts = {
-        "nginx.conf": _MAIN,
-        "mime.types": _types(),
-        "conf.d/default.conf": _DEFAULT if has_pages else _GREETING,
-    }
+    machine.  ``default``: the site that the image adds, ``PAGES`` or ``GREETING``; empty for none."""
+    texts = {"nginx.conf": _MAIN, "mime.types": _types()} | (
+        {"conf.d/default.conf": default} if default else {}
+    )
+    for name, parameters in _PARAMETERS.items():
+        directive = f"{re.split('[_.]', name)[0]}_param"
+        texts[name] = "".join(f"{directive} {key} {value};\n" for key, value in parameters.items())
     for name, path in files.below("/etc/nginx"):
         try:
             texts[name] = path.read_text()
@@ -59,9 +80,6 @@ def nginx_files(
             texts[f"conf.d/{name.removesuffix('.template')}"] = re.sub(
                 r"\$\{(\w+)\}|\$(\w+)", lambda m: environment.get(m[1] or m[2], m[0]), path.read_text()
             )
-    if re.search(r"\bresolver\s+127\.0\.0\.11\b", "".join(texts.values())):
-        notes.add(place, "nginx asks Docker's name server (resolver 127.0.0.11), which is not here: "
-                  "write proxy_pass with the service's name and no variable")  # fmt: skip
     words = []
     for name, text in texts.items():
         text = _LOGS.sub(lambda m: "/dev/stdout" if m[1] == "access" else "stderr", _OURS.sub("", text))

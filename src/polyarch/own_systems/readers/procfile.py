@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from polyarch.core.listing import listed
 from polyarch.own_systems.description import Description, Note, Service
 from polyarch.own_systems.readers.commands import Start, search_path, split
 from polyarch.own_systems.readers.variables import read_variables
@@ -38,22 +39,30 @@ def read_procfile(path: Path, environment: Mapping[str, str]) -> Description:
     if not first.isdigit():
         raise ValueError(f"{path}: PORT is {first!r}, which is no number")
     services: dict[str, Service] = {}
-    notes = []
+    notes, wrong = [], []
     for number, line in enumerate(lines, 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
         found = PROCESS.fullmatch(line.strip())
         if found is None:
-            raise ValueError(f"{path}:{number}: write a process as NAME: COMMAND")
+            wrong.append(f"{path}:{number}: write a process as NAME: COMMAND")
+            continue
         name, command = found["name"], found["command"]
         if name in services:
-            raise ValueError(f"{path}:{number}: {name} is there twice")
+            wrong.append(f"{path}:{number}: {name} is there twice")
         port = int(first) + _STEP * len(services)
         given = {**variables, "PORT": str(port)}
         place = f"{path}:{number}"
-        services[name] = _service(name, split(command), root, given, environment, place)
+        try:
+            service = _service(name, split(command), root, given, environment, place)
+        except ValueError as error:
+            wrong.append(str(error))
+            service = Service(name=name, command=(), folder="")
+        services[name] = msgspec.structs.replace(service, places={"": place})
         if name == "release":
             notes.append(Note(number, "release runs once, before the others start"))
+    if wrong:
+        raise ValueError(listed(f"{path} does not start", wrong))
     if not services:
         raise ValueError(f"{path}:1: no processes; write one as NAME: COMMAND")
     if "release" in services:

@@ -32,7 +32,7 @@ class Lab(Commander):
     mode: str
     """``namespaces``, or ``ports`` if namespaces are not permitted."""
     limits: tuple[str, ...]
-    """The limitations of this mode, as sentences for the user."""
+    """The limitations of this mode, and declared ports that are not open, as sentences for the user."""
     description: Description
     folder: Path
     """The folder with the logs of all processes: ``users-0.log``."""
@@ -82,8 +82,10 @@ class Lab(Commander):
 
     async def start(self, process: str) -> Started:
         """Start or restart a process (``users-0``) after its dependencies, and return when it listens and is
-        healthy.  ComponentError with the last error in its log if it fails."""
-        return msgspec.convert(await self.ask("start", process=process), Started)
+        healthy.  If it fails, ComponentError lists the obstacles of all processes that were starting."""
+        started = msgspec.convert(await self.ask("start", process=process), Started)
+        self.limits = tuple(await self.ask("limits"))
+        return started
 
     async def kill(self, process: str, signum: int = signal.SIGKILL) -> None:
         """Send a signal to all processes of an instance.  After SIGKILL, connections to it are refused;
@@ -126,6 +128,7 @@ class Lab(Commander):
 
     async def ended(self) -> list[Ended]:
         """The processes that have ended since the last call without being killed by Polyarch."""
+        self.limits = tuple(await self.ask("limits"))  # ports may have been opened since the start
         return msgspec.convert(await self.ask("ended"), list[Ended])
 
     async def close(self) -> None:

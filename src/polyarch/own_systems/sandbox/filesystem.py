@@ -188,9 +188,11 @@ def make_volumes(description: Description, folder: Path) -> Volumes:
     return made
 
 
-def make_view(folder: Path, description: Description, service: Service, volumes: Volumes, hosts: str) -> int:
-    """A file descriptor of the mount namespace for a process of a service.  ComponentError if it cannot be
-    created."""
+def make_view(
+    folder: Path, description: Description, service: Service, volumes: Volumes, hosts: str
+) -> tuple[int, list[Path]]:
+    """A file descriptor of the mount namespace for a process of a service, and the folders that store its
+    writes.  ComponentError if it cannot be created."""
     files = {"/etc/hosts": hosts, "/etc/resolv.conf": f"nameserver {SERVER}\n"}
     mounted = [
         (volumes[_key(service, volume)], volume.target, volume.read_only) for volume in service.volumes
@@ -216,7 +218,9 @@ def make_view(folder: Path, description: Description, service: Service, volumes:
     try:
         if answer != b"+":
             raise ComponentError(f"{service.name} gets no file system of its own: {answer.decode()}")
-        return os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
+        root = Path(f"/proc/self/fd/{os.open(f'/proc/{pid}/root', os.O_PATH)}")
+        stores = [Path(f"{path}.upper" if os.path.isdir(f"{path}.upper") else path) for path, _, _ in mounted]
+        return os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY), [*stores, *sorted(folder.glob("*.upper")), root]
     finally:
         ours.close()
         os.waitpid(pid, 0)

@@ -163,9 +163,12 @@ _SOURCE, _WHOLE = 0xFFF0000C, 0xFFFFFFFF
 class Network:
     """The network of a service: its own loopback interface, and a veth pair to the laboratory."""
 
-    def __init__(self, name: str, address: str, others: tuple[str, int], own: int) -> None:
-        """``address``: that of the service.  ``others``: the network that contains the other services.
-        ``own``: a file descriptor of the laboratory's network namespace."""
+    def __init__(
+        self, name: str, address: str, others: Sequence[tuple[str, int]], own: int, fixed: Sequence[str] = ()
+    ) -> None:
+        """``address``: that of the service.  ``others``: the networks that contain the other services.
+        ``own``: a file descriptor of the laboratory's network namespace.  ``fixed``: further addresses that
+        the service may bind."""
         self._own = own
         self.address = address
         outside = kernel.Netlink()
@@ -179,7 +182,10 @@ class Network:
             kernel.switch_on("eth0")
             inside = kernel.Netlink()
             inside.address("eth0", address)
-            inside.route(*others, "eth0")
+            for network in others:
+                inside.route(*network, "eth0")
+            for one in fixed:
+                inside.address("lo", one)
             inside.close()
             self._sockets = Sockets()
         finally:

@@ -9,7 +9,7 @@ import re
 import signal
 import socket
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -17,9 +17,10 @@ import msgspec
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
-from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.logs import cause_in, complains
 from polyarch.own_systems.sandbox.messages import Ended, State
 from polyarch.own_systems.sandbox.networks import Ports
+from polyarch.own_systems.sandbox.obstacles import keep_log_files
 from polyarch.supervise.enter import ENTER
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import descendants
@@ -28,6 +29,7 @@ __all__ = ["BINDS", "Instance"]
 
 BINDS = "binds"
 """A socket in the laboratory's folder, at which processes report the ports that they bind."""
+_HEALTH = "health.log"
 KEPT = 1 << 20
 """Bytes that are kept of the beginning and of the end of a log."""
 LOOK = 0.01
@@ -38,6 +40,8 @@ MORE_PORTS = 0.5
 QUIET, ALONE = 2.0, 12.0
 """Seconds of inactivity after which a process without a port is considered a waiting worker: with a
 connection to another service, and without."""
+CRASHES = 5
+"""Ends in a row after which a service that was never ready is given up, although it is restarted."""
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -65,6 +69,8 @@ class Instance:
 
     others: Mapping[str, str] = {}
     """Addresses of the other services, by name."""
+    writes: Sequence[Path] = ()
+    """The folders in which the files that it writes are stored."""
 
     def __init__(self, service: Service, index: int, folder: Path, logs: Path | None = None) -> None:
         self.service = service
@@ -99,6 +105,15 @@ class Instance:
         """Called when it ends and Polyarch has not killed it."""
         self.remote: State | None = None
         """Its state, if it was started on another machine."""
+        self.opened: set[int] = set()
+        """All ports on which it has ever listened."""
+        self.starting = False
+        """Whether the laboratory is waiting for it to become ready."""
+        self.given_up = False
+        """Whether its last start has failed for good."""
+        self._mark = self.folder / "prepared"
+        self._first_start = 0.0
+        """Seconds since the epoch."""
         self._starts = 0
         self._entered = 0
 
@@ -117,7 +132,31 @@ class Instance:
         """Whether it has failed and will not be restarted."""
         if self.remote is not None:
             return self.remote.failed
-        return bool(self.status) and not self.killed and not self.service.restarts
+        ended = bool(self.status) and not (self.killed or self.starting or self.restarts)
+        return self.given_up or ended
+
+    @property
+    def is_prepared(self) -> bool:
+        """Whether its preparation has succeeded."""
+        return not self.service.prepare or (self._mark.exists() and self._mark.stat().st_size > 0)
+
+    @property
+    def restarts(self) -> bool:
+        """Whether its restart policy applies to the way in which it has ended."""
+        most = self.service.on_failure
+        wanted = most is None or (bool(self.status) and not 0 < most < self._starts)
+        return self.service.restarts and wanted and self.is_prepared and not self.given_up
+
+    @property
+    def must_listen(self) -> bool:
+        """Whether its Compose file declares ports for it."""
+        return "ports" in self.service.places
+
+    @property
+    def is_done(self) -> bool:
+        """Whether it is a one-off task that has succeeded."""
+        is_server = self.must_listen or self.service.published or self.ready_at
+        return self.status == 0 and not (is_server or self.killed or self.restarts)
 
     # -- starting -----------------------------------------------------------------------------------------
 
@@ -125,17 +164,18 @@ class Instance:
         """Start it, unless it runs.  Its preparation runs only once."""
         if self.running:
             return
-        self.killed, self.status = False, None
+        self.killed, self.given_up, self.status = False, False, None
+        self._first_start = self._first_start or time.time()
         self.taken.clear()
-        prepare = () if self._starts else self.service.prepare
+        prepare = () if self.is_prepared else self.service.prepare
         self._starts += 1
         commands = [list(command) for command in (*prepare, self.service.command)]
-        process = self.process = await self._enter(commands, self.log)
+        process = self.process = await self._enter(commands, self.log, prepared=str(self._mark))
         process.on_exit = self._ended
         if process.exited:
             self._ended(await process.wait())
 
-    async def _enter(self, commands: list[list[str]], log: Path) -> Process:
+    async def _enter(self, commands: list[list[str]], log: Path, **more: str) -> Process:
         """Run commands in its namespaces."""
         environment = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ}
         arguments = {
@@ -148,6 +188,7 @@ class Instance:
             },
             "folder": self.service.folder,
             **self.spaces,
+            **more,
         }
         self._entered += 1
         file = self.folder / f"{self._entered % 100}.json"
@@ -156,21 +197,23 @@ class Instance:
         return await self.janitor.spawn([*ENTER, file], log=log)
 
     async def until_ready(self, completes: bool) -> None:
-        """Wait until it is ready: it listens on a port and is healthy, or is a waiting worker, or, if it
-        ``completes``, has ended successfully.  ComponentError on a timeout or if it ends."""
+        """Wait until it is ready: it listens on a port and is healthy, or is a waiting worker, or is a task
+        that has ended successfully.  ``completes``: only the last will do.  ComponentError on a timeout or
+        if it ends."""
         began = time.monotonic()
         first = last = quiet_since = measured = began
         seen: Ports = {}
         worked = 0
         while (now := time.monotonic()) - began < self.service.start_seconds:
             if self.status is not None:
-                if completes and not self.status:
+                if (completes and not self.status) or self.is_done:
                     return
-                if not self.service.restarts:
-                    hint = "" if self.status else " (if it goes into the background, start it without that)"
-                    raise ComponentError(
-                        f"{self.name} ended with status {self.status}{hint}: {self.last_words()}"
-                    )
+                if not self.is_prepared:
+                    raise self._obstacle("", "could not be prepared")
+                if not self.restarts:
+                    raise self._obstacle("", f"ended with status {self.status}")
+                if self._starts >= CRASHES and not self.ready_at:
+                    raise self._obstacle("", "ends again and again")
             self.look()
             if not self.ports:
                 first = now
@@ -186,12 +229,32 @@ class Instance:
             waits = not self.ports and now - quiet_since > (QUIET if self._seems_a_worker() else ALONE)
             if not self.ports and not waits and now - began > (QUIET if self.is_worker else ALONE):
                 waits = self.network.is_connected()  # it is already working
+            waits = waits and not self.must_listen and self.is_prepared and self.running
             if not completes and (listens or waits) and await self.healthy():
                 self.ready, self.ready_at, self.is_worker = True, now, not self.ports
                 return
             await asyncio.sleep(min(LOOK + 0.05 * (now - began), 0.1))
-        raise ComponentError(
-            f"{self.name} did not start within {self.service.start_seconds:g} s: {self.last_words()}"
+        late = f"after {self.service.start_seconds:g} s"
+        if completes:
+            raise self._obstacle("", f"has not finished {late}")
+        if self.must_listen and not self.ports:
+            raise self._obstacle("ports", f"listens on no port {late}")
+        if self.service.health is not None and (self.folder / _HEALTH).exists():
+            said = self._cause_in(self.folder / _HEALTH) or "the check fails and prints nothing"
+            raise self._obstacle("healthcheck", f"is unhealthy {late}", said)
+        raise self._obstacle("", f"is not ready {late}")
+
+    def _obstacle(self, field: str, what: str, cause: str = "") -> ComponentError:
+        """The error of a failed start.  Keeps the log files that it wrote, which may hold the cause."""
+        files = keep_log_files(
+            self.writes, self._first_start - 0.05, self.log.with_name(f"{self.name}-files")
+        )
+        said = [(self._cause_in(file), file) for file in (self.log, *files)]
+        line, file = next((one for one in said if complains(one[0])), said[0])
+        place = f"{self.service.place(field)}: " if self.service.places else ""
+        return ComponentError(
+            f"{place}{self.service.name} {what} ({cause or line or 'it printed nothing'}): "
+            f"see {file.relative_to(self.log.parent)}"
         )
 
     async def healthy(self) -> bool:
@@ -199,7 +262,7 @@ class Instance:
         health = self.service.health
         if health is None or not self.running:
             return health is None
-        process = await self._enter([list(health.command)], self.folder / "health.log")
+        process = await self._enter([list(health.command)], self.folder / _HEALTH)
         try:
             async with asyncio.timeout(health.timeout):
                 if not await process.wait():
@@ -245,6 +308,7 @@ class Instance:
             ports = {port: at for port, at in self.network.listening().items() if port not in self.ours}
         if ports != self.ports:
             self.ports = ports
+            self.opened.update(ports)
             self.changed()
         with contextlib.suppress(OSError):
             before, self.logged = self.logged, self.log.stat().st_size
@@ -283,15 +347,13 @@ class Instance:
 
     def last_words(self) -> str:
         """The line of its log that most likely explains why it ended."""
-        with contextlib.suppress(OSError):
-            with self.log.open("rb") as log:
-                log.seek(max(0, self.log.stat().st_size - 65536))
-                said = cause_in(log.read().decode(errors="replace"))
-            if said:
-                for (
-                    name,
-                    address,
-                ) in self.others.items():  # these addresses mean nothing outside the laboratory
-                    said = re.sub(rf"\b{re.escape(address)}\b", name, said)
-                return said[:300]
-        return "it said nothing"
+        return self._cause_in(self.log) or "it said nothing"
+
+    def _cause_in(self, file: Path) -> str:
+        said = ""
+        with contextlib.suppress(OSError), file.open("rb") as log:
+            log.seek(max(0, file.stat().st_size - 65536))
+            said = cause_in(log.read().decode(errors="replace"))
+        for name, address in self.others.items():  # these addresses mean nothing outside the laboratory
+            said = re.sub(rf"\b{re.escape(address)}\b", name, said)
+        return said[:300]

@@ -19,12 +19,14 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description
+from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import SERVER, answer
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes
 from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
 from polyarch.own_systems.sandbox.metering import Meter
 from polyarch.own_systems.sandbox.networks import Network, ignore, listen, prepare
+from polyarch.own_systems.sandbox.obstacles import Blocked, Obstacles
 from polyarch.own_systems.sandbox.processes import BINDS, Instance
 from polyarch.supervise import kernel
 from polyarch.supervise.binds import hear_binds
@@ -79,8 +81,9 @@ class Laboratory:
         }
         """The same addresses, including aliases."""
         self.by_address: dict[str, str] = {}
-        self.open: dict[tuple[str, int], socket.socket] = {}
-        """By service and port: the listener at the service's address."""
+        self.open: dict[tuple[str, int, str], socket.socket] = {}
+        """By service, port and address of the service: the listener."""
+        self.obstacles = Obstacles(description, Path(description.logs or folder))
         self.on_localhost: dict[tuple[str, int], tuple[str, socket.socket]] = {}
         """By instance and port: the service that is reachable there on the instance's localhost."""
         self.turns: Counter[str] = Counter()
@@ -107,23 +110,29 @@ class Laboratory:
         process."""
         prepare()
         own = os.open("/proc/self/ns/net", os.O_RDONLY)
-        others = _address(NAMES, 0).rpartition(".")[0] + ".0", 16
+        fixed = dict.fromkeys(address for service in self.services.values() for address in service.addresses)
+        others = [(f"{NAMES}.0.0", 16), *((address, 32) for address in fixed)]
         netlink = kernel.Netlink()
-        netlink.route(*others, "lo", local=True)
+        for other in others:
+            netlink.route(*other, "lo", local=True)
         netlink.close()
         volumes = make_volumes(self.description, self.folder / "volumes")
         # The programs of a Procfile share a folder; the services of a Compose file have one each.
         together, files = Path(self.description.file).suffix not in (".yaml", ".yml"), -1
+        writes: list[Path] = []
         for number, instance in enumerate(self.instances.values()):
             address = _address(INSTANCES, number)
             self.by_address[address] = instance.name
-            network = instance.network = Network(f"v{number}", address, others, own)
+            network = instance.network = Network(
+                f"v{number}", address, others, own, instance.service.addresses
+            )
             server = self.name_servers[instance.name] = network.socket(kind=socket.SOCK_DGRAM)
             server.bind((SERVER, 53))
             service = instance.service
             if files < 0 or not together:
                 hosts = self.hosts("" if together else service.name, address)
-                files = make_view(instance.folder, self.description, service, volumes, hosts)
+                files, writes = make_view(instance.folder, self.description, service, volumes, hosts)
+            instance.writes = writes
             us = os.readlink("/proc/self")
             instance.spaces = {
                 "host": service.name,
@@ -161,6 +170,17 @@ class Laboratory:
 
     async def run(self, instance: Instance) -> Started:
         """Start a process."""
+        instance.starting = True
+        try:
+            return await self.until_started(instance)
+        except ComponentError:
+            instance.given_up = not instance.ready_at
+            raise
+        finally:
+            instance.starting = False
+
+    async def until_started(self, instance: Instance) -> Started:
+        """Start a process after its dependencies; again, if it fails while others become ready."""
         process, began = instance.name, time.monotonic()
         if not instance.running:
             if not instance.was_started:
@@ -174,20 +194,21 @@ class Laboratory:
                 await instance.until_ready(self.completes(instance))
                 break
             except ComponentError:
-                if instance.status is None or instance.killed or not await self.another_is_ready(latest):
+                is_final = instance.status is None or instance.killed or not instance.is_prepared
+                if is_final or not await self.another_is_ready(latest):
                     raise
                 self.ended = [ended for ended in self.ended if ended.process != process]
                 await instance.start()
         self.last_used[process] = time.monotonic()
         return Started(
             process=process, seconds=time.monotonic() - began, ports=tuple(sorted(instance.ports)),
-            datagrams=instance.network.datagrams(),
+            datagrams=instance.network.datagrams(), completed=instance.status == 0,
         )  # fmt: skip
 
     async def another_is_ready(self, since: float) -> bool:
         """Whether another process became ready after the given time, or does so soon: it may provide what a
         process that failed to start was missing."""
-        while any(i.running and not i.ready for i in self.instances.values()):
+        while any(i.running and not (i.ready or i.given_up) for i in self.instances.values()):
             if any(i.ready and i.ready_at > since for i in self.instances.values()):
                 return True
             await asyncio.sleep(0.05)
@@ -211,23 +232,29 @@ class Laboratory:
                 else other.ready or other.asleep
             ):
                 if other.failed:
-                    raise ComponentError(f"{process} needs {other.name}, which did not start")
+                    raise Blocked(f"{process} needs {other.name}, which did not start")
+                if other.is_done and other.remote is None:
+                    place = self.instances[process].service.place("depends_on")
+                    raise ComponentError(
+                        f"{place}: {name} has ended, so it never becomes healthy: "
+                        "use the condition service_completed_successfully"
+                    )
                 await asyncio.sleep(0.01)
 
     def on_end(self, ended: Ended) -> None:
         """A process has ended without being killed by Polyarch: restart it, if its service is configured
         so."""
         instance = self.instances[ended.process]
-        if self.completes(instance) and not ended.status:
+        if (self.completes(instance) and not ended.status) or instance.is_done:
             return
         self.ended.append(ended)
-        if instance.service.restarts:
+        if instance.restarts:
             self.restarts[ended.process] += 1
             wait = min(0.05 * 2 ** self.restarts[ended.process], 60.0)
             asyncio.get_running_loop().call_later(wait, self.start_again, instance)
 
     def start_again(self, instance: Instance) -> None:
-        if not instance.killed:
+        if not (instance.killed or instance.given_up):
             self.keep(instance.start())
 
     def keep(self, coroutine: Any) -> None:
@@ -303,25 +330,26 @@ class Laboratory:
             for instance in self.instances.values()
             for port in (*instance.ports, *instance.asleep)
         }
-        for key in [key for key in self.open if key not in wanted]:
+        for key in [key for key in self.open if key[:2] not in wanted]:
             self.wires.unlisten(self.open.pop(key))
         for place, (service, _) in list(self.on_localhost.items()):
             if (service, place[1]) not in wanted:
                 self.give_up(self.instances[place[0]], place[1], taken=False)
         for service, port in wanted:
             wire = self.wire(service, port)
-            if (service, port) not in self.open:
-                listener = listen(socket.socket(), self.addresses[service], port)
-                if listener is not None:
-                    self.open[service, port] = listener
-                    self.wires.listen(listener, wire, self.source)
+            for address in (self.addresses[service], *self.services[service].addresses):
+                if (service, port, address) not in self.open:
+                    listener = listen(socket.socket(), address, port)
+                    if listener is not None:
+                        self.open[service, port, address] = listener
+                        self.wires.listen(listener, wire, self.source)
             for instance in self.instances.values():
                 self.put_on_localhost(instance, service, port, wire)
         self.ignore_the_cut_off()
 
     def ignore_the_cut_off(self) -> None:
         """Do not answer connections from clients that are cut off from all processes of a service."""
-        for service in {service: None for service, _ in self.open}:
+        for service in {service: None for service, _, _ in self.open}:
             those = [i for i in self.instances.values() if i.service.name == service]
             names = [i.name for i in those if i.ports or i.asleep]
             cut = {
@@ -329,7 +357,7 @@ class Laboratory:
                 for address, source in self.by_address.items()
                 if names and all(self.wires.is_cut(source, name) for name in names)
             }
-            for (name, _), listener in self.open.items():
+            for (name, _, _), listener in self.open.items():
                 if name == service:
                     ignore(listener, list(cut))
             for (source, _), (name, listener) in self.on_localhost.items():
@@ -419,10 +447,14 @@ class Laboratory:
         if port is None:
             said = self.services[service]
             until = time.monotonic() + said.start_seconds
-            while not (ports := self.ports_of(service)) and time.monotonic() < until:
+            those = [i for i in self.instances.values() if i.service.name == service]
+            while not (ports := self.ports_of(service)):
+                if time.monotonic() > until or all(i.is_done or i.failed for i in those):
+                    raise ComponentError(with_logs(
+                        f"{said.place()}: {service} listens on no port, so it cannot receive the users' "
+                        "requests: name the service that does with --front", self.obstacles.logs,
+                    ))  # fmt: skip
                 await asyncio.sleep(0.05)  # it is not a worker, but slow
-            if not ports:
-                raise ComponentError(f"{service} does not listen on any port")
             port = next((p for p in (*said.published, *said.ports) if p in ports), ports[0])
         path = self.folder / f"{list(self.services).index(service)}.{port}"  # short: 107 bytes are allowed
         self.listen_at(path, self.wire(service, port), CLIENT)
@@ -494,7 +526,21 @@ class Laboratory:
                 while True:
                     self.keep(obey(self, msgspec.msgpack.decode(await receive(reader)), writer))
 
-    do_start, do_door = start, door
+    do_door = door
+
+    async def do_start(self, process: str) -> Started:
+        async with self.obstacles.of(self.instances[process].service.name):
+            return await self.start(process)
+
+    async def do_limits(self) -> list[str]:
+        notes = [
+            f"{i.service.place('ports')}: {i.service.name} does not listen on port {', '.join(closed[:5])}"
+            for i in self.instances.values()
+            if i.must_listen
+            and i.opened
+            and (closed := [str(p) for p in i.service.ports if p not in i.opened])
+        ]
+        return [*self.limits, *dict.fromkeys(notes)]
 
     async def do_kill(self, process: str, signum: int) -> None:
         await self.instances[process].kill(signum)

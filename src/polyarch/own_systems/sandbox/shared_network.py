@@ -125,7 +125,9 @@ class PortsLaboratory(Laboratory):
         """By instance, service and port: a port of the machine, reserved by a socket."""
         self.at: dict[tuple[str, str, int], socket.socket] = {}
         """The ports with a listener."""
-        names = {other: name for name, s in self.services.items() for other in (name, *s.aliases)}
+        names = {
+            other: name for name, s in self.services.items() for other in (name, *s.aliases, *s.addresses)
+        }
         root, copy = self.description.root, self.folder / "project"
         project = {}
         if _size(Path(root)) <= SMALL:
@@ -172,6 +174,7 @@ class PortsLaboratory(Laboratory):
                 prepare=tuple(tuple(_moved(word, moved) for word in words) for words in service.prepare),
                 environment={name: _moved(value, moved) for name, value in service.environment.items()},
             )
+            instance.writes = [Path(path) for path in moved.values()]
             instance.network = SharedNetwork(instance, own)
 
     def way(self, source: str, target: str, port: int) -> int:

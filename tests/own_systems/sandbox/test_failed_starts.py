@@ -1,0 +1,78 @@
+"""Services that do not start, and those that only seem not to."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from typing import Any
+
+import pytest
+from labs import Here, ask, script, service
+from msgspec.structs import replace
+
+from polyarch.core.listing import items_of
+from polyarch.own_systems.description import Volume
+from polyarch.own_systems.sandbox.client import Lab
+
+pytestmark = pytest.mark.local
+
+FAILS = (sys.executable, "-S", "-c", "raise SystemExit('ERROR: syntax error at tabel')")
+
+
+def at(line: int, ports: bool = False) -> dict[str, Any]:
+    return {"places": {"": f"compose.yaml:{line}"} | ({"ports": f"compose.yaml:{line + 1}"} if ports else {})}
+
+
+async def start_all(lab: Lab) -> dict[str, Any]:
+    names = [one.name for one in lab.description.services]
+    results = await asyncio.gather(*(lab.start(f"{name}-0") for name in names), return_exceptions=True)
+    return dict(zip(names, results, strict=True))
+
+
+def test_every_obstacle_is_listed_and_log_files_are_kept(here: Here, tmp_path) -> None:
+    quiet = (
+        "open('/data/web.log', 'w').write('FatalError: too old'); open('/tmp/b.log', 'w'); print('welcome')"
+    )
+    lab = here.open(
+        "obstacles",
+        service("fine", 80),
+        service("db", 81, prepare=(FAILS,), restarts=True, **at(10)),
+        script("quiet", quiet, volumes=(Volume(source="", target="/data"),), **at(20, ports=True)),
+        script("deaf", "import time; time.sleep(99)", start_seconds=1, **at(30, ports=True)),
+        script("looping", "sys.exit('\\x1b]0;no')", restarts=True, **at(40)),
+        service("after", 82, needs={"db": "healthy"}, **at(50)),
+        service("later", 83, needs={"after": "healthy"}, **at(60)),
+        logs=str(tmp_path),
+    )
+    results = here.run(start_all(lab))
+    here.run(lab.close())
+    assert results.pop("fine").ports == (80,)
+    (message,) = set(map(str, results.values()))
+    assert message.startswith(f"compose.yaml does not start (the logs are in {tmp_path}):")
+    assert items_of(message) == [
+        "compose.yaml:10: db could not be prepared (ERROR: syntax error at tabel): see db-0.log",
+        "compose.yaml:20: quiet ended with status 0 (FatalError: too old): see quiet-0-files/web.log",
+        "compose.yaml:31: deaf listens on no port after 1 s (it printed nothing): see deaf-0.log",
+        "compose.yaml:40: looping ends again and again (\\x1b]0;no): see looping-0.log",
+    ]
+    assert sorted(path.name for path in (tmp_path / "quiet-0-files").iterdir()) == ["tmp_b.log", "web.log"]
+
+
+def test_tasks_unopened_ports_and_fixed_addresses(here: Here) -> None:
+    shared = (Volume(source="", name="shared", target="/shared"),)
+    count = "open('/shared/runs', 'a').write('x')"
+    lab = here.open(
+        "started",
+        service("web", 80, volumes=shared),
+        service("store", 81, host="10.77.5.10", addresses=("10.77.5.10",), **at(5, ports=True)),
+        script("seed", count, restarts=True, on_failure=0, volumes=shared),
+        replace(service("half", 82, **at(9, ports=True)), ports=(82, 83)),
+    )
+    results = here.run(start_all(lab))
+    assert [name for name, started in results.items() if started.completed] == ["seed"]
+    assert lab.limits[1:] == ("compose.yaml:10: half does not listen on port 83",)
+    web = here.run(lab.door("web"))
+    assert here.run(ask(web, "/ask/10.77.5.10:81/")) == here.run(ask(web, "/ask/store:81/")) == "store"
+    assert here.run(ask(web, "/file/shared/runs")) == "x"
+    assert here.run(lab.ended()) == []
+    here.run(lab.close())
