@@ -32,6 +32,10 @@ class Volume(Record, frozen=True, kw_only=True):
     name: str = ""
     """The name of a named volume."""
     read_only: bool = False
+    content: str | None = None
+    """The text of a file that has no source, such as a secret from a variable."""
+    hidden: tuple[str, ...] = ()
+    """Paths in the source that the service does not see, such as those that ``.dockerignore`` names."""
 
 
 class Service(Record, frozen=True, kw_only=True):
@@ -58,11 +62,15 @@ class Service(Record, frozen=True, kw_only=True):
     """The ports that the file publishes to the machine: entry points for users."""
     aliases: tuple[str, ...] = ()
     """Further host names."""
+    addresses: tuple[str, ...] = ()
+    """Fixed IPv4 addresses at which other services reach it."""
     needs: dict[str, Literal["started", "healthy", "completed"]] = {}
     """Services on which it depends, and the state that each must reach before it starts."""
     health: Health | None = None
     restarts: bool = False
     """Whether it is restarted after it ends, as by Docker: after 0.1 s, 0.2 s, ..."""
+    on_failure: int | None = None
+    """If it is restarted only after failures: how many times at most; 0: without a limit."""
     completes: bool = False
     """Whether it is a task that ends, such as a migration, and not a server."""
     volumes: tuple[Volume, ...] = ()
