@@ -158,6 +158,24 @@ services:
         assert system.wait(system.sandbox.ended()) == []
 
 
+def test_an_image_is_built_again_only_when_its_files_or_its_base_have_changed(tmp_path, capsys):
+    text = "services: {a: {build: ., image: mine, command: httpd -f, expose: ['80']}}"
+    file = project(tmp_path, text, Dockerfile="FROM base\nCOPY data.txt /")
+
+    def is_built():
+        with Running(file, engine=True):
+            return "building a" in capsys.readouterr().err
+
+    with connect(find_engine()) as client:
+        client.tag("busybox", "base")
+        assert (is_built(), is_built()) == (True, False)
+        file.with_name("data.txt").write_text("newer")
+        assert is_built()
+        client.tag("nginx:alpine", "base")
+        assert is_built()
+        assert not client.images("mine")
+
+
 def test_an_image_is_pulled_and_consent_is_honoured(tmp_path):
     with connect(find_engine()) as client:
         client.tag("busybox", "127.0.0.1:5000/pulled")

@@ -18,6 +18,7 @@ from polyarch.own_systems.description import Description
 from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.sandbox.engine.connection import Engine, compose_program
 from polyarch.own_systems.sandbox.engine.derive import Derived, Member
+from polyarch.own_systems.sandbox.engine.project import base_images
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor, Process
 
@@ -30,6 +31,9 @@ _MOST_FILES = 20_000
 _STEP = re.compile(r"(?:#\d+ \[(?!internal)|Step \d+/\d+|.*(?:Downloading|Extracting|Pull complete))")
 _EVERY = 2.0
 """Seconds between two lines of progress."""
+
+Inspect = Callable[[str], dict[str, Any]]
+"""Returns the engine's data about an image, or nothing if it has no such image."""
 
 
 class Compose:
@@ -82,31 +86,27 @@ class Compose:
             with contextlib.suppress(OSError):
                 await process.kill(whole=True)
 
-    async def obtain_images(
-        self, label_of: Callable[[str, str], str | None], unbuilt: Collection[str]
-    ) -> list[str]:
+    async def obtain_images(self, inspect: Inspect, unbuilt: Collection[str]) -> list[str]:
         """Pull the images that the engine lacks, and build those whose sources have changed, except for the
-        services in ``unbuilt``.  ``label_of`` returns an image's label, or None if there is no such image.
-        Returns the obstacles."""
+        services in ``unbuilt``.  Returns the obstacles."""
         services = self.derived.model["services"]
         by_image: dict[str, Member] = {}
         for member in sorted(self.derived.members.values(), key=lambda m: "build" not in services[m.key]):
             by_image.setdefault(services[member.key]["image"], member)
-        pulled, built = [], []
-        for image, member in by_image.items():
-            build, label = (
-                services[member.key].get("build"),
-                await asyncio.to_thread(label_of, image, _SOURCES),
-            )
-            if build is None:
-                pulled += [member] if label is None else []
-            elif member.service.name not in unbuilt:
-                sources = await asyncio.to_thread(_fingerprint, build)
-                build["labels"] = {**build.get("labels", {}), _SOURCES: sources}
-                built += [member] if not sources or label != sources else []
+        present = dict(
+            zip(by_image, await asyncio.gather(*(asyncio.to_thread(inspect, one) for one in by_image)))
+        )
+        built = [member for member in by_image.values() if "build" in services[member.key]]
+        missing = [member for image, member in by_image.items() if not present[image] and member not in built]
         self.write()
-        obstacles = await asyncio.gather(*map(self._pull, pulled))
-        obstacles += [await self._build(member) for member in _after_their_needs(built)]
+        obstacles = await asyncio.gather(*map(self._pull, missing))
+        for member in _after_their_needs([member for member in built if member.service.name not in unbuilt]):
+            build, image = services[member.key]["build"], present[services[member.key]["image"]]
+            sources = await asyncio.to_thread(_fingerprint, build, inspect)
+            if not sources or sources != (image.get("Config", {}).get("Labels") or {}).get(_SOURCES):
+                build["labels"] = {**build.get("labels", {}), _SOURCES: sources}
+                self.write()
+                obstacles.append(await self._build(member))
         return list(filter(None, obstacles))
 
     async def _pull(self, member: Member) -> str:
@@ -136,8 +136,8 @@ def _after_their_needs(members: list[Member]) -> list[Member]:
     return sorted(members, key=lambda member: member.service.name not in needed)
 
 
-def _fingerprint(build: dict[str, Any]) -> str:
-    """Changes whenever the build's settings or files do; empty if that cannot be told quickly."""
+def _fingerprint(build: dict[str, Any], inspect: Inspect) -> str:
+    """Changes whenever the build's settings, files or base images do; empty if that cannot be told quickly."""
     context = build["context"].replace("$$", "$")
     if (
         not os.path.isdir(context)
@@ -150,7 +150,12 @@ def _fingerprint(build: dict[str, Any]) -> str:
         os.path.join(folder, name) for folder, inner, files in os.walk(context) for name in (*inner, *files)
     )
     paths = sorted(itertools.islice(walk, _MOST_FILES))
-    digest = hashlib.sha256(json.dumps(build, sort_keys=True).encode())
+    bases = base_images(build)
+    if any("$" in base for base in bases):
+        return ""
+    digest = hashlib.sha256(
+        json.dumps([build, [inspect(one).get("Id") for one in bases]], sort_keys=True).encode()
+    )
     for path in [os.path.join(context, build.get("dockerfile", "")), *paths]:
         with contextlib.suppress(OSError):
             found = os.lstat(path)

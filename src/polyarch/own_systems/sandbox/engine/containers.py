@@ -113,17 +113,17 @@ class Containers:
             if any(h.field == "build" for h in hazards_of(s, project, root))
         ]
         await asyncio.to_thread(ensure_image, client, image)
-        obstacles = [*refusals(description), *await self.compose.obtain_images(self._label, unbuilt)]
+        obstacles = [*refusals(description), *await self.compose.obtain_images(self._inspect, unbuilt)]
         self.limits = tuple(derived.notes)
         return obstacles or await self._create(image)
 
-    def _label(self, image: str, name: str) -> str | None:
-        from docker.errors import NotFound
+    def _inspect(self, image: str) -> dict[str, Any]:
+        from docker.errors import APIError
 
         try:
-            return str((self.client.inspect_image(image)["Config"].get("Labels") or {}).get(name, ""))
-        except NotFound:
-            return None
+            return dict(self.client.inspect_image(image))
+        except APIError:
+            return {}
 
     async def _create(self, image: str) -> list[str]:
         """Start the hub, and have Compose create everything else."""

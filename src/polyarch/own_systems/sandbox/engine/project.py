@@ -18,7 +18,7 @@ from polyarch.own_systems.sandbox.engine.connection import NotStarted, compose_p
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
 from polyarch.own_systems.settings import FILE, read_settings, texts
 
-__all__ = ["local_programs", "read_project"]
+__all__ = ["base_images", "local_programs", "read_project"]
 
 _DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 """The files that Compose looks for, in its order."""
@@ -163,18 +163,26 @@ def _range(entry: str) -> range:
     return range(int(found[1]), min(int(found[2] or found[1]), 65535) + 1) if found else range(0)
 
 
-def _dockerfile_hints(build: Mapping[str, Any]) -> tuple[str, tuple[str, ...]]:
-    """The last base image and command that a Dockerfile mentions.  They only help to name the service and to
-    guess its routes: the engine builds the image."""
-    text = build.get("dockerfile_inline", "")
+def _dockerfile(build: Mapping[str, Any]) -> str:
     with (
         contextlib.suppress(OSError, KeyError),
         Path(build["context"], build["dockerfile"]).open("rb") as file,
     ):
-        text = text or file.read(1 << 20).decode(errors="replace")
-    bases = re.findall(r"^\s*FROM\s+(?:--\S+\s+)*(\S+)", text, re.MULTILINE | re.IGNORECASE)
-    commands = re.findall(r"^(?:CMD|ENTRYPOINT)\s+(.*)", text, re.MULTILINE)
-    return "".join(bases[-1:]), tuple(re.findall(r"[^\s\"',\[\]]+", "".join(commands[-1:])))
+        return file.read(1 << 20).decode("utf-8-sig", errors="replace")
+    return str(build.get("dockerfile_inline", ""))
+
+
+def base_images(build: Mapping[str, Any]) -> list[str]:
+    """The images and stages that a Dockerfile's ``FROM`` lines mention."""
+    return re.findall(r"^\s*FROM\s+(?:--\S+\s+)*(\S+)", _dockerfile(build), re.MULTILINE | re.IGNORECASE)
+
+
+def _dockerfile_hints(build: Mapping[str, Any]) -> tuple[str, tuple[str, ...]]:
+    """The last base image and command that a Dockerfile mentions.  They only help to name the service and to
+    guess its routes: the engine builds the image."""
+    commands = re.findall(r"^(?:CMD|ENTRYPOINT)\s+(.*)", _dockerfile(build), re.MULTILINE)
+    base = "" if build.get("target") else "".join(base_images(build)[-1:])
+    return base, tuple(re.findall(r"[^\s\"',\[\]]+", "".join(commands[-1:])))
 
 
 def _needless_side_tools(services: Sequence[Service], project: Project, root: Path) -> list[Service]:
