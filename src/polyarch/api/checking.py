@@ -29,6 +29,7 @@ def check(
     job: str | Path | type[Job] | Job | None = None,
     *,
     seeds: int = 1000,
+    time: float | None = None,
     seed: int = 0,
     duration: float = 10.0,
     clients: int = 5,
@@ -48,10 +49,12 @@ def check(
     ``faults`` occur in all schedules.  A failing schedule is saved in ``folder``, for ``replay``.
     ``workers``: number of processes (default: all cores); ``"ray"`` or ``"ray://HOST:PORT"``: the processors
     of a Ray cluster.  ``record``: a file for every message of the failing schedule, if there is one.
+    ``time``: seconds of real time after which no further schedule is started.
     """
     with one_line():
         conditions = Conditions.among(locals())
         integer("seeds", seeds)
+        check_time(time)
         computing = parse_workers(workers)
         check_folder("--folder", folder)
         check_file("--record", record)
@@ -63,7 +66,7 @@ def check(
             progress(phase + (speed if phase == "exploring" else ""), min(seeds, tally.seeds), seeds)
 
     found, example = search.check(
-        setting, seeds, first=seed, workers=computing, folder=Path(folder), progress=tell
+        setting, seeds, first=seed, workers=computing, folder=Path(folder), seconds=time, progress=tell
     )
     if record is not None and example is not None:
         run = search.recorded(example, (setting.architecture, setting.job))
@@ -71,6 +74,12 @@ def check(
         again = search.command(file or "FILE", example)
         Recording((msgspec.structs.replace(run, command=again),)).save(record)
     return found
+
+
+def check_time(time: float | None) -> None:
+    """``BadUse`` unless it is a valid ``--time``."""
+    if time is not None and not (isinstance(time, int | float) and 0 < time < float("inf")):
+        raise BadUse(f"--time takes a number of seconds above 0, not {time!r}")
 
 
 def replay(file: str | Path, *own: str | Path) -> Replay:

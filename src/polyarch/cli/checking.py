@@ -21,6 +21,9 @@ def check_(
     /,
     *,
     seeds: Annotated[int, Option(help="Number of schedules to try.")] = 1000,
+    time: Annotated[
+        float | None, Option(help="Start no schedule after this many seconds of real time.")
+    ] = None,
     seed: Annotated[int, Option(help="The first seed.")] = 0,
     duration: Annotated[float, Option(help="Simulated seconds of each schedule.")] = 10.0,
     clients: Annotated[int, Option(help="Clients, each with one operation in flight.")] = 5,
@@ -41,13 +44,15 @@ def check_(
     Each seed decides the operations of the clients, their times, the faults, and the delays of messages.
     ``polyarch replay FILE`` performs a saved schedule again.
 
+    For a program in any language: ``polyarch check --workload NAME -- COMMAND`` (add --help for its options).
+
     Of a text (summary.md) it runs the commands that back its claims, each with --expect.
     """
     if architecture.endswith(".md"):
         return check_summary(Path(architecture))
     given = {
         "seeds": seeds, "seed": seed, "duration": duration, "clients": clients, "rate": rate, "faults": fault,
-        "random": random, "folder": folder, "workers": workers, "record": record,
+        "random": random, "folder": folder, "workers": workers, "record": record, "time": time,
     }  # fmt: skip
     return answer(
         api.check, architecture, job, options=given, parameters=parameters, json=json, report=report
@@ -67,7 +72,8 @@ def replay_(
     """Perform a saved schedule again, explain it, and say whether the run is exactly the same.
 
     A schedule names an architecture and a job.  These come from the catalogue or from files that you name
-    here, so a schedule that you received cannot make Polyarch execute other code.
+    here, so a schedule that you received cannot make Polyarch execute other code.  The schedule of a program
+    in another language needs its command: ``polyarch replay FILE -- COMMAND``.
 
     Exit code 1: the promise was broken again; 0: it was not, because the code has changed.
     """

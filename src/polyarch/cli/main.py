@@ -32,6 +32,7 @@ from polyarch.cli.claims import claims_
 from polyarch.cli.comparing import compare_, place_, scale_, transparency_
 from polyarch.cli.laws import laws_
 from polyarch.cli.lesson import lesson_, new_, solved
+from polyarch.cli.maelstrom import maelstrom, routed
 from polyarch.cli.running import calibrate_, export_, run_
 from polyarch.cli.topics import question_of
 from polyarch.cli.view import view_
@@ -102,6 +103,8 @@ app.command(calibrate_, name="calibrate", group=_MEASURE)
 app.command(check_, name="check", group=_VERIFY)
 app.command(replay_, name="replay", group=_VERIFY)
 app.command(verify_, name="verify", group=_VERIFY)
+maelstrom.group = _VERIFY
+app.command(maelstrom, name="maelstrom")
 app.command(laws_, name="laws", group=_VERIFY)
 app.command(claims_, name="claims", group=_VERIFY)
 app.command(view_, name="view", group=_VERIFY)
@@ -144,6 +147,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
 
 
 def _run(tokens: list[str]) -> int:
+    tokens = routed(tokens)
     if "--" in tokens:  # a user's own program, with its arguments
         at = tokens.index("--")
         tokens = [*tokens[:1], f"$ {shlex.join(tokens[at + 1 :])}", *tokens[1:at]]

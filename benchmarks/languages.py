@@ -1,0 +1,117 @@
+"""Programs in other languages: whether a seed repeats, and how many schedules a core performs.
+
+For each runtime, the gossiping node of tests/foreign/nodes performs one schedule (five nodes, 10 s of load
+with random faults, 10 s to settle) again and again.  Its messages show the clock and its random numbers, and
+all of them are part of the trace.  A runtime that cannot be built is named.
+
+    python benchmarks/languages.py --repeats 1000 --json out/benchmarks/languages.json
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter
+from pathlib import Path
+
+from polyarch.experiment.check.schedule import Setting
+from polyarch.foreign.architecture import Foreign
+from polyarch.foreign.checking import Performance, try_starting
+from polyarch.foreign.program import Program
+from polyarch.foreign.schedules import DEFAULT_FAULTS, random_schedule
+from polyarch.foreign.tracer.process import obstacle
+from polyarch.foreign.workloads import Broadcast
+
+NODES = Path(__file__).parent.parent / "tests" / "foreign" / "nodes"
+RUNTIMES = ("go", "rust", "tokio", "node", "python", "asyncio", "java", "ruby")
+CRATES = "/usr/share/cargo/registry"  # Debian's librust-tokio-dev
+MANIFEST = """
+package = { name = "gossip", version = "0.1.0", edition = "2021" }
+bin = [{ name = "gossip", path = "gossip.rs" }]
+features = { default = ["tokio"], tokio = ["dep:tokio"] }
+[dependencies.tokio]
+version = "1"
+optional = true
+features = ["rt-multi-thread", "time", "io-std", "io-util"]
+"""
+
+
+def build(runtime: str, folder: Path) -> list[str]:
+    """The command of a runtime's node, compiled into ``folder``; ``OSError`` if that is impossible."""
+    out = str(folder / runtime)
+    debian = [
+        "--config",
+        'source.crates-io.replace-with="debian"',
+        "--config",
+        f'source.debian.directory="{CRATES}"',
+    ]
+    compiler, command = {
+        "go": (["go", "build", "-o", out, str(NODES / "gossip.go")], [out]),
+        "rust": (["rustc", "--edition=2021", "-O", "-o", out, str(NODES / "gossip.rs")], [out]),
+        "tokio": (["cargo", "build", "--offline", "--quiet", *debian], [str(folder / "target/debug/gossip")]),
+        "java": (["javac", "-d", out, str(NODES / "Gossip.java")], ["java", "-cp", out, "Gossip"]),
+        "node": ([], ["node", str(NODES / "gossip.js")]),
+        "ruby": ([], ["ruby", str(NODES / "gossip.rb")]),
+        "python": ([], [sys.executable, str(NODES / "gossip_threads.py")]),
+        "asyncio": ([], [sys.executable, str(NODES / "gossip_asyncio.py")]),
+    }[runtime]
+    if not shutil.which(needed := (compiler or command)[0]):
+        raise OSError(f"{needed} is not installed")
+    if runtime == "tokio":
+        (folder / "Cargo.toml").write_text(MANIFEST)
+        shutil.copy(NODES / "gossip.rs", folder)
+    if compiler and (done := subprocess.run(compiler, cwd=folder, capture_output=True, text=True)).returncode:
+        raise OSError(f"{needed} failed: {done.stderr.strip()[:300]}")
+    return command
+
+
+def measure(command: list[str], repeats: int, seed: int = 1) -> dict[str, object]:
+    """Repeat one schedule; processor time includes the tracers and the programs."""
+    made = Foreign.running(Program.of(command), Broadcast, traced=True)(), Broadcast()
+    try_starting(made[0])
+    setting = Setting(*made, kinds=DEFAULT_FAULTS)
+    schedule = random_schedule(setting, seed, None)
+    began, used = time.monotonic(), sum(os.times()[:4])
+    traces, said = Counter[str](), {}
+    for _ in range(repeats):
+        run = Performance.of(schedule, made, logged=False)
+        traces[run.result.trace_hash] += 1
+        said |= run.fleet.notes | dict.fromkeys(f"{v.kind}: {v.detail}" for v in run.result.violations)
+    return {
+        "repeats": repeats,
+        "same_trace": max(traces.values()),
+        "schedules_per_core_second": round(repeats / (sum(os.times()[:4]) - used), 2),
+        "schedules_per_second": round(repeats / (time.monotonic() - began), 2),
+        "remarks": list(said),
+    }
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--repeats", type=int, default=1000)
+    parser.add_argument("--only", default=",".join(RUNTIMES), help="some of: %(default)s")
+    parser.add_argument("--json", type=Path)
+    given = parser.parse_args()
+    if why := obstacle():
+        parser.exit(2, f"{why}\n")
+    results: dict[str, dict[str, object]] = {}
+    with tempfile.TemporaryDirectory() as folder:
+        for runtime in given.only.split(","):
+            try:
+                results[runtime] = measure(build(runtime, Path(folder)), given.repeats)
+            except (OSError, ValueError) as error:
+                results[runtime] = {"not_measured": str(error)}
+            print(f"{runtime:8}", json.dumps(results[runtime]), flush=True)
+    if given.json:
+        given.json.write_text(json.dumps(results, indent=2) + "\n")
+    return int(any(one.get("same_trace") != given.repeats or one["remarks"] for one in results.values()))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

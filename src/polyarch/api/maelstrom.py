@@ -1,0 +1,319 @@
+"""Programs in any language that speak Maelstrom's protocol: ``from polyarch.api import maelstrom``.
+
+A ``command`` is a list of words, a command line or a path.  Further keywords are parameters of the workload
+(``settle``, ``consistency_models``), and ``topology`` and ``patience``.  With ``on="local"``, and on machines
+without the tracer, the programs run in real time.
+"""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from polyarch.api import comparing, running
+from polyarch.api.background import Progress
+from polyarch.api.checking import check_time
+from polyarch.core import Job
+from polyarch.experiment import catalogue
+from polyarch.experiment.check import search
+from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.recording.format import Recording
+from polyarch.experiment.results.run import RunRecord
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
+from polyarch.experiment.settings.resolve import one_line
+from polyarch.foreign import checking, schedules
+from polyarch.foreign.architecture import Foreign
+from polyarch.foreign.program import Program
+from polyarch.foreign.records import MaelstromTest, ProgramCheck, ProgramReplay
+from polyarch.foreign.tracer.process import obstacle
+from polyarch.foreign.workloads import WORKLOADS, Workload
+from polyarch.foreign.workloads.lin_kv import KvClient
+from polyarch.report.programs import real_time_warning
+from polyarch.runtimes.hints import say
+from polyarch.runtimes.sim.options import parse_latency
+
+Command = str | Path | Sequence[str | Path]
+On = Literal["sim", "local"]
+
+_MOST_OPERATIONS = 200_000
+
+
+def check(
+    command: Command,
+    workload: str,
+    *,
+    nodes: int = 5,
+    seeds: int | None = None,
+    time: float | None = None,
+    seed: int = 0,
+    duration: float = 10.0,
+    clients: int | None = None,
+    rate: float = 10.0,
+    latency: str | None = None,
+    faults: str | Sequence[str] = (),
+    random: str | Sequence[str] = schedules.DEFAULT_FAULTS,
+    shrink: int = 150,
+    on: On = "sim",
+    folder: str | Path = "failing",
+    workers: int | None = None,
+    record: str | Path | None = None,
+    progress: Progress | None = None,
+    **parameters: Any,
+) -> ProgramCheck:
+    """Explore schedules until one breaks a promise of the workload; then shrink it and save it.
+
+    ``seeds`` schedules are tried (100, or as many as fit into ``time`` seconds).  ``clients``: by default
+    one for each node, and at least five.  ``shrink``: the maximum number of runs for shrinking.  The other
+    options are those of ``polyarch.check``."""
+    with one_line():
+        check_time(time)
+        seeds = (1_000_000 if time else 100) if seeds is None else seeds
+        integer("seeds", seeds)
+        integer("workers", 1 if workers is None else workers, most=1000)
+        if type(shrink) is not int or shrink < 0:
+            raise BadUse(f"--shrink takes a number of runs, not {shrink!r}")
+        check_folder("--folder", folder)
+        check_file("--record", record)
+        kinds, real_time = _kinds(random), _real_time(on)
+        if record and real_time:
+            raise BadUse(f"--record needs virtual time ({real_time}); use --report")
+        architecture, job = _made(command, workload, nodes, parameters, real_time, latency)
+        conditions = Conditions(
+            seed=seed, duration=duration, clients=max(5, nodes) if clients is None else clients, rate=rate,
+            faults=_faults(faults, real_time, kinds),
+        )  # fmt: skip
+        setting = _setting(architecture, job, conditions, kinds)
+    found = checking.check(
+        setting, range(seed, seed + seeds), latency=latency, seconds=time, workers=workers, budget=shrink,
+        folder=Path(folder), real_time=real_time,
+        progress=lambda what, done: progress and progress(what, done, None if time else seeds),  # type: ignore[arg-type]
+    )  # fmt: skip
+    if record is not None and found.violation is not None and found.violation.example is not None:
+        recorded = search.recorded(found.violation.example, (setting.architecture, setting.job))
+        again = f"polyarch replay {shlex.quote(found.violation.file or 'FILE')} -- {found.command}"
+        Recording((msgspec.structs.replace(recorded, command=again),)).save(record)
+    return found
+
+
+def replay(file: str | Path, command: Command, *, on: On = "sim") -> ProgramReplay:
+    """Perform a saved schedule with this command.  The file holds the program's hash, never its command."""
+    with one_line():
+        check_readable(file)
+        example = search.load(Path(file))
+        saved = example.schedule
+        if saved.architecture.loaded(Foreign) is None or example.job not in WORKLOADS:
+            raise BadUse(f"{file} is not the schedule of a program; replay it without -- and a command")
+        values = {**saved.architecture.values, **saved.job.values}
+        real_time = _real_time(on)
+        _faults((), real_time, [fault.kind for fault in saved.faults])
+        values.pop("digest", None)
+        made = _made(command, example.job, values.pop("nodes", 5), values, real_time, saved.latency)
+        checking.try_starting(made[0])
+        return checking.replay(Path(file), example, made, real_time)
+
+
+def run(
+    command: Command,
+    workload: str,
+    *,
+    nodes: int = 5,
+    on: On = "sim",
+    latency: str | None = None,
+    faults: str | Sequence[str] = (),
+    progress: Progress | None = None,
+    **options: Any,
+) -> RunRecord:
+    """Run a program under a workload's load, and measure it.  ``options``: also those of ``polyarch.run``."""
+    with one_line():
+        real_time = _real_time(on)
+        own = {name: options.pop(name) for name in list(options) if name.replace("-", "_") not in _OF_RUN}
+        architecture, job = _made(command, workload, nodes, own, real_time, latency, roams=True)
+        faults = _faults(faults, real_time)
+        checking.try_starting(architecture)
+    if real_time:
+        say(real_time_warning(real_time))
+    record = running.run(
+        architecture, job, on="sim", latency=latency, faults=faults, progress=progress, **options
+    )
+    _say_notes(architecture)
+    assert isinstance(record, RunRecord)
+    return record
+
+
+_OF_RUN = ("seed", "duration", "rate", "clients", "record", "expect")
+
+
+def compare(
+    command: Command,
+    architectures: str | Sequence[str] = "raft",
+    *,
+    nodes: int = 3,
+    faults: str | Sequence[str] = (),
+    progress: Progress | None = None,
+    **options: Any,
+) -> Any:
+    """Compare a program for ``lin-kv`` with Polyarch's architectures for the job ``kv``.
+
+    Its clients use the simulated network, as theirs do.  A program computes in no virtual time, so maximum
+    throughput is not measured.  ``options``: those of ``polyarch.compare``."""
+    with one_line():
+        if why := obstacle():
+            raise BadUse(f"compare needs virtual time, but {why}")
+        program = Program.of(command)
+        kind = Foreign.running(
+            program, catalogue.job("kv"), traced=True, client=KvClient, roams=True, distant=True
+        )
+        architecture = resolve.make(kind, {"nodes": nodes, "patience": 1.0})
+        checking.try_starting(architecture)
+    others = [architectures] if isinstance(architectures, str) else list(architectures)
+    return comparing.compare(
+        "kv", [architecture, *others], on="sim", saturate=False, faults=faults, progress=progress,
+        **{"swaps": 0.0, **options},
+    )  # fmt: skip
+
+
+def run_test(
+    command: Command,
+    workload: str = "lin-kv",
+    *,
+    node_count: int = 5,
+    time_limit: float = 60.0,
+    rate: float = 5.0,
+    concurrency: int | str = "1n",
+    latency: float = 0.0,
+    latency_dist: Literal["constant", "uniform", "exponential"] = "constant",
+    nemesis: str = "",
+    nemesis_interval: float = 10.0,
+    availability: float | str | None = None,
+    seed: int = 0,
+    on: On = "sim",
+    folder: str | Path = "failing",
+    log: bool = False,
+    **parameters: Any,
+) -> MaelstromTest:
+    """Perform one test with the options of ``maelstrom test``.  ``latency`` is in milliseconds.  ``log``:
+    print all messages, and the nodes' standard error, on standard error."""
+    with one_line():
+        integer("node-count", node_count, most=200)
+        check_folder("--folder", folder)
+        each = str(concurrency).removesuffix("n")
+        if not each.isdecimal() or not int(each):
+            raise BadUse(
+                f"--concurrency takes a number such as 10, or 2n for two a node, not {concurrency!r}"
+            )
+        clients = int(each) * (node_count if each != str(concurrency) else 1)
+        if nemesis.strip() not in ("", "partition"):
+            raise BadUse(
+                f"--nemesis takes partition, not {nemesis!r}; polyarch check --workload has more faults"
+            )
+        for option, value, least in (
+            ("latency", latency, 0),
+            ("nemesis-interval", nemesis_interval, 0.01),
+            ("time-limit", time_limit, 0.01),
+        ):
+            if not least <= value <= 1e5:
+                raise BadUse(f"--{option} takes a number from {least:g} to 100000, not {value!r}")
+        mean = max(latency, 0.1)  # without any latency, messages could keep virtual time from passing
+        links = {
+            "constant": f"{mean:f}ms",
+            "uniform": f"0ms-{2 * mean:f}ms",
+            "exponential": f"exp:{mean:f}ms",
+        }[latency_dist]
+        if availability is not None or workload == "echo":
+            parameters["availability"] = 1.0 if availability in (None, "total") else availability
+        real_time = _real_time(on)
+        made = _made(command, workload, node_count, parameters, real_time, links)
+        setting = _setting(*made, Conditions(seed=seed, duration=time_limit, clients=clients, rate=rate), ())
+    schedule = schedules.steady_schedule(setting, seed, links, nemesis_interval if nemesis.strip() else None)
+    return checking.run_test(schedule, made, Path(folder), real_time, sys.stderr if log else None)
+
+
+def workload_named(name: str) -> type[Workload]:
+    """A workload by its name; ``BadUse`` if there is none."""
+    if name not in WORKLOADS:
+        near = catalogue.near(str(name), WORKLOADS)
+        raise BadUse(
+            f"unknown workload {name!r}; "
+            + (f"did you mean {near}?" if near else f"there are: {', '.join(WORKLOADS)}")
+        )
+    return WORKLOADS[name]
+
+
+def _real_time(on: str) -> str:
+    """Why programs run in real time; empty if they do not."""
+    if on not in ("sim", "local"):
+        raise BadUse(f"--on takes sim or local for a program, not {on!r}")
+    return "--on local" if on == "local" else obstacle()
+
+
+def _made(
+    command: Command,
+    workload: str,
+    nodes: int,
+    parameters: Mapping[str, Any],
+    real_time: str,
+    latency: str | None,
+    **how: Any,
+) -> tuple[Foreign, Job]:
+    wanted, program = workload_named(workload), Program.of(command)
+    chosen = resolve.Chosen(Foreign.running(program, wanted, traced=not real_time, **how))
+    (values,), job_values = resolve.values_of(parameters, [chosen], resolve.Chosen(wanted))  # type: ignore[list-item]
+    links = parse_latency(latency or "1ms")
+    if (latency or "").startswith("regions") or getattr(links, "seconds", 1) == 0:
+        raise BadUse(
+            f"--latency takes a time above 0, a range, exp: or lognormal: for a program, not {latency!r}"
+        )
+    patience = min(600.0, max(wanted.timeout, 10 * getattr(links, "seconds", getattr(links, "mean", 0.0))))
+    own = {"patience": patience, **values, "nodes": nodes, "digest": program.digest}
+    return chosen.make(own), resolve.make(wanted, job_values)
+
+
+def _setting(architecture: Foreign, job: Job, conditions: Conditions, kinds: Sequence[str]) -> Setting:
+    if (conditions.duration or 0) * (conditions.rate or 0) > _MOST_OPERATIONS or (
+        conditions.clients or 0
+    ) > 1000:
+        raise BadUse(f"a schedule of a program has at most {_MOST_OPERATIONS:,} operations and 1,000 clients")
+    setting = resolve.setting(architecture, job, conditions, kinds or "none", {})
+    for fault in setting.faults:
+        if not list(schedules.among_nodes([fault])):
+            raise BadUse(
+                f"--fault {fault.text}: faults strike only nodes, such as n0, and the links between them"
+            )
+    checking.try_starting(architecture)
+    return setting
+
+
+def _kinds(given: str | Sequence[str]) -> tuple[str, ...]:
+    if given in ("all", "none"):
+        return schedules.FAULTS if given == "all" else ()
+    kinds = tuple(kind.strip() for kind in (given.split(",") if isinstance(given, str) else given))
+    for kind in kinds:
+        if kind not in schedules.FAULTS:
+            raise BadUse(f"--random takes all, none, or some of {','.join(schedules.FAULTS)}, not {kind!r}")
+    return kinds
+
+
+def _faults(given: str | Sequence[str], real_time: str, kinds: Sequence[str] = ()) -> list[str]:
+    """The faults with the simulator's names for nodes; ``BadUse`` for those that would have no effect."""
+    texts = [given] if isinstance(given, str) else list(given)
+    for kind in (*kinds, *(text.partition(":")[0] for text in texts)):
+        if kind in ("power", "mute"):
+            raise BadUse(
+                f"the fault {kind} does not apply to programs; use {'crash' if kind == 'power' else 'loss'}"
+            )
+        if real_time and kind in schedules.NEED_TRACER:
+            raise BadUse(f"the fault {kind} needs virtual time, but the nodes run in real time ({real_time})")
+    return [schedules.with_roles(text) for text in texts]
+
+
+def _say_notes(architecture: Foreign) -> None:
+    for note in architecture.latest[0].notes:
+        say(f"the program {note}")

@@ -1,0 +1,208 @@
+"""The commands for programs that speak Maelstrom's protocol: each calls ``polyarch.api.maelstrom``."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+import cyclopts
+from cyclopts import Parameter as Option
+
+from polyarch.api import maelstrom as api
+from polyarch.cli import options
+from polyarch.cli.output import answer
+from polyarch.experiment.errors import BadUse
+from polyarch.foreign.schedules import DEFAULT_FAULTS, FAULTS
+from polyarch.foreign.workloads import WORKLOADS
+
+maelstrom = cyclopts.App(help="Test a program in any language that speaks Maelstrom's protocol.")
+
+Words = Annotated[str, Option(name="--words", show=False, allow_leading_hyphen=True)]
+Workload = Annotated[str, Option(name=("--workload", "-w"), help=f"One of {', '.join(WORKLOADS)}.")]
+Nodes = Annotated[int, Option(help="Processes of the program, named n0, n1, …")]
+On = Annotated[Literal["sim", "local"], Option(help="In virtual time, or in real time without the tracer.")]
+Folder = Annotated[str, Option(help="Where a failing schedule is saved.")]
+Latency = Annotated[str | None, Option(help="One-way latency between nodes: 100ms, 1ms-5ms, exp:2ms.")]
+Rate = Annotated[float, Option(help="Operations per second of all clients together.")]
+Duration = Annotated[float, Option(help="Simulated seconds of load.")]
+Faults = Annotated[
+    tuple[str, ...],
+    Option(
+        name="--fault",
+        help="Such as crash:n1@2-4 or 'partition:n0|n1,n2@1-3'.  Repeatable.",
+        negative=(),
+        show_default=False,
+    ),
+]
+
+
+def routed(tokens: list[str]) -> list[str]:
+    """The command line of ``polyarch maelstrom``, if these tokens are about such a program."""
+    at = tokens.index("--") if "--" in tokens else len(tokens)
+    before, verb = tokens[:at], "".join(tokens[:1])
+    named = any(token.partition("=")[0] in ("--workload", "-w") for token in before)
+    implied = verb == "replay" or (verb == "compare" and before[1:2] in (["kv"], ["lin-kv"]))
+    if verb == "compare" and before[1:2] in (["kv"], ["lin-kv"]) and (named or at < len(tokens)):
+        del before[1]
+    if (verb in ("check", "run", "compare") and named) or (implied and at < len(tokens)):
+        before.insert(0, "maelstrom")
+    elif verb != "maelstrom":
+        if verb == "check" and at == 1 < len(tokens):
+            raise BadUse("a program needs its workload: polyarch check --workload NAME -- COMMAND")
+        return tokens
+    return [*before, f"--words={shlex.join(tokens[at + 1 :])}"] if tokens[at + 1 :] else before
+
+
+def _answer(ask: Any, *given: Any, of: dict[str, Any], without: tuple[str, ...] = ()) -> int:
+    """Call the API with a command's own arguments."""
+    shown = {name: of[name] for name in ("json", "report", "full", "parameters") if name in of}
+    rest = {name: value for name, value in of.items() if name not in (*shown, "words", "workload", *without)}
+    return answer(ask, *given, options=rest, **shown)
+
+
+@maelstrom.command(name="test")
+def run_test(
+    *arguments: Annotated[str, Option(help="Arguments for the program.")],
+    bin: Annotated[str, Option(help="The program that runs one node.")],
+    workload: Workload = "lin-kv",
+    node_count: Nodes = 5,
+    time_limit: Duration = 60.0,
+    rate: Rate = 5.0,
+    concurrency: Annotated[str, Option(help="Clients: a number, or 2n for two a node.")] = "1n",
+    latency: Annotated[float, Option(help="Mean latency between nodes, in milliseconds.")] = 0.0,
+    latency_dist: Annotated[
+        Literal["constant", "uniform", "exponential"], Option(help="Its distribution.")
+    ] = "constant",
+    nemesis: Annotated[str, Option(help="partition: cut the network at random.")] = "",
+    nemesis_interval: Annotated[float, Option(help="Mean seconds between changes of the network.")] = 10.0,
+    availability: Annotated[
+        str | None, Option(help="Share of operations that must succeed, or total.")
+    ] = None,
+    log_stderr: Annotated[bool, Option(show=False, negative=())] = False,
+    log_net_send: Annotated[bool, Option(show=False, negative=())] = False,
+    log_net_recv: Annotated[bool, Option(show=False, negative=())] = False,
+    seed: options.Seed = 0,
+    on: On = "sim",
+    folder: Folder = "failing",
+    json: options.Json = None,
+    report: options.Report = None,
+    words: Words = "",
+    **parameters: options.Parameters,
+) -> int:
+    """Perform one test with the options of ``maelstrom test``, in virtual time.
+
+    Further options, where the workload has them: --topology, --consistency-models, --key-count,
+    --max-txn-length, --max-writes-per-key, --settle.
+    """
+    given = dict(locals())
+    logs = [given.pop(name) for name in ("log_stderr", "log_net_send", "log_net_recv")]
+    given["log"] = any(logs)
+    command = [bin if "/" in bin or not Path(bin).exists() else f"./{bin}", *arguments, *shlex.split(words)]
+    return _answer(api.run_test, command, workload, of=given, without=("arguments", "bin"))
+
+
+@maelstrom.command
+def check(
+    *,
+    workload: Workload,
+    nodes: Nodes = 5,
+    seeds: Annotated[
+        int | None, Option(help="Schedules to try.  [default: 100; unlimited with --time]")
+    ] = None,
+    time: Annotated[
+        float | None, Option(help="Start no schedule after this many seconds of real time.")
+    ] = None,
+    seed: Annotated[int, Option(help="The first seed.")] = 0,
+    duration: Duration = 10.0,
+    clients: Annotated[int | None, Option(help="[default: one for each node, at least 5]")] = None,
+    rate: Rate = 10.0,
+    latency: Latency = None,
+    faults: Faults = (),
+    random: Annotated[
+        str, Option(help=f"Random faults: all, none, or some of {', '.join(FAULTS)}.")
+    ] = ",".join(DEFAULT_FAULTS),
+    shrink: Annotated[int, Option(help="Maximum number of runs for shrinking a failure.")] = 150,
+    on: On = "sim",
+    folder: Folder = "failing",
+    workers: Annotated[int | None, Option(help="Schedules at a time.  [default: one per core]")] = None,
+    record: options.Recorded = None,
+    json: options.Json = None,
+    report: options.Report = None,
+    words: Words = "",
+    **parameters: options.Parameters,
+) -> int:
+    """Search random schedules: ``polyarch check --workload NAME -- COMMAND``.
+
+    Further options, where the workload has them: --topology, --availability, --consistency-models,
+    --key-count, --max-txn-length, --max-writes-per-key, --settle, --patience.
+    """
+    given = dict(locals())
+    return _answer(api.check, shlex.split(words), workload, of=given)
+
+
+@maelstrom.command
+def replay(
+    file: Annotated[Path, Option(help="A schedule that polyarch check saved.")],
+    /,
+    *,
+    on: On = "sim",
+    json: options.Json = None,
+    report: options.Report = None,
+    words: Words = "",
+) -> int:
+    """Perform a saved schedule again: ``polyarch replay FILE -- COMMAND``."""
+    return answer(api.replay, file, shlex.split(words), options={"on": on}, json=json, report=report)
+
+
+@maelstrom.command
+def run(
+    *,
+    workload: Workload,
+    nodes: Nodes = 5,
+    duration: Duration = 10.0,
+    rate: Annotated[float | None, Option(help="Operations per second.  [default: 10]")] = None,
+    clients: Annotated[int | None, Option(help="Closed loop: clients with one operation in flight.")] = None,
+    latency: Latency = None,
+    faults: Faults = (),
+    seed: options.Seed = 0,
+    on: On = "sim",
+    record: options.Recorded = None,
+    expect: options.Expect = (),
+    json: options.Json = None,
+    report: options.Report = None,
+    full: options.Full = False,
+    words: Words = "",
+    **parameters: options.Parameters,
+) -> int:
+    """Measure messages and latencies: ``polyarch run --workload NAME -- COMMAND``."""
+    given = dict(locals())
+    return _answer(api.run, shlex.split(words), workload, of=given)
+
+
+@maelstrom.command
+def compare(
+    *architectures: Annotated[str, Option(help="Polyarch's architectures for the job kv.  [default: raft]")],
+    workload: Annotated[
+        Literal["lin-kv"], Option(name=("--workload", "-w"), help="The only one with rivals.")
+    ] = "lin-kv",
+    others: Annotated[tuple[str, ...], Option(name="--architectures", show=False, negative=())] = (),
+    nodes: Nodes = 3,
+    duration: Annotated[float | None, Option(help="Seconds of load for each figure.")] = None,
+    rate: Annotated[float | None, Option(help="Operations per second.")] = None,
+    latency: Latency = None,
+    faults: options.Faults = (),
+    rounds: Annotated[int, Option(help="Number of interleaved rounds.")] = 3,
+    kills: Annotated[bool, Option(help="Kill one process of each role, and measure the outage.")] = True,
+    seed: options.Seed = 0,
+    expect: options.Expect = (),
+    json: options.Json = None,
+    report: options.Report = None,
+    full: options.Full = False,
+    words: Words = "",
+    **parameters: options.Parameters,
+) -> int:
+    """Compare a store with Polyarch's: ``polyarch compare kv raft -- COMMAND``."""
+    given = dict(locals())
+    rivals = (*architectures, *others) or "raft"
+    return _answer(api.compare, shlex.split(words), rivals, of=given, without=("architectures", "others"))

@@ -1,0 +1,70 @@
+"""The architecture whose nodes are processes of a user's program."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, ClassVar
+
+from polyarch.core import Architecture, Job, System, Verdict, parameter
+from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, Fleet
+from polyarch.foreign.nodes import Client, Server
+from polyarch.foreign.program import Program
+from polyarch.foreign.protocol import Topology
+
+MOST_NODES = 200
+
+
+class Foreign(Architecture):
+    """Processes of one program that speaks Maelstrom's protocol.
+
+    The command is a class attribute (``running``), never a parameter, so no saved file can contain it."""
+
+    metrics = {
+        "messages_per_op": "all messages for each request of a client",
+        "server_messages_per_op": "messages between nodes and services for each request of a client",
+    }
+    nodes: int = parameter(5, "processes of the program", least=1, most=MOST_NODES)
+    topology: Topology = parameter("grid", "the neighbours that broadcast suggests to each node")
+    patience: float = parameter(5.0, "how long a client waits for a reply", least=0.001, most=600, unit="s")
+    digest: str = parameter("", "the hash of the program")
+
+    program: ClassVar[Program | None] = None
+    traced: ClassVar[bool] = True
+    client: ClassVar[type[Client]] = Client
+    roams: ClassVar[bool] = False
+    distant: ClassVar[bool] = False
+    latest: ClassVar[list[Fleet]] = []
+    """The fleet of the system that was built last."""
+
+    @classmethod
+    def running(cls, program: Program, job: type[Job], *, traced: bool, **how: Any) -> type[Foreign]:
+        """The architecture for one program and job; ``how``: its other class attributes."""
+        own = {"name": program.name, "jobs": (job,), "program": program, "traced": traced, "latest": []}
+        return type(cls.__name__, (cls,), {"__module__": __name__, "client": job.port, **own, **how})
+
+    def build(self, system: System) -> None:
+        if self.program is None:
+            raise ValueError(
+                "a schedule does not contain its program's command; add it: polyarch replay FILE -- COMMAND"
+            )
+        self.latest[:] = [fleet := Fleet(self.program, self.nodes, self.traced)]
+        system.at_close.append(fleet.close)
+        topology = self.topology if getattr(self.jobs[0], "has_topology", False) else None
+        server = Server(fleet=fleet, topology=topology, distant=self.distant)
+        system.role("node", server, count=self.nodes)
+        system.clients(
+            self.client(fleet=fleet, patience=self.patience, roams=self.roams, distant=self.distant)
+        )
+
+    async def ready(self, x: Any) -> None:
+        await x.client.ready()
+
+    def invariants(self, nodes: Mapping[str, Any], seen: dict[Any, Any]) -> Iterable[str]:
+        for node in nodes.values():
+            return [f"{promise}: {detail}" for promise, detail in node.fleet.problems.items()]
+        return ()
+
+    async def observe(self, x: Any) -> tuple[dict[str, Any], list[Verdict]]:
+        figures, problems = await x.client.findings()
+        promises = (KEEPS_RUNNING, FOLLOWS_PROTOCOL, *([NO_STORM] if NO_STORM in problems else []))
+        return figures, [Verdict(name, name not in problems, problems.get(name, "")) for name in promises]

@@ -1,0 +1,342 @@
+"""Performs a program's schedules: searches for one that fails, and shrinks, saves and replays it.
+
+Unlike Polyarch's own nodes, a program may not repeat.  So each run keeps its own account, and a failing
+schedule is shrunk only if a second performance has the same trace.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import gc
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, TextIO
+
+import msgspec
+
+from polyarch.core import Job, Verdict
+from polyarch.experiment.check import search
+from polyarch.experiment.check.execute import Result, perform
+from polyarch.experiment.check.schedule import Schedule, Setting, typed
+from polyarch.experiment.check.search import Example, FoundViolation
+from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results.run import Operations, by_kind
+from polyarch.experiment.workers.pool import spread_out
+from polyarch.foreign.architecture import Foreign
+from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, Entry, Fleet
+from polyarch.foreign.protocol import printable, read_envelope, type_of
+from polyarch.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
+from polyarch.foreign.schedules import random_schedule
+from polyarch.runtimes.sim.session import SimSession
+
+Made = tuple[Foreign, Job]
+
+_MOST_LINES = 20_000  # of an account
+
+
+@dataclasses.dataclass
+class Performance:
+    """One run of a schedule, with its messages."""
+
+    made: Made
+    result: Result
+    fleet: Fleet
+
+    @classmethod
+    def of(cls, schedule: Schedule, made: Made, *, logged: bool = True) -> Performance:
+        """Perform a schedule."""
+        log: list[Entry] = []
+
+        def observe(
+            kind: str, time: int, sender: str, target: str, method: Any, value: Any, arrivals: Any
+        ) -> None:
+            if kind == "send":
+                message = read_envelope(value[0])
+                src = f"n{sender.rpartition('-')[2]}" if sender.startswith("node") else message.src
+                log.append(Entry(time, src, message.dest, value[0].encode(), arrivals))
+
+        def watch(session: SimSession) -> None:
+            made[0].latest[0].log, session.kernel.observer = log, observe
+
+        result = perform(schedule, made=made, watch=watch if logged else None)
+        return cls(made, result, made[0].latest[0])
+
+    def example(self, seed: int) -> Example:
+        """Its schedule in the form that is saved."""
+        result, (architecture, job) = self.result, self.made
+        example = Example(
+            result.given, result.violations[0], result.trace_hash, architecture.name, job.name, seed
+        )
+        return msgspec.json.decode(msgspec.json.encode(example), type=Example)
+
+    def account(self) -> Account:
+        """What happened, up to the violation."""
+        result, schedule = self.result, self.result.schedule
+        broken, log = next(iter(result.violations), None), self.fleet.log or []
+        crashes = [fault for fault in schedule.faults if fault.kind == "crash"]
+
+        def line(entry: Entry) -> Line:
+            at = entry.time * 1e-9 - result.begin
+            if not entry.dest:
+                return Line(at, entry.src, "", "", printable(entry.text), at)
+            body = read_envelope(entry.text).body
+            arrival = min(entry.arrivals) * 1e-9 - result.begin if entry.arrivals else None
+            for crash in crashes:
+                back = min(crash.end or schedule.duration, schedule.duration)
+                if f"node-{entry.dest[1:]}" in crash.sources and crash.start <= (arrival or -1) < back:
+                    arrival = None
+            twice = "  (twice)" if len(entry.arrivals) > 1 else ""
+            return Line(
+                at, entry.src, entry.dest, printable(type_of(body), 40), _fields(body) + twice, arrival
+            )
+
+        if len(log) > _MOST_LINES:  # the clients' messages are never left out
+            log = [e for at, e in enumerate(log) if at < _MOST_LINES or "c" in (e.src[:1], e.dest[:1])]
+        conflict = self.made[1].conflict(result.history, result.audit) if broken else ()
+        lines = tuple(map(line, log))
+        end = broken.at if broken else max([schedule.duration, *(one.time for one in lines[-1:])])
+        kind, detail = (broken.kind, printable(broken.detail, 2000)) if broken else ("", "")
+        return Account(
+            schedule.duration, schedule.latency, schedule.faults, lines, tuple(conflict), kind, detail, end
+        )
+
+
+def _fields(body: msgspec.Raw) -> str:
+    """A body without what every message has."""
+    fields = msgspec.json.decode(body, type=dict[str, msgspec.Raw])
+    usual = ("type", "msg_id", "in_reply_to")
+    return printable(
+        b" ".join(name.encode() + b"=" + bytes(v)[:400] for name, v in fields.items() if name not in usual),
+        120,
+    )
+
+
+def try_starting(architecture: Foreign) -> None:
+    """Start the nodes once; ``ValueError`` if the program does not get as far as answering ``init``.
+
+    This also fills caches, such as Python's byte code, which would make the first run differ from others."""
+    session = SimSession(architecture, detailed=False, links=True)
+    try:
+        session.perform(_started)
+    finally:
+        session.close()
+    for detail in architecture.latest[0].problems.values():
+        raise ValueError(f"{architecture.program} does not start as a node: {detail}")
+
+
+async def _started(x: Any) -> None:
+    await x.client.started()
+
+
+@dataclasses.dataclass
+class _Attempt:
+    """A worker's result for a seed."""
+
+    operations: dict[str, Operations]
+    undecided: bool
+    tested: dict[str, bool]
+    notes: list[str]
+    failure: tuple[Example, Account] | None
+
+
+def check(
+    setting: Setting,
+    seeds: range,
+    *,
+    latency: str | None,
+    seconds: float | None,
+    workers: int | None,
+    budget: int,
+    folder: Path,
+    real_time: str,
+    progress: Callable[[str, int], None],
+) -> ProgramCheck:
+    """Try seeds until one fails, or for ``seconds``.  ``budget``: maximum runs for shrinking."""
+    assert isinstance(setting.architecture, Foreign)
+    architecture, job = made = setting.architecture, setting.job
+    began, tally, notes = time.monotonic(), search.Tally(), dict[str, None]()
+    early: dict[int, _Attempt] = {}
+    failure, interrupted = None, False
+
+    def attempt(seed: int) -> _Attempt:
+        gc.collect(1)
+        run = Performance.of(random_schedule(setting, seed, latency), made)
+        result = run.result
+        failed = (run.example(seed), run.account()) if result.violations else None
+        return _Attempt(
+            by_kind(result.history), bool(result.undecided), result.tested, list(run.fleet.notes), failed
+        )
+
+    def more() -> bool:
+        late = seconds is not None and time.monotonic() - began > seconds and tally.seeds + len(early) > 0
+        return not late and failure is None and not any(one.failure for one in early.values())
+
+    attempts = spread_out(
+        attempt, seeds, workers=workers, more=more, begun=lambda n: setattr(tally, "workers", n)
+    )
+    try:
+        with contextlib.closing(attempts):  # type: ignore[type-var]
+            for at, one in attempts:
+                early[at] = one
+                while failure is None and tally.seeds in early:
+                    one = early.pop(tally.seeds)
+                    failure = one.failure
+                    notes.update(dict.fromkeys(one.notes))
+                    _count(tally, one)
+                tally.seconds = time.monotonic() - began
+                progress("exploring", tally.seeds)
+    except KeyboardInterrupt:
+        if not tally.seeds:
+            raise
+        interrupted = True
+    found, account, repeats = None, None, None
+    if failure is not None:
+        first, account = example, _ = failure
+        if architecture.traced and not interrupted:
+            try:
+                example, account, repeats, interrupted = _shrunk(
+                    failure, made, budget, lambda what: progress(what, tally.seeds)
+                )
+            except KeyboardInterrupt:
+                interrupted = True
+        file, unsaved = _saved(example, folder)
+        sizes = [one.schedule.operations + len(one.schedule.faults) for one in (first, example)]
+        violation = example.violation
+        found = FoundViolation(
+            first.found_with_seed,
+            violation.kind,
+            violation.detail,
+            sizes[0],
+            sizes[1],
+            file,
+            unsaved,
+            example,
+        )
+    record = ProgramCheck(
+        architecture=architecture.name,
+        job=job.name,
+        parameters={**architecture.values, **job.values},
+        seeds_tried=tally.seeds,
+        seeds_per_s=round(tally.seeds / tally.seconds, 2) if tally.seconds else None,
+        violation=found,
+        first_seed=seeds.start,
+        duration_s=setting.duration,
+        clients=setting.clients,
+        operations=sum(done.attempted for done in tally.operations.values()),
+        operations_by_kind=dict(sorted(tally.operations.items())),
+        untested=tuple(promise for promise, tested in tally.tested.items() if not tested),
+        undecided=tally.undecided,
+        cores=tally.workers,
+        wall_s=round(time.monotonic() - began, 3),
+        interrupted=interrupted,
+        command=str(architecture.program),
+        faults=tuple(setting.kinds),
+        real_time=real_time,
+        notes=tuple(notes),
+        repeats=repeats,
+        account=account,
+    )
+    if interrupted:
+        raise Interrupted(record)
+    return record
+
+
+def _count(tally: search.Tally, one: _Attempt) -> None:
+    tally.seeds += 1
+    tally.undecided += one.undecided
+    for kind, done in one.operations.items():
+        tally.operations[kind] = done + tally.operations[kind] if kind in tally.operations else done
+    for promise, tested in one.tested.items():
+        tally.tested[promise] = tested or tally.tested.get(promise, False)
+
+
+def _shrunk(
+    failure: tuple[Example, Account], made: Made, budget: int, progress: Callable[[str], None]
+) -> tuple[Example, Account, bool, bool]:
+    """The smallest failure, whether it repeats, and whether Ctrl-C stopped the search for it."""
+    example, stopped = failure[0], False
+    progress("performing it again")
+    again = perform(typed(example.schedule, *made), made=made)
+    if not example.is_run(again):
+        return *failure, False, False
+    try:
+        smallest = shrink(
+            again,
+            made,
+            budget=budget,
+            progress=lambda _, best: progress(f"shrinking: {search.describe(best)}"),
+        )
+    except ShrinkingStopped as interrupt:
+        smallest, stopped = interrupt.best, True
+    last = Performance.of(smallest.given, made)
+    if last.result.trace_hash != smallest.trace_hash or not last.result.violations:
+        return *failure, False, stopped
+    return last.example(example.found_with_seed), last.account(), True, stopped
+
+
+def _saved(example: Example, folder: Path) -> tuple[str | None, str]:
+    """The file, or why there is none."""
+    try:
+        return str(search.save(example, folder)), ""
+    except OSError as error:
+        return None, f"{folder}: {error.strerror}"
+
+
+def replay(file: Path, example: Example, made: Made, real_time: str) -> ProgramReplay:
+    """Perform a saved schedule with a program that the user has named."""
+    run = Performance.of(typed(example.schedule, *made), made)
+    result, promise = run.result, example.violation.kind
+    unknown = not result.violations and (promise in result.undecided or result.tested.get(promise) is False)
+    return ProgramReplay(
+        str(file), made[0].name, example.job, example.is_run(result), result.trace_hash, example.trace_hash,
+        tuple(f"{v.kind}: {v.detail}" for v in result.violations),
+        same_program=made[0].digest == example.schedule.architecture.values.get("digest"),
+        real_time=real_time,
+        notes=tuple(run.fleet.notes), account=run.account(), untested=(promise,) if unknown else (),
+    )  # fmt: skip
+
+
+def run_test(schedule: Schedule, made: Made, folder: Path, real_time: str, log: TextIO | None) -> MaelstromTest:
+    """Perform one schedule, and report all verdicts and figures."""
+    began = time.monotonic()
+    run = Performance.of(schedule, made, logged=log is not None)
+    for entry in run.fleet.log or ():
+        said = printable(entry.text, 2000) + (" (lost)" if entry.dest and not entry.arrivals else "")
+        at = entry.time * 1e-9 - run.result.begin
+        print(f"{at:9.4f} {entry.src} {entry.dest or 'stderr'} {said}", file=log)
+    result, fleet, (architecture, job) = run.result, run.fleet, made
+    verdicts = [] if fleet.problems else job.judge(result.history, result.audit)
+    verdicts += [Verdict(name, True) for name in (KEEPS_RUNNING, FOLLOWS_PROTOCOL) if not fleet.problems]
+    named = {verdict.name for verdict in verdicts}
+    verdicts += {
+        v.kind: Verdict(v.kind, False, v.detail) for v in result.violations if v.kind not in named
+    }.values()
+    taken = sorted(1000 * (done.end - done.start) for done in result.history if done.outcome == "ok")
+    return MaelstromTest(
+        command=str(architecture.program),
+        workload=job.name,
+        nodes=architecture.nodes,
+        seed=schedule.seed,
+        duration_s=schedule.duration,
+        partitions=len({fault.start for fault in schedule.faults}),
+        verdicts=tuple(verdicts),
+        operations_by_kind=by_kind(result.history),
+        messages={"clients": fleet.client_messages, "servers": fleet.server_messages},
+        metrics={**fleet.figures(), **_latencies(taken), **job.figures(result.history, result.audit)},
+        trace_hash=result.trace_hash,
+        file=_saved(run.example(schedule.seed), folder)[0] if result.violations else None,
+        real_time=real_time,
+        notes=tuple(fleet.notes),
+        wall_s=round(time.monotonic() - began, 3),
+    )
+
+
+def _latencies(taken: Sequence[float]) -> dict[str, float]:
+    return (
+        {"latency_p50_ms": round(taken[len(taken) // 2], 1), "latency_max_ms": round(taken[-1], 1)}
+        if taken
+        else {}
+    )

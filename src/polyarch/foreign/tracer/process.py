@@ -1,0 +1,82 @@
+"""A program under the tracer, which runs only while the simulator waits for it."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import struct
+import subprocess
+from pathlib import Path
+
+from polyarch.foreign.program import Program, Step, ending
+from polyarch.foreign.tracer import build
+
+_REQUEST, _REPORT = struct.Struct("=3q"), struct.Struct("=6q")
+_FIRST_PID = 5_000_000  # above every real one
+_ENDS = (
+    lambda _: "",
+    ending,
+    lambda signal: ending(-signal),
+    "computed for {} s without waiting for anything: an endless loop, or a busy loop that must sleep".format,
+    "made {:,} system calls without its threads ever resting: an endless loop".format,
+    "wrote more than {} MB without waiting for anything: an endless loop".format,
+    lambda number: f"could not be started: {os.strerror(number)}" + _HINTS.get(number, ""),
+    lambda number: f"could not be traced: {os.strerror(number)}",
+)
+"""By the tracer's ``Outcome``, the sentence for its detail."""
+_HINTS = {2: " (check the interpreter in its first line, and that its lines do not end in CRLF)"}
+
+_tracer = functools.cache(build.executable)
+
+
+class Traced:
+    """A process in virtual time.  It dies with the tracer, which ends when its parent does."""
+
+    def __init__(self, program: Program, folder: Path, seed: int, number: int) -> None:
+        """``number``: distinguishes its process ids from those of other nodes and earlier starts."""
+        self._tracer = subprocess.Popen(
+            [_tracer(), str(seed), str(_FIRST_PID + 1009 * number), *program.words],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, env=program.environment(folder),
+            start_new_session=True,
+        )  # fmt: skip
+        assert self._tracer.stdin is not None
+        assert self._tracer.stdout is not None
+        self._requests, self._reports = self._tracer.stdin, self._tracer.stdout
+
+    def step(self, now: int, wall: int, data: bytes) -> Step:
+        """See ``Process``."""
+        with contextlib.suppress(BrokenPipeError):
+            self._requests.write(_REQUEST.pack(now, wall, len(data)) + data)
+            self._requests.flush()
+        head = self._reports.read(_REPORT.size)
+        if len(head) < _REPORT.size:
+            return Step(b"", b"", None, f"ended with its tracer, which {ending(self._tracer.wait())}")
+        outcome, detail, due, *sizes = _REPORT.unpack(head)
+        output, errors, notes = map(self._reports.read, sizes)
+        return Step(
+            output, errors, due if due >= 0 else None, _ENDS[outcome](detail), notes.decode().splitlines()
+        )
+
+    def close(self) -> None:
+        """See ``Process``."""
+        with contextlib.suppress(BrokenPipeError):
+            self._requests.close()
+        self._reports.close()
+        try:
+            self._tracer.wait(0.2)  # it collects its dead processes, unless it was interrupted in a step
+        except subprocess.TimeoutExpired:
+            self._tracer.kill()
+            self._tracer.wait()
+
+
+@functools.cache
+def obstacle() -> str:
+    """Why programs cannot run in virtual time on this machine; empty if they can."""
+    try:
+        process = Traced(Program.of(["sh", "-c", "exit 7"]), Path("/"), 0, 0)
+    except (OSError, ValueError) as error:
+        return str(error)
+    with contextlib.closing(process):
+        ended = process.step(0, 0, b"").ended
+    return "" if ended == ending(7) else f"this machine does not allow ptrace (a test program {ended})"

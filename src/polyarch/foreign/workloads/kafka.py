@@ -1,0 +1,194 @@
+"""Append messages to logs, poll them by offset, and commit offsets."""
+
+from __future__ import annotations
+
+import itertools
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from polyarch.core import Done, Operation, Random, Verdict, Visit, parameter, rpc
+from polyarch.foreign.protocol import canonical
+from polyarch.foreign.workloads.base import Converging, Reader, succeeded, verdict
+
+Poll = tuple[str, int, list[tuple[int, Any]]]
+"""A key, the offset that was asked for, and the offsets and messages that came back."""
+
+_MOST_POLLS = 10_000  # for the final state of one node
+
+
+class LogClient(Reader):
+    """A producer and a consumer, which polls from where it left off."""
+
+    async def start(self) -> None:
+        await super().start()
+        self.positions: dict[str, int] = {}
+        self.polled: dict[str, int] = {}
+        self.keys: list[str] = []
+
+    @rpc
+    async def send(self, key: str, msg: int) -> Any:
+        """Append a message; returns its offset."""
+        keys = self.fleet.nodes["c1"].keys  # the first client reads the final state
+        if key not in keys:
+            keys.append(key)
+        return self.field(await self.ask({"type": "send", "key": key, "msg": msg}), "offset", int)
+
+    async def _poll(self, node: str, positions: dict[str, int], keys: Sequence[str]) -> list[Poll]:
+        offsets = {key: positions.get(key, 0) for key in keys}
+        reply = await self.ask({"type": "poll", "offsets": offsets}, node=node)
+        found = self.field(reply, "msgs", dict[str, list[tuple[int, Any]] | None] | None) or {}
+        # Messages of a key that was not asked for show what its log holds, but not where a poll starts.
+        polls = [(key, offsets.get(key, pairs[0][0]), pairs) for key, pairs in found.items() if pairs]
+        for key, _, pairs in polls:
+            positions[key] = max(positions.get(key, 0), pairs[-1][0] + 1)
+        return polls
+
+    @rpc
+    async def poll(self, keys: tuple[str, ...]) -> Any:
+        """The next messages of some logs."""
+        polls = await self._poll(self.own_node(), self.positions, keys)
+        self.polled.update({key: pairs[-1][0] for key, _, pairs in polls})
+        return polls
+
+    @rpc
+    async def commit_offsets(self, keys: tuple[str, ...]) -> Any:
+        """Commit the offsets that were polled last, if there are any; returns them."""
+        if offsets := {key: self.polled[key] for key in keys if key in self.polled}:
+            await self.ask({"type": "commit_offsets", "offsets": offsets})
+        return offsets
+
+    @rpc
+    async def list_committed_offsets(self, keys: tuple[str, ...]) -> Any:
+        """Continue from the committed offsets, as a new consumer does."""
+        reply = await self.ask({"type": "list_committed_offsets", "keys": keys})
+        offsets = self.field(reply, "offsets", dict[str, int] | None) or {}
+        self.positions.update({key: max(0, offsets.get(key, 0)) for key in keys})
+        return offsets
+
+    async def state_of(self, node: str) -> Any:
+        positions: dict[str, int] = {}
+        polls: list[Poll] = []
+        for _ in range(_MOST_POLLS if self.keys else 0):
+            before = dict(positions)
+            polls += await self._poll(node, positions, self.keys)
+            if positions == before:
+                break
+        return polls
+
+
+class Kafka(Converging):
+    """Append messages to logs, poll them by offset, and commit offsets.  Offsets may have gaps."""
+
+    name = "kafka"
+    port = LogClient
+    mean_visit = 1.5
+    key_count: int = parameter(3, "logs in use at a time", least=1, most=10_000)
+    max_writes_per_key: int = parameter(16, "messages after which a log is replaced by a new one", least=1)
+
+    def visits(self, random: Random) -> Iterator[Visit]:
+        active, sent = list(range(self.key_count)), [0] * self.key_count
+        for message in itertools.count(1):
+            if random.chance(0.55):
+                at = random.below(self.key_count)
+                yield (Operation("send", (str(active[at]), message)),)
+                sent[at] += 1
+                if sent[at] == self.max_writes_per_key:
+                    active[at], sent[at] = max(active) + 1, 0
+                continue
+            keys = (tuple(map(str, random.sample(active, 1 + random.below(min(4, len(active)))))),)
+            resumes = (Operation("list_committed_offsets", keys),) if random.chance(0.25) else ()
+            yield (*resumes, Operation("poll", keys), Operation("commit_offsets", keys))
+
+    def converged(self, history: Sequence[Done], states: dict[str, Any]) -> list[Verdict]:
+        sends, polled = succeeded(history, "send"), succeeded(history, "poll")
+        polls: list[Poll] = [poll for some in (*(d.value for d in polled), *states.values()) for poll in some]
+        seen = dict.fromkeys((key, at, canonical(msg)) for key, _, pairs in polls for at, msg in pairs)
+        known = dict.fromkeys((d.arguments[0], d.value, d.arguments[1]) for d in sends) | seen
+        possible = {tuple(d.arguments) for d in history if d.name == "send" and d.outcome != "fail"}
+        invented = [
+            f"a poll found {msg!r} at offset {at} of log {key}, but it was never sent there, or was refused"
+            for key, at, msg in seen
+            if (key, msg) not in possible
+        ]
+        found = {(key, msg) for key, _, msg in seen}
+        lost = [
+            f"no node returns {d.arguments[1]}, acknowledged at offset {d.value} of log {d.arguments[0]}"
+            for d in sends
+            if states and tuple(d.arguments) not in found
+        ]
+        listed = succeeded(history, "list_committed_offsets")
+        lists = len(listed) if any(done.value for done in succeeded(history, "commit_offsets")) else 0
+        return [
+            verdict(
+                "offsets and messages match one to one",
+                list(_mismatches(list(known))),
+                len(known),
+                "messages",
+            ),
+            verdict("every polled message was sent", invented, len(seen), "messages"),
+            verdict(
+                "polls return messages in order and skip none",
+                list(_gaps(polls, list(known))),
+                len(polls),
+                "polls",
+            ),
+            verdict("no acknowledged message is lost", lost, len(sends) if states else 0, "messages"),
+            verdict("a producer's offsets increase", list(_backwards(sends)), len(sends), "messages"),
+            verdict(
+                "committed offsets skip no message", list(_ahead(listed, polled, list(known))), lists, "lists"
+            ),
+        ]
+
+
+_Known = Sequence[tuple[str, int, Any]]
+
+
+def _mismatches(known: _Known) -> Iterator[str]:
+    messages: dict[tuple[str, int], Any] = {}
+    offsets: dict[tuple[str, Any], int] = {}
+    for key, at, msg in known:
+        if (other := messages.setdefault((key, at), msg)) != msg:
+            yield f"offset {at} of log {key} holds both {other!r} and {msg!r}"
+        if (before := offsets.setdefault((key, msg), at)) != at:
+            yield f"{msg!r} is at both offset {before} and offset {at} of log {key}"
+
+
+def _offsets(known: _Known) -> dict[str, list[int]]:
+    logs: dict[str, list[int]] = {}
+    for key, at in sorted({(key, at) for key, at, _ in known}):
+        logs.setdefault(key, []).append(at)
+    return logs
+
+
+def _gaps(polls: Sequence[Poll], known: _Known) -> Iterator[str]:
+    logs = _offsets(known)
+    for key, first, pairs in polls:
+        got, start = [at for at, _ in pairs], bisect_left(logs[key], first)
+        said = f"a poll of log {key} from offset {first} returned the offsets {got[:12]}"
+        if got[0] < first or any(a >= b for a, b in itertools.pairwise(got)):
+            yield said
+        elif skipped := [due for due, at in zip(logs[key][start : start + len(got)], got) if due != at]:
+            yield f"{said}, but {skipped[0]} exists"
+
+
+def _backwards(sends: Sequence[Done]) -> Iterator[str]:
+    latest: dict[tuple[int, str], int] = {}
+    for done in sorted(sends, key=lambda done: done.start):
+        who = done.client, done.arguments[0]
+        if who in latest and done.value <= latest[who]:
+            yield f"one client got offset {latest[who]} in log {who[1]}, and then offset {done.value}"
+        latest[who] = done.value
+
+
+def _ahead(listed: Sequence[Done], polled: Sequence[Done], known: _Known) -> Iterator[str]:
+    """A consumer that starts at a committed offset must not pass over a message that nobody has polled."""
+    logs, highest = _offsets(known), dict[str, list[tuple[float, int]]]()
+    for done in polled:
+        for key, _, pairs in done.value:
+            highest.setdefault(key, []).append((done.end, max(at for at, _ in pairs)))
+    for done in listed:
+        for key, offset in done.value.items():
+            most = max((at for end, at in highest.get(key, ()) if end <= done.end), default=-1)
+            if passed := [at for at in logs.get(key, ()) if most < at < offset]:
+                yield f"log {key} is committed up to {offset}, but nobody had polled offset {passed[0]}"

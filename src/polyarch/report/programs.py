@@ -1,0 +1,287 @@
+"""The display of a program's check, replay and test: its messages by type, with its standard error."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from html import escape
+from pathlib import Path
+from typing import Any
+
+from rich.console import RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from polyarch.experiment.check.search import CheckRecord
+from polyarch.experiment.results.base import as_text, page, parts, write
+from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.run import never
+from polyarch.foreign.protocol import printable
+from polyarch.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
+from polyarch.report import display, story
+from polyarch.report.figures import counted
+from polyarch.report.page import framed, whole_page
+from polyarch.report.story import Event
+
+_IN_TERMINAL, _ON_PAGE = 70, 800  # events
+_STYLES = {"violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green", "several": "dim",
+           "head": "bold", "stderr": "magenta"}  # fmt: skip
+_FIGURES = {
+    "server_messages_per_op": "messages per operation, among servers",
+    "messages_per_op": "messages per operation, in all",
+    "stable_latency_p50_ms": "stable latency, median (ms)",
+    "stable_latency_p95_ms": "stable latency, p95 (ms)",
+    "stable_latency_p99_ms": "stable latency, p99 (ms)",
+    "stable_latency_max_ms": "stable latency, maximum (ms)",
+    "latency_p50_ms": "time to a reply, median (ms)",
+    "latency_max_ms": "time to a reply, maximum (ms)",
+}
+
+
+def real_time_warning(why: str) -> str:
+    """What a run in real time loses."""
+    return (
+        f"The nodes run in real time ({why}): this is slower, a seed does not repeat, "
+        "and failures are not shrunk."
+    )
+
+
+def _caveats(record: Any) -> Iterator[Text]:
+    if record.real_time:
+        yield Text(real_time_warning(record.real_time), "yellow")
+    yield from (Text(f"The program {note}.", "yellow") for note in record.notes)
+
+
+# -- what happened -----------------------------------------------------------------------------------------
+
+
+def _words(fault: Any) -> str:
+    return re.sub(r"node-(\d+)", r"n\1", story.words(fault))
+
+
+def _event(line: Line) -> Event:
+    if not line.dest:
+        return Event(line.time, "stderr", f"stderr: {line.text}", line.src)
+    return Event(line.time, "message", f"{line.type} {line.text}".strip(), line.src, line.dest, line.arrival)
+
+
+def _events(account: Account, most: int) -> list[Event]:
+    """The clients' messages and the faults, and between them as much of the rest as fits."""
+    early = account.end <= 0.11  # then the start of the nodes is part of the story
+    events = [
+        _event(line) for line in account.lines if (early or line.time >= 0) and line.time <= account.end
+    ]
+    for fault in account.faults:
+        if fault.start <= account.end:
+            events.append(Event(fault.start, "fault", _words(fault)))
+        if fault.end is not None and (healed := min(fault.end, account.duration)) < account.end:
+            events.append(Event(healed, "healed", f"end of {_words(fault)}"))
+    events.sort(key=lambda event: event.time)
+    if account.violated:
+        events.append(Event(account.end, "violation", f"{account.violated}: violated"))
+    for allowance in (most, 100, 30, 12, 6, 3, 1, 0):
+        shown = list(_condensed(events, allowance))
+        if len(shown) <= most:
+            return shown
+    return [Event(shown[0].time, "several", f"… {len(shown) - most} earlier events"), *shown[-most:]]
+
+
+def _condensed(events: Sequence[Event], allowance: int) -> Iterator[Event]:
+    run: list[Event] = []
+    for event in events:
+        if event.kind == "stderr" or (
+            event.kind == "message" and "c" not in (event.source[0], event.target[0])
+        ):
+            run.append(event)
+            continue
+        yield from _some(run, allowance, ending=event.kind == "violation")
+        yield event
+        run = []
+    yield from _some(run, allowance, ending=False)
+
+
+def _some(run: Sequence[Event], allowance: int, *, ending: bool) -> Iterator[Event]:
+    """First come lost messages, then what was not said before; a node's last words are always kept."""
+    said: Counter[Any] = Counter()
+    ranks = []
+    for at, event in enumerate(run):
+        lost = event.kind == "message" and event.arrival is None
+        what = (
+            lost,
+            event.source,
+            event.target,
+            re.sub(r"\d+", "", event.text[:30]) if not event.target else event.text.split(" ")[0],
+        )
+        ranks.append((said[what], not lost, at))
+        said[what] += 1
+    kept = {at for repeats, _, at in sorted(ranks)[:allowance] if repeats < 3 or len(run) <= allowance}
+    if ending:
+        kept.update([at for at, event in enumerate(run) if event.kind == "stderr"][-8:])
+    yield from (event for at, event in enumerate(run) if at in kept)
+    rest = [event for at, event in enumerate(run) if at not in kept]
+    if rest:
+        kinds = Counter("lines of stderr" if e.kind == "stderr" else e.text.split(" ")[0] for e in rest)
+        lost_ones = sum(e.kind == "message" and e.arrival is None for e in rest)
+        text = ", ".join(f"{count} {kind}" for kind, count in kinds.most_common(6))
+        yield Event(run[-1].time, "several", f"… also {text}" + (f"; {lost_ones} lost" if lost_ones else ""))
+
+
+def _story(title: str, account: Account, most: int) -> story.Story:
+    events = _events(account, most)
+    names = {name for event in events for name in (event.source, event.target) if name}
+    columns = sorted(names, key=lambda name: ("cn".find(name[0]) % 3, len(name), name))
+    summary = [f"network latency {account.latency}; {account.duration:g} s of load"]
+    summary += [f"fault: {_words(fault)}" for fault in account.faults] or ["no faults"]
+    if account.violated:
+        summary.append(f"violated: {account.violated}: {account.detail}")
+    if account.conflict:
+        summary.append("these contradict each other:")
+    for done in sorted(account.conflict, key=lambda done: done.start):
+        result = f"= {done.value!r}" if done.outcome == "ok" else "got no answer"
+        asked = f"{done.name}({', '.join(map(repr, done.arguments))})"
+        summary.append(
+            "  " + printable(f"c{done.client + 1}: {asked} {result}, {done.start:.4f} to {done.end:.4f} s")
+        )
+    nothing: Any = None
+    return story.Story(title, summary, columns, events, nothing, True)
+
+
+def _told(title: str, account: Account, width: int) -> Iterator[RenderableType]:
+    told = _story(title, account, _IN_TERMINAL)
+    yield Text(f"{title}\n", "bold")
+    for line in told.summary:
+        yield Text(line, "bold red" if line.startswith(("violated", "  ")) else "")
+    yield ""
+    yield from (Text(line, _STYLES.get(kind, "")) for kind, line in _diagram(told, width))
+    yield ""
+
+
+def _diagram(told: story.Story, width: int) -> Iterator[tuple[str, str]]:
+    """One event a line.  With clients and services there are too many columns for a space-time diagram."""
+    wide = max(map(len, told.columns), default=2)
+    for event in told.events:
+        lost = event.kind == "message" and event.arrival is None
+        who = f"{event.source:>{wide}} {'✗' if lost else '→' if event.target else ' '} {event.target:<{wide}}"
+        line = f"{event.time:9.4f}  {who}  {'LOST ' if lost else ''}{event.text}"
+        yield "lost" if lost else event.kind, line if len(line) <= width else line[: width - 1] + "…"
+
+
+def _pictured(record: ProgramCheck | ProgramReplay) -> str:
+    if record.account is None:
+        return as_text(record)
+    told = _story(f"{record.architecture} · {record.job}", record.account, _ON_PAGE)
+    for before, event in zip(told.events, told.events[1:]):  # the picture has one row for each moment
+        event.time = max(event.time, before.time + 1e-9)
+    texts = [*told.summary, *(caveat.plain for caveat in _caveats(record))]
+    lines = "".join(f"<li>{escape(line.strip())}</li>" for line in texts)
+    return f'<h1>{escape(told.title)}</h1><ul>{lines}</ul><div class="scroll">{story.picture(told)}</div>'
+
+
+# -- the records ---------------------------------------------------------------------------------------------
+
+
+@parts.register
+def _(record: ProgramCheck, width: int, full: bool = False) -> Iterator[RenderableType]:
+    found = record.violation
+    if found is None or record.account is None:
+        yield Text(f"{record.command} · {record.job}, {counted(record.parameters['nodes'], 'node')}", "bold")
+        yield f"Random faults: {', '.join(record.faults) or 'none'}."
+        yield from _caveats(record)
+        yield from parts.dispatch(CheckRecord)(record, width, full)
+        return
+    yield from _told(f"{record.architecture} · {record.job}: {found.kind}", record.account, width)
+    yield from _caveats(record)
+    if record.repeats:
+        yield f"Reduced from {found.events} operations and faults to {found.shrunk_events}."
+    elif record.repeats is False:
+        yield Text(
+            "This run does not repeat: a second performance differed, so it was not shrunk, and a replay may "
+            "pass.  The program depends on something outside the simulation, such as a file or the network.",
+            "yellow",
+        )
+    if found.file is None:
+        yield Text(f"It could not be saved: {found.unsaved}")
+    else:
+        yield display._Command(
+            f"To see it again: polyarch replay {shlex.quote(found.file)} -- {record.command}"
+        )
+    tried = counted(record.seeds_tried, "schedule")
+    yield f"\nFound with seed {found.seed}, after {tried} of {record.duration_s:g} s."
+    yield Text(f"Broken: {found.kind} ({record.account.detail}).", "bold red")
+
+
+@parts.register
+def _(record: ProgramReplay, width: int, full: bool = False) -> Iterator[RenderableType]:
+    if record.account is not None:
+        yield from _told(f"{record.architecture} · {record.job}", record.account, width)
+    yield from _caveats(record)
+    if not record.same_program:
+        yield "The program has changed since the schedule was saved."
+    if record.exact:
+        yield f"[green]Reproduced exactly[/]: the trace {record.trace_hash} is the same."
+        return
+    what = "fails, with another trace" if record.violations else "does not fail any more"
+    if record.untested:
+        what = f"gives no verdict on whether {record.untested[0]}"
+    yield Text.assemble(("This is not the run that was saved", "yellow"), f": it {what}.")
+    yield f"Its trace is {record.trace_hash}; the saved one is {record.saved_trace_hash}."
+
+
+@parts.register
+def _(record: MaelstromTest, width: int, full: bool = False) -> Iterator[RenderableType]:
+    yield Text(f"{record.command} · {record.workload}", "bold")
+    nodes, partitions = counted(record.nodes, "node"), counted(record.partitions, "partition")
+    yield f"{nodes}, {record.duration_s:g} s of load, {partitions}, seed {record.seed}."
+    yield f"It took {record.wall_s:.1f} s.\n"
+    for kind, done in record.operations_by_kind.items():
+        yield f"  {kind:<24}{done.ok:>7,} ok {done.failed:>6,} failed {done.unknown:>6,} unknown"
+    yield ""
+    yield from (
+        f"  {text:<40}{record.metrics[name]:>10,}"
+        for name, text in _FIGURES.items()
+        if name in record.metrics
+    )
+    yield ""
+    for verdict in record.verdicts:
+        style = {True: "green", False: "bold red", None: "yellow"}[verdict.holds]
+        detail = f" ({printable(verdict.detail, 2000)})" if verdict.detail else ""
+        yield Padding(
+            Text.assemble((verdict.outcome, style), f": {verdict.name}{detail}"), (0, 0, 0, 2), expand=False
+        )
+    yield ""
+    yield from _caveats(record)
+    yield from (f"[bold red]{kind} never succeeded.[/]" for kind in never(record.operations_by_kind))
+    if record.file:
+        yield display._Command(
+            f"To see its messages: polyarch replay {shlex.quote(record.file)} -- {record.command}"
+        )
+    if record.exit_code in (0, 1):
+        more = "To find a small example" if record.exit_code else "This was one schedule.  To try many"
+        yield display._Command(
+            f"{more}: polyarch check --workload {record.workload} --nodes {record.nodes} -- {record.command}"
+        )
+    yield {0: "[bold green]Everything looks good.[/]", 1: "[bold red]Analysis invalid.[/]"}.get(
+        record.exit_code, "[yellow]No verdict: the run did not test or decide every promise.[/]"
+    )
+
+
+@page.register(ProgramCheck)
+@page.register(ProgramReplay)
+def _(record: Any) -> str:
+    return framed(_pictured(record))
+
+
+@page.register
+def _(record: MaelstromTest) -> str:
+    return as_text(record)
+
+
+@write.register(ProgramCheck)
+@write.register(ProgramReplay)
+@write.register(MaelstromTest)
+def _(record: Any, folder: Path) -> Path:
+    body = as_text(record) if isinstance(record, MaelstromTest) else _pictured(record)
+    write_file(folder / "index.html", whole_page(getattr(record, "job", "maelstrom test"), body))
+    return folder / "index.html"
