@@ -62,8 +62,10 @@ def build(runtime: str, folder: Path) -> list[str]:
         "asyncio": ([], [sys.executable, str(NODES / "gossip_asyncio.py")]),
     }[runtime]
     if not shutil.which(needed := (compiler or command)[0]):
-        raise OSError(f"{needed} is not installed")
+        raise FileNotFoundError(f"{needed} is not installed")
     if runtime == "tokio":
+        if not any(Path(CRATES).glob("tokio-1*")):
+            raise FileNotFoundError("librust-tokio-dev is not installed")
         (folder / "Cargo.toml").write_text(MANIFEST)
         shutil.copy(NODES / "gossip.rs", folder)
     if compiler and (done := subprocess.run(compiler, cwd=folder, capture_output=True, text=True)).returncode:

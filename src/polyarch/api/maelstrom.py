@@ -34,7 +34,8 @@ from polyarch.foreign.architecture import Foreign
 from polyarch.foreign.program import Program
 from polyarch.foreign.records import MaelstromTest, ProgramCheck, ProgramReplay
 from polyarch.foreign.tracer.process import obstacle
-from polyarch.foreign.workloads import WORKLOADS, Workload
+from polyarch.foreign.workloads import WORKLOADS as WORKLOADS
+from polyarch.foreign.workloads.base import Workload
 from polyarch.foreign.workloads.lin_kv import KvClient
 from polyarch.report.programs import real_time_warning
 from polyarch.runtimes.hints import say
@@ -43,6 +44,7 @@ from polyarch.runtimes.sim.options import parse_latency
 Command = str | Path | Sequence[str | Path]
 On = Literal["sim", "local"]
 
+FAULTS, DEFAULT_FAULTS = schedules.FAULTS, schedules.DEFAULT_FAULTS
 _MOST_OPERATIONS = 200_000
 
 
@@ -94,7 +96,7 @@ def check(
     found = checking.check(
         setting, range(seed, seed + seeds), latency=latency, seconds=time, workers=workers, budget=shrink,
         folder=Path(folder), real_time=real_time,
-        progress=lambda what, done: progress and progress(what, done, None if time else seeds),  # type: ignore[arg-type]
+        progress=lambda what, done: progress and progress(what, done, None if time else seeds),
     )  # fmt: skip
     if record is not None and found.violation is not None and found.violation.example is not None:
         recorded = search.recorded(found.violation.example, (setting.architecture, setting.job))
@@ -163,20 +165,21 @@ def compare(
     """Compare a program for ``lin-kv`` with Polyarch's architectures for the job ``kv``.
 
     Its clients use the simulated network, as theirs do.  A program computes in no virtual time, so maximum
-    throughput is not measured.  ``options``: those of ``polyarch.compare``."""
+    throughput is not measured.  Few programs keep their state on disk, so
+    processes are killed only with ``kills=True``.  ``options``: those of ``polyarch.compare``."""
     with one_line():
         if why := obstacle():
             raise BadUse(f"compare needs virtual time, but {why}")
         program = Program.of(command)
         kind = Foreign.running(
-            program, catalogue.job("kv"), traced=True, client=KvClient, roams=True, distant=True
+            program, catalogue.job("kv"), traced=True, client=KvClient, roams=True, distant=True, patience=1.0
         )
-        architecture = resolve.make(kind, {"nodes": nodes, "patience": 1.0})
+        architecture = resolve.make(kind, {"nodes": nodes})
         checking.try_starting(architecture)
     others = [architectures] if isinstance(architectures, str) else list(architectures)
     return comparing.compare(
         "kv", [architecture, *others], on="sim", saturate=False, faults=faults, progress=progress,
-        **{"swaps": 0.0, **options},
+        **{"swaps": 0.0, "kills": False, **options},
     )  # fmt: skip
 
 

@@ -13,13 +13,11 @@ from polyarch.api import maelstrom as api
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.experiment.errors import BadUse
-from polyarch.foreign.schedules import DEFAULT_FAULTS, FAULTS
-from polyarch.foreign.workloads import WORKLOADS
 
 maelstrom = cyclopts.App(help="Test a program in any language that speaks Maelstrom's protocol.")
 
 Words = Annotated[str, Option(name="--words", show=False, allow_leading_hyphen=True)]
-Workload = Annotated[str, Option(name=("--workload", "-w"), help=f"One of {', '.join(WORKLOADS)}.")]
+Workload = Annotated[str, Option(name=("--workload", "-w"), help=f"One of {', '.join(api.WORKLOADS)}.")]
 Nodes = Annotated[int, Option(help="Processes of the program, named n0, n1, …")]
 On = Annotated[Literal["sim", "local"], Option(help="In virtual time, or in real time without the tracer.")]
 Folder = Annotated[str, Option(help="Where a failing schedule is saved.")]
@@ -42,6 +40,8 @@ def routed(tokens: list[str]) -> list[str]:
     at = tokens.index("--") if "--" in tokens else len(tokens)
     before, verb = tokens[:at], "".join(tokens[:1])
     named = any(token.partition("=")[0] in ("--workload", "-w") for token in before)
+    # An architecture may have a parameter of that name.
+    named = named and (at < len(tokens) or before[1].startswith("-"))
     implied = verb == "replay" or (verb == "compare" and before[1:2] in (["kv"], ["lin-kv"]))
     if verb == "compare" and before[1:2] in (["kv"], ["lin-kv"]) and (named or at < len(tokens)):
         del before[1]
@@ -120,8 +120,8 @@ def check(
     latency: Latency = None,
     faults: Faults = (),
     random: Annotated[
-        str, Option(help=f"Random faults: all, none, or some of {', '.join(FAULTS)}.")
-    ] = ",".join(DEFAULT_FAULTS),
+        str, Option(help=f"Random faults: all, none, or some of {', '.join(api.FAULTS)}.")
+    ] = ",".join(api.DEFAULT_FAULTS),
     shrink: Annotated[int, Option(help="Maximum number of runs for shrinking a failure.")] = 150,
     on: On = "sim",
     folder: Folder = "failing",
@@ -193,7 +193,7 @@ def compare(
     latency: Latency = None,
     faults: options.Faults = (),
     rounds: Annotated[int, Option(help="Number of interleaved rounds.")] = 3,
-    kills: Annotated[bool, Option(help="Kill one process of each role, and measure the outage.")] = True,
+    kills: Annotated[bool, Option(help="Kill one process of each role, and measure the outage.")] = False,
     seed: options.Seed = 0,
     expect: options.Expect = (),
     json: options.Json = None,

@@ -147,12 +147,16 @@ def main(arguments: Sequence[str] | None = None) -> None:
 
 
 def _run(tokens: list[str]) -> int:
-    tokens = routed(tokens)
+    given, tokens = tokens, routed(tokens)
     if "--" in tokens:  # a user's own program, with its arguments
         at = tokens.index("--")
         tokens = [*tokens[:1], f"$ {shlex.join(tokens[at + 1 :])}", *tokens[1:at]]
     code = performed(tokens)
-    if code == 0 and "-" not in tokens and (praise := solved(tokens)):
+    if (
+        code == 0
+        and "-" not in tokens
+        and (praise := solved(given if tokens[:1] == ["maelstrom"] else tokens))
+    ):
         output.console().print(f"\n[bold green]{praise}[/]")
     if {"--help", "-h"} & set(tokens):
         _help_on_parameters(tokens)

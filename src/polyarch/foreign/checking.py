@@ -299,7 +299,9 @@ def replay(file: Path, example: Example, made: Made, real_time: str) -> ProgramR
     )  # fmt: skip
 
 
-def run_test(schedule: Schedule, made: Made, folder: Path, real_time: str, log: TextIO | None) -> MaelstromTest:
+def run_test(
+    schedule: Schedule, made: Made, folder: Path, real_time: str, log: TextIO | None
+) -> MaelstromTest:
     """Perform one schedule, and report all verdicts and figures."""
     began = time.monotonic()
     run = Performance.of(schedule, made, logged=log is not None)

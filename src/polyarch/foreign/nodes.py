@@ -57,7 +57,8 @@ class Endpoint(Node):
         if target is None:
             return
         if linked:
-            self._env.send(self.at(target.address, Endpoint), _labelled(type(target), kind[:40]), (line,))
+            reference: Any = self.at(target.address, Endpoint)
+            self._env.send(reference, _labelled(target.__class__, kind[:40]), (line,))
             return
         target.after(_NEARBY, target.take, line)
         if fleet.log is not None:
@@ -174,8 +175,7 @@ class Server(Endpoint):
             self.timer is None
             or self.due is None
             or step.due < self.due
-            or (fleet.traced
-            and step.due != self.due)
+            or (fleet.traced and step.due != self.due)
         ):
             if self.timer is not None:
                 self.timer.cancel()

@@ -95,19 +95,22 @@ static void block(Thread *t, State state, long deadline) {
     park(t, state, deadline);
 }
 
-/* Makes a thread in a busy loop rest, longer each time, so that virtual time passes. */
-static void rest(Thread *t, State state, long excess) {
+/* Makes a thread that has spun too often rest, longer each time, so that virtual time passes; returns whether
+ * it rests.  A program that is known to have a busy loop may spin much less. */
+static bool rest(Thread *t, State state, long spins, long allowed) {
     static long rested;
-    long nap = excess < LONGEST_NAP / 10000 ? excess * 10000 : LONGEST_NAP;
-    if (excess <= 0) return;
+    long excess = spins - (rested < SECOND ? allowed : allowed / 20);
+    if (excess <= 0) return false;
+    long nap = excess < 32 ? LONGEST_NAP >> (8 - excess / 4) : LONGEST_NAP;
     if (rested < SECOND && (rested += nap) >= SECOND)
         note("has a busy loop, which the tracer interrupts for up to %ld ms at a time", LONGEST_NAP / 1000000);
     park(t, state, now + nap);
+    return true;
 }
 
 static void tell_time(Thread *t, long result) {
     answer(t, result);
-    rest(t, NAP, ++t->looks - FREE_LOOKS);
+    rest(t, NAP, ++t->looks, FREE_LOOKS);
 }
 
 /* -- files ------------------------------------------------------------------------------------------ */
@@ -172,7 +175,7 @@ void expire(Thread *t) {
 static void wait_for_files(Thread *t, long timeout) {
     if (files_ready(t)) t->polls = 0;
     else if (timeout) block(t, FILES, after(timeout));
-    else t->looks = 0, expire(t), rest(t, NAP, ++t->polls - FREE_POLLS);
+    else if (t->looks = 0, !rest(t, FILES, ++t->polls, FREE_POLLS)) expire(t);
 }
 
 static long milliseconds(int timeout) { return timeout < 0 ? NEVER : timeout * 1000000L; }
@@ -193,7 +196,7 @@ static void on_read(Thread *t, bool may_block) {
         block(t, FILES, NEVER);
     } else if (waits) {
         answer(t, -EAGAIN);
-        rest(t, NAP, ++t->polls - FREE_POLLS);
+        rest(t, NAP, ++t->polls, FREE_POLLS);
     }
 }
 
@@ -314,7 +317,7 @@ bool on_call(Thread *t) {
     /* Runtimes fall back to calls that the tracer knows. */
     case SYS_io_uring_setup: case SYS_rseq: case FUTEX_WAITV: case SYS_splice: answer(t, -ENOSYS); break;
     case SYS_sched_yield:
-        now += TICK, answer(t, 0), rest(t, NAP, ++t->polls - FREE_POLLS);
+        now += TICK, answer(t, 0), rest(t, NAP, ++t->polls, FREE_POLLS);
         return true;
     case SYS_nanosleep: block(t, SLEEP, after(read_span(t, a, 1))); break;
     case SYS_clock_nanosleep:

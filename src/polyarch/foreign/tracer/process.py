@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
 import os
 import struct
@@ -14,6 +15,7 @@ from polyarch.foreign.tracer import build
 
 _REQUEST, _REPORT = struct.Struct("=3q"), struct.Struct("=6q")
 _FIRST_PID = 5_000_000  # above every real one
+_HINTS = {errno.ENOENT: " (check the interpreter in its first line, and that its lines do not end in CRLF)"}
 _ENDS = (
     lambda _: "",
     ending,
@@ -25,7 +27,6 @@ _ENDS = (
     lambda number: f"could not be traced: {os.strerror(number)}",
 )
 """By the tracer's ``Outcome``, the sentence for its detail."""
-_HINTS = {2: " (check the interpreter in its first line, and that its lines do not end in CRLF)"}
 
 _tracer = functools.cache(build.executable)
 

@@ -209,7 +209,8 @@ static bool await_stop(Thread *t) {
             sscanf(fields, ") %c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %ld %ld", &state, &user, &system);
         if (first_ticks < 0) first_ticks = user + system;
         if (user + system - first_ticks > MOST_COMPUTING * sysconf(_SC_CLK_TCK)) end(COMPUTING, MOST_COMPUTING);
-        asleep = exchange() || (state != 'S' && state != 'Z') ? 0 : asleep + 1;
+        asleep = state == 'S' || state == 'Z' ? asleep + 1 : 0;
+        for (; outcome == RUNNING && exchange(); poll(NULL, 0, 1)) asleep = 0;
         if (asleep > 20) {
             if (state == 'S' && read_proc(t, "syscall", text, sizeof text))
                 note("blocked in system call %d, which the tracer does not control", atoi(text));

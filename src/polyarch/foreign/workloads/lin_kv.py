@@ -52,6 +52,8 @@ class RegisterClient(Client):
 class KvClient(RegisterClient, KeyValue):
     """The same store as a client of the job ``kv``, for comparisons with Polyarch's architectures."""
 
+    timeout = 3600.0
+
     @rpc
     async def get(self, key: str) -> Value:
         value: Value = await self.read(_number(key))

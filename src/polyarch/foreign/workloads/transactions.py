@@ -27,9 +27,9 @@ class TransactionClient(Client):
             for got, asked in zip(done, steps)
         ):
             raise self.malformed(reply, "txn must repeat the request's steps, with only the reads filled in")
-        self.field(
-            reply | {"a read": [v for action, _, v in done if action == "r"]}, "a read", list[self.read_shape]
-        )  # type: ignore[name-defined]
+        for action, _, value in done:
+            if action == "r":
+                self.field(reply | {"a read": value}, "a read", self.read_shape)
         return done
 
 

@@ -66,7 +66,7 @@ def _anomalies(history: Sequence[Transaction], *, dirty: bool) -> Iterator[str]:
             if action == "w":
                 own[key] = value
             elif value is not None and writer is None:
-                yield f"{_shown(one)} read {value} from {key}, which nobody wrote there"
+                yield f"{_shown(one)} read {value} from {key}, which nobody wrote (an absent key is null)"
             elif (key in own and value != own[key]) or (key not in own and writer == at):
                 yield f"internal: {_shown(one)} contradicts its own writes to {key}"
             elif writer is not None and writer != at:
@@ -87,25 +87,31 @@ def _anomalies(history: Sequence[Transaction], *, dirty: bool) -> Iterator[str]:
 def _calls(history: Sequence[Transaction]) -> list[Call]:
     """Transactions as operations on the whole store.  One without an answer matters only if it was read."""
     read = {(k, v) for t in history if t.outcome == "ok" for action, k, v in t.steps if action == "r"}
+    ended = sorted((t for t in history if t.outcome == "ok"), key=lambda t: t.end)
+    needed = {key: t.end for t in ended for action, key, _ in t.steps if action == "r"}
     calls = []
     for one in history:
         written = [step for step in one.steps if step[0] == "w"]
         if one.outcome == "ok":
-            calls.append(Call("write" if written else "read", (one.steps, read), one.start, one.end, True))
+            arguments = one.steps, read, needed, one.start
+            calls.append(Call("write" if written else "read", arguments, one.start, one.end, True))
         elif one.outcome == "info" and any((key, value) in read for _, key, value in written):
-            calls.append(Call("write", (written, read), one.start, math.inf))
+            calls.append(Call("write", (written, read, needed, one.start), one.start, math.inf))
     return calls
 
 
 def _apply(state: Any, name: str, arguments: tuple[Any, ...]) -> tuple[Any, bool]:
-    """The next state, and whether all reads match.  Values that nobody reads are alike, which saves steps."""
-    (steps, read), values = arguments, dict(state)
+    """The next state, and whether all reads match.  To keep states few and small, values that nobody reads
+    are alike, and a key is dropped once all its readers have ended."""
+    (steps, read, needed, start), values = arguments, dict(state)
     for action, key, value in steps:
         if action == "w":
             values[key] = value if (key, value) in read else -1
         elif values.get(key) != value:
             return state, False
-    return tuple(sorted(values.items())), True
+    if name == "read":
+        return state, True
+    return tuple(sorted(item for item in values.items() if needed.get(item[0], -1) >= start)), True
 
 
 _STORE = Model((), _apply, frozenset({"read"}))

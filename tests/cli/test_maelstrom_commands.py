@@ -1,0 +1,263 @@
+"""The commands for programs that speak Maelstrom's protocol."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import psutil
+import pytest
+
+from polyarch.foreign.tracer.process import obstacle
+
+NODES = Path(__file__).parent.parent / "foreign" / "nodes"
+NODE = (sys.executable, "-S", NODES / "node.py")
+SMALL = ("--nodes", 2, "--duration", 1, "--workers", 1)
+
+traced = pytest.mark.skipif(bool(obstacle()), reason=obstacle())
+
+
+def answering(reply: str) -> tuple[str, ...]:
+    """A node that answers init, and runs a line of Python for every other message."""
+    Path("tiny.py").write_text(f"""
+import json, os, sys, time
+def answer(**body):
+    body = {{"type": m["body"]["type"] + "_ok", "in_reply_to": m["body"]["msg_id"], **body}}
+    print(json.dumps({{"src": m["dest"], "dest": m["src"], "body": body}}), flush=True)
+for m in map(json.loads, sys.stdin):
+    if m["body"]["type"] == "init":
+        answer()
+    else:
+        {reply}
+""")
+    return sys.executable, "-S", "tiny.py"
+
+
+@traced
+def test_a_failure_is_shrunk_told_saved_and_replayed(polyarch):
+    broken = (*NODE, "broadcast", "broken")
+    options = (*SMALL, "--rate", 20, "--fault", "partition:n0|n1@0-1", "--random", "none", "--shrink", 12)
+    code, out, _ = polyarch("check", "--workload", "broadcast", *options, "--report", "page", "--", *broken)
+    assert code == 1
+    assert "LOST gossip" in out
+    assert "stderr: stored" in out
+    assert "Reduced from 21 operations and faults to" in out
+    assert "stderr: stored" in Path("page/index.html").read_text()
+    (file,) = Path("failing").iterdir()
+    assert str(NODES) not in file.read_text()
+    assert "-- COMMAND" in polyarch.complaint("replay", file)
+    (again,) = (shlex.split(line)[5:] for line in out.splitlines() if line.startswith("To see it again"))
+    code, out, _ = polyarch(*again)
+    assert (code, "Reproduced exactly" in out) == (1, True)
+    code, out, _ = polyarch("replay", file, "--", *NODE, "broadcast")
+    assert (code, "The program has changed" in out) == (0, True)
+
+
+@traced
+def test_a_failure_that_does_not_repeat_is_not_shrunk(polyarch, tmp_path):
+    node = answering(
+        f"print(end='x', file=open('{tmp_path}/f', 'a')); answer(echo=os.stat('{tmp_path}/f').st_size)"
+    )
+    code, out, _ = polyarch("check", "-w", "echo", *SMALL, "--", *node)
+    assert (code, "does not repeat" in out, "Reduced" in out) == (1, True, False)
+
+
+@traced
+@pytest.mark.parametrize(
+    ("reply", "sentence"),
+    [
+        ("raise KeyError('oops')", "exited with status 1 (stderr: KeyError: 'oops')"),
+        ("print('hello \\x1b[2J', flush=True)", "which is not JSON"),
+        ("answer(type='echo')", "the type must be echo_ok"),
+        ("answer()", "the field echo is missing"),
+        ("m['src'] = 'n9'; answer()", "unknown dest 'n9'"),
+        ("pass", "echo never succeeded"),
+    ],
+)
+def test_a_node_that_breaks_the_protocol_fails(polyarch, reply, sentence):
+    options = ("--nodes", 1, "--duration", 1, "--seeds", 1, "--shrink", 0)
+    code, out, _ = polyarch("check", "-w", "echo", *options, "--", *answering(reply))
+    assert (code, sentence in " ".join(out.split()), "\x1b" in out) == (1, True, False)
+
+
+@traced
+def test_a_folder_survives_a_crash_but_memory_does_not(polyarch):
+    options = ("-w", "unique-ids", "--nodes", 1, "--duration", 2, "--seeds", 1, "--shrink", 0)
+    options += ("--random", "none", "--fault", "crash:n0@1-1.01", "--rate", 50)
+    node = answering("print(end='x', file=open('count', 'a')); answer(id=os.stat('count').st_size)")
+    assert polyarch("check", *options, "--", *node)[0] == 0
+    assert not Path("count").exists()
+    assert polyarch("check", *options, "--", *NODE, "unique-ids")[0] == 1
+
+
+@traced
+def test_skew_moves_the_date_but_not_the_monotonic_clock(polyarch):
+    options = (
+        "-w",
+        "echo",
+        "--nodes",
+        1,
+        "--duration",
+        2,
+        "--random",
+        "none",
+        "--fault",
+        "skew:n0:-100@1-2",
+        "--rate",
+        50,
+    )
+    node = answering("answer(echo=[time.time(), time.monotonic()])")
+    record = json.loads(polyarch("check", *options, "--shrink", 0, "--json", "-", "--", *node)[1])
+    clocks = [json.loads(line[4][5:]) for line in record["account"]["lines"] if line[3] == "echo_ok"]
+    dates, monotonic = zip(*clocks)
+    assert 98 < dates[0] - min(dates) < 100
+    assert list(monotonic) == sorted(monotonic)
+
+
+@traced
+def test_maelstrom_test_prints_the_graded_figures(polyarch):
+    flags = (
+        "-w broadcast --node-count 3 --time-limit 4 --rate 20 --latency 100 --concurrency 2n --topology line"
+    )
+    command = (
+        "maelstrom",
+        "test",
+        *flags.split(),
+        "--bin",
+        NODE[0],
+        "--json",
+        "out.json",
+        "--",
+        *NODE[1:],
+        "broadcast",
+    )
+    code, out, _ = polyarch(*command)
+    record = json.loads(Path("out.json").read_text())
+    assert (code, "Everything looks good" in out, "stable latency, median" in out) == (0, True, True)
+    # One hop of 100 ms to two peers, and a round of six messages every 2 s, until 10 s after the load.
+    assert 0 < record["metrics"]["stable_latency_max_ms"] <= 100
+    assert 36 <= record["messages"]["servers"] - 2 * record["operations_by_kind"]["broadcast"]["ok"] <= 42
+
+
+@traced
+def test_run_counts_messages_by_their_type(polyarch):
+    options = ("--workload", "broadcast", "--nodes", 2, "--duration", 1, "--record", "run.json")
+    code, out, _ = polyarch("run", *options, "--", *NODE, "broadcast")
+    assert (code, "messages per operation" in " ".join(out.split())) == (0, True)
+    assert "gossip" in Path("run.json").read_text()
+
+
+@traced
+def test_a_program_stands_beside_raft(polyarch):
+    options = ("--nodes", 2, "--rounds", 1, "--no-kills", "--duration", 1, "--rate", 20, "--keys", 3)
+    code, out, _ = polyarch("compare", "kv", "raft", *options, "--json", "-", "--", *NODE, "lin-kv")
+    runs = json.loads(out)["runs"]
+    assert (code, [run["architecture"].partition(":")[0] for run in runs]) == (0, ["node.py", "raft"])
+
+
+@pytest.mark.skipif(bool(obstacle()) or not shutil.which("node"), reason="needs the tracer and Node.js")
+def test_node_js_repeats(polyarch):
+    command = ("maelstrom", "test", "-w", "broadcast", "--node-count", 2, "--time-limit", 1, "--settle", 2)
+    first, second = (
+        json.loads(polyarch(*command, "--json", "-", "--bin", "node", NODES / "gossip.js")[1]) for _ in "12"
+    )
+    assert first["trace_hash"] == second["trace_hash"]
+    assert ({verdict["outcome"] for verdict in first["verdicts"]}, first["notes"]) == ({"holds"}, [])
+
+
+def test_without_the_tracer_it_runs_in_real_time_and_says_so(polyarch, monkeypatch):
+    monkeypatch.setattr("polyarch.api.maelstrom.obstacle", lambda: "no ptrace here")
+    options = ("check", "-w", "echo", "--nodes", 1, "--duration", 0.3, "--seeds", 1, "--patience", 60)
+    options += ("--rate", 50)
+    for node, expected in (NODE, 0), ((*NODE, "echo", "broken"), 1):
+        code, out, _ = polyarch(*options, "--", *node, "echo")
+        assert (code, "real time (no ptrace here)" in out, "Reduced" in out) == (expected, True, False)
+    assert "needs virtual time" in polyarch.complaint(*options, "--random", "skew", "--", *NODE, "echo")
+
+
+@pytest.mark.local
+@pytest.mark.parametrize("on", ["sim", "local"])
+def test_nothing_survives_sigkill(tmp_path, on):
+    script = f"sleep 1000 & echo > {tmp_path}/started; while :; do :; done"
+    command = [
+        sys.executable,
+        "-m",
+        "polyarch",
+        "check",
+        "-w",
+        "echo",
+        "--nodes",
+        "1",
+        "--on",
+        on,
+        "--",
+        "sh",
+        "-c",
+        script,
+    ]
+    with subprocess.Popen(command, cwd=tmp_path) as process:
+        while not (tmp_path / "started").exists():
+            assert process.poll() is None
+            time.sleep(0.01)
+        children = psutil.Process(process.pid).children(recursive=True)
+        (folder,) = {Path(child.cwd()).parent for child in children if "polyarch-nodes" in child.cwd()}
+        process.kill()
+    assert len(children) >= 3
+    deadline = time.monotonic() + 30
+    while folder.exists() or any(map(is_alive, children)):
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def is_alive(process):
+    try:
+        return process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
+
+
+@pytest.mark.parametrize(
+    ("line", "cause"),
+    [
+        ("check --workload brodcast -- true", "did you mean broadcast?"),
+        ("check --workload echo", "after --"),
+        ("check -- true", "--workload"),
+        ("check --workload echo -- ./absent", "no such program"),
+        ("check --workload echo --nodes 1 -- false", "n0 exited with status 1"),
+        ("check --workload echo --nodes 0 -- true", "--nodes takes"),
+        ("check --workload echo --random torn -- true", "--random takes"),
+        ("check --workload echo --time 0 -- true", "--time takes"),
+        ("check --workload echo --colour red -- true", "no option --colour"),
+        ("check raft --time -1", "--time takes"),
+        ("maelstrom test --bin true -w txn-rw-register --consistency-models serializable", "cannot check"),
+        ("maelstrom test --bin true --nemesis kill", "--nemesis takes"),
+        ("maelstrom test --bin true --concurrency n2", "--concurrency takes"),
+        ("maelstrom test -w echo", "--bin"),
+    ],
+)
+def test_bad_use_gets_one_line(polyarch, line, cause):
+    assert cause in polyarch.complaint(*line.split())
+
+
+def test_time_limits_the_number_of_schedules(polyarch):
+    code, out, _ = polyarch("check", "raft", "--time", 0.001, "--workers", 1, "--json", "-")
+    assert (code, json.loads(out)["seeds_tried"]) == (0, 1)
+
+
+@traced
+def test_the_exercise_of_the_lesson_can_be_solved(polyarch):
+    assert polyarch("new", "exercise", "rumours")[0] == 0
+    judge = ("check", "--workload", "broadcast", "--seeds", 20, "--nodes", 2, "--time", 0.001, "--workers", 1)
+    judge += ("--duration", 2, "--shrink", 0, "--fault", "partition:n0|n1@0-2", "--", "python3", "rumours.py")
+    code, out, _ = polyarch(*judge)
+    assert (code, "NotImplementedError" in out) == (1, True)
+    file = Path("rumours.py")
+    solution = '[self.send(peer, type="gossip", messages=list(self.messages)) for peer in self.peers]'
+    file.write_text(file.read_text().replace("raise NotImplementedError", solution))
+    code, out, _ = polyarch(*judge)
+    assert (code, "The exercise of lesson 13 is solved" in out) == (0, True)

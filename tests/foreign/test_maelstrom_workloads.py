@@ -1,0 +1,145 @@
+"""Each workload passes a correct node and finds a broken one; its checks know their anomalies."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from polyarch.api import maelstrom
+from polyarch.core import Done, Random
+from polyarch.foreign.protocol import neighbours
+from polyarch.foreign.services import SERVICES
+from polyarch.foreign.tracer.process import obstacle
+from polyarch.foreign.workloads import WORKLOADS
+
+NODE = [sys.executable, "-S", Path(__file__).parent / "nodes" / "node.py"]
+
+
+@pytest.mark.skipif(bool(obstacle()), reason=obstacle())
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_a_correct_node_passes_and_a_broken_one_is_found(workload, tmp_path):
+    common = {"nodes": 2, "duration": 2.0, "rate": 30.0, "workers": 1, "shrink": 0, "folder": tmp_path}
+    common["faults"] = "partition:n0|n1@0.5-1"
+    assert maelstrom.check([*NODE, workload], workload, seeds=1, **common).exit_code == 0
+    found = maelstrom.check([*NODE, workload, "broken"], workload, seeds=3, **common)
+    assert (found.exit_code, found.repeats) == (1, True)
+    assert "every node keeps" not in found.violation.kind
+    assert "protocol" not in found.violation.kind
+
+
+def history(*operations):
+    """Operations one after another: name, arguments, value and perhaps the outcome."""
+    return [
+        Done(at, name, arguments, at, at, at + 0.5, (*outcome, "ok")[0], value)
+        for at, (name, arguments, value, *outcome) in enumerate(operations)
+    ]
+
+
+def broken(workload, operations, states=None, **parameters):
+    verdicts = WORKLOADS[workload](**parameters).check(history(*operations), (states or {}, {}))
+    return [f"{verdict.name}: {verdict.detail}" for verdict in verdicts if verdict.broken]
+
+
+def test_an_unanswered_broadcast_is_everywhere_or_nowhere():
+    unanswered = [("broadcast", (1,), None, "info")]
+    assert not broken("broadcast", unanswered, {"n0": [], "n1": []})
+    assert not broken("broadcast", unanswered, {"n0": [1], "n1": [1]})
+    assert "n1 still lacks" in broken("broadcast", unanswered, {"n0": [1], "n1": []})[0]
+    assert "refused" in broken("broadcast", [("broadcast", (1,), None, "fail")], {"n0": [1]})[0]
+    assert len(broken("broadcast", [("broadcast", (1,), None)], {"n0": [True]})) == 2
+
+
+def test_a_stable_latency_ends_with_the_last_read_that_lacks_the_message():
+    reads = [("read", (), value) for value in ([], [7], [], [7])]
+    figures = WORKLOADS["broadcast"]().figures(history(("broadcast", (7,), None), *reads), None)
+    assert figures["stable_latency_max_ms"] == 2500
+
+
+def test_a_counter_may_end_only_with_a_sum_of_whole_adds():
+    adds = [("add", (2,), None), ("add", (3,), None, "info"), ("add", (4,), None, "fail")]
+    assert [n for n in range(10) if not broken("g-counter", adds, {"n0": n})] == [2, 5]
+
+
+def test_a_missing_key_and_a_failed_swap_are_checked_too():
+    assert broken("lin-kv", [("write", (0, 1), None), ("read", (0,), None)])
+    assert broken("lin-kv", [("write", (0, 1), None), ("cas", (0, 1, 2), False)])
+    assert not broken("lin-kv", [("write", (0, 1), None, "info"), ("read", (0,), None), ("read", (0,), 1)])
+
+
+@pytest.mark.parametrize(
+    ("more", "final", "found"),
+    [
+        ([("poll", (), [("k", 1, [(5, 2)])])], [(0, 1), (5, 2)], None),
+        ([("poll", (), [("k", 0, [(5, 2)])])], [(0, 1), (5, 2)], "but 0 exists"),
+        ([], [(5, 2), (0, 1)], "returned the offsets [5, 0]"),
+        ([], [(0, 1)], "no node returns 2"),
+        ([], [(0, 1), (5, 2), (6, 2)], "at both offset 5 and offset 6"),
+        ([], [(0, 1), (5, 2), (6, 9)], "never sent"),
+        ([("send", ("k", 3), 5)], [(0, 1), (5, 2)], "holds both 2 and 3"),
+        ([("list_committed_offsets", (), {"k": 5})], [(0, 1), (5, 2)], "nobody had polled offset 0"),
+    ],
+)
+def test_the_anomalies_of_a_log(more, final, found):
+    operations = [("send", ("k", 1), 0), ("send", ("k", 2), 5), *more]
+    wrong = broken("kafka", operations, {"n0": [("k", 0, final)]})
+    assert found in wrong[0] if found else not wrong
+
+
+@pytest.mark.parametrize(
+    ("transactions", "models"),
+    [
+        ([[("w", 0, 1)], [("r", 0, 1)]], 0),
+        ([[("w", 0, 1)], [("r", 0, None)]], 1),
+        ([[("w", 0, 1)], [("w", 0, 2)], [("r", 0, 1)]], 1),
+        ([[("w", 0, 1), ("w", 0, 2)], [("r", 0, 1)]], 2),
+        ([[("w", 0, 1), ("r", 1, 2)], [("w", 1, 2), ("r", 0, 1)]], 2),
+        ([[("w", 0, 1), ("r", 1, 2), ("w", 1, 3)], [("w", 1, 2), ("r", 0, 1), ("w", 0, 4)]], 3),
+        ([[("w", 0, 1), ("r", 0, None)]], 3),
+        ([[("r", 0, 0)]], 3),
+    ],
+)
+def test_each_model_of_registers_forbids_more(transactions, models):
+    all_ = WORKLOADS["txn-rw-register"].models
+    operations = [("txn", (steps,), steps) for steps in transactions]
+    wrong = broken("txn-rw-register", operations, consistency_models=",".join(all_))
+    assert [text.partition(":")[0] for text in wrong] == list(all_[3 - models :])
+
+
+def reads_after_writes(name):
+    """What another node reads after each of the writes 0, 1, 2, …, and what the writer reads."""
+    service, others, own = SERVICES[name](Random(1)), [], []
+    for value in range(200):
+        service.handle("n0", {"type": "write", "key": [1], "value": value})
+        for reader, seen in ("n1", others), ("n0", own):
+            seen.append(service.handle(reader, {"type": "read", "key": [1]}).get("value", -1))
+    return others, own
+
+
+def test_each_service_is_as_weak_as_it_may_be():
+    latest = list(range(200))
+    assert reads_after_writes("lin-kv") == (latest, latest)
+    others, own = reads_after_writes("seq-kv")
+    assert own == latest != others == sorted(others)
+    others, own = reads_after_writes("lww-kv")
+    assert own != latest
+    assert others != sorted(others)
+    oracle = SERVICES["lin-tso"](Random(1))
+    assert [oracle.handle(node, {"type": "ts"})["ts"] for node in ("n0", "n1")] == [0, 1]
+
+
+def test_compare_and_set_has_its_error_codes():
+    service, swap = SERVICES["lin-kv"](Random(1)), {"type": "cas", "key": "a", "from": 1, "to": 2}
+    requests = [swap, swap | {"create_if_not_exists": True}, swap, swap | {"from": 2}, {"type": "other"}]
+    assert [service.handle("n0", one).get("code") for one in requests] == [20, None, 22, None, 10]
+
+
+def test_topologies():
+    assert neighbours("grid", 5) == {
+        "n0": ["n3", "n1"], "n1": ["n4", "n2", "n0"], "n2": ["n1"], "n3": ["n0", "n4"], "n4": ["n1", "n3"],
+    }  # fmt: skip
+    assert neighbours("line", 3)["n1"] == ["n0", "n2"]
+    assert neighbours("tree4", 25)["n1"] == ["n0", "n5", "n6", "n7", "n8"]
+    assert neighbours("tree", 3) == {"n0": ["n1", "n2"], "n1": ["n0"], "n2": ["n0"]}
+    assert neighbours("total", 1) == {"n0": []}
