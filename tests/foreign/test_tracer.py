@@ -90,6 +90,17 @@ def test_a_wrapper_script_may_fork_and_use_pipes(tmp_path):
     )
 
 
+def test_a_forked_child_has_the_same_clock(tmp_path):
+    source = """
+import os, time
+if not os.fork():
+    time.sleep(5), print(time.time()), os._exit(0)
+os.wait(), print(time.time())
+"""
+    child, parent = map(float, performed(python(source), tmp_path)[0].split())
+    assert DATE / 1e9 + 5 < child <= parent < child + 0.001
+
+
 @pytest.mark.skipif(not shutil.which("cc"), reason="there is no C compiler")
 def test_the_cycle_counter_is_virtual(tmp_path):
     source = b'int printf(const char *, ...); int main() { printf("%llu", __builtin_ia32_rdtsc()); }'

@@ -28,6 +28,9 @@ _ENDS = (
 )
 """By the tracer's ``Outcome``, the sentence for its detail."""
 
+_QUIETER = {"GOMAXPROCS": "1"}
+"""With more, Go's monitor thread wakes a hundred times after each message."""
+
 _tracer = functools.cache(build.executable)
 
 
@@ -38,7 +41,7 @@ class Traced:
         """``number``: distinguishes its process ids from those of other nodes and earlier starts."""
         self._tracer = subprocess.Popen(
             [_tracer(), str(seed), str(_FIRST_PID + 1009 * number), *program.words],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, env=program.environment(folder),
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, env=_QUIETER | program.environment(folder),
             start_new_session=True,
         )  # fmt: skip
         assert self._tracer.stdin is not None

@@ -4,7 +4,6 @@
  * all its threads wait, and a Report with its output is written to standard output. */
 #include "tracer.h"
 
-#include <elf.h>
 #include <stdarg.h>
 #include <sys/personality.h>
 #include <sys/prctl.h>
@@ -223,9 +222,12 @@ static bool await_stop(Thread *t) {
 
 static bool proceed(Thread *t, int how) {
     t->stopped = false;
+    set_clock(t);
     ptrace(how, t->tid, 0, t->signal);
     t->signal = 0;
-    return await_stop(t);
+    if (!await_stop(t)) return false;
+    if (t->status >> 16 != PTRACE_EVENT_EXEC) read_clock(t);
+    return true;
 }
 
 /* Lets the kernel perform the call at which a thread has stopped, and stops it again at the result. */
@@ -236,28 +238,19 @@ static void on_birth(Thread *t, int event) {
     ptrace(PTRACE_GETEVENTMSG, t->tid, 0, &tid);
     bool same_process = syscall(SYS_tgkill, t->process->pid, tid, 0) == 0;
     Thread *child = add_thread(tid, same_process ? t->process : NULL, t->process->id);
+    child->process->clock = t->process->clock;
     for (int i = 0; i < 64; i++)
         if (newborn[i] == child->tid) newborn[i] = 0, child->stopped = true;
     while (!child->stopped && outcome == RUNNING) collect(0);
     if (event == PTRACE_EVENT_VFORK) t->vforked = tid, park(t, VFORK, NEVER);
 }
 
-/* Hides the vDSO, so that the program asks the kernel for the time, and seeds its first random bytes. */
 static void on_exec(Thread *t) {
     for (int i = 0; i < thread_count; i++)
         if (threads[i] != t && threads[i]->process == t->process) threads[i]->state = GONE;
     t->id = t->process->id;
     release_vfork(t->tid);
-    ptrace(PTRACE_GETREGS, t->tid, 0, &t->regs);
-    long at = t->regs.rsp, pair[2];
-    peek(t, at, pair, 8);
-    at += 8 * (pair[0] + 2); /* past the arguments */
-    do peek(t, at, pair, 8), at += 8;
-    while (pair[0]); /* past the environment */
-    for (; peek(t, at, pair, 16), pair[0]; at += 16) {
-        if (pair[0] == AT_SYSINFO_EHDR) poke(t, at, &(long){AT_IGNORE}, 8);
-        if (pair[0] == AT_RANDOM) noise(t, pair[1], 16);
-    }
+    prepare_program(t);
 }
 
 /* Performs rdtsc or rdtscp, if that caused the thread's SIGSEGV. */

@@ -42,6 +42,7 @@ typedef struct {
     int id, parent_id; /* what getpid and getppid return */
     int pidfd;
     bool alive;
+    long clock; /* the address of its clock, if it has one */
 } Process;
 
 typedef struct {
@@ -87,6 +88,11 @@ long read_span(Thread *t, long at, long unit);
 void write_span(Thread *t, long at, long span, long unit);
 long origin(long clock);
 long after(long span);
+
+/* clock.c */
+void prepare_program(Thread *t);
+void set_clock(Thread *t);
+void read_clock(Thread *t);
 
 /* signals.c */
 bool on_signal_call(Thread *t);
