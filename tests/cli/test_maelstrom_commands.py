@@ -237,6 +237,9 @@ def is_alive(process):
         ("maelstrom test --bin true -w txn-rw-register --consistency-models serializable", "cannot check"),
         ("maelstrom test --bin true --nemesis kill", "--nemesis takes"),
         ("maelstrom test --bin true --concurrency n2", "--concurrency takes"),
+        ("maelstrom test --bin true --nodes 3", "use --node-count"),
+        ("compare kv --on local -- true", "needs virtual time"),
+        ("run --workload echo --latency 0ms -- true", "--latency takes"),
         ("maelstrom test -w echo", "--bin"),
     ],
 )

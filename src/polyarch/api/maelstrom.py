@@ -39,7 +39,6 @@ from polyarch.foreign.workloads.base import Workload
 from polyarch.foreign.workloads.lin_kv import KvClient
 from polyarch.report.programs import real_time_warning
 from polyarch.runtimes.hints import say
-from polyarch.runtimes.sim.options import parse_latency
 
 Command = str | Path | Sequence[str | Path]
 On = Literal["sim", "local"]
@@ -168,8 +167,10 @@ def compare(
     throughput is not measured.  Few programs keep their state on disk, so
     processes are killed only with ``kills=True``.  ``options``: those of ``polyarch.compare``."""
     with one_line():
-        if why := obstacle():
-            raise BadUse(f"compare needs virtual time, but {why}")
+        if why := _real_time(options.pop("on", "sim")):
+            raise BadUse(f"a comparison with a program needs virtual time ({why})")
+        if options.pop("saturate", False):
+            raise BadUse("a program computes in no virtual time, so it has no maximum throughput to measure")
         program = Program.of(command)
         kind = Foreign.running(
             program, catalogue.job("kv"), traced=True, client=KvClient, roams=True, distant=True, patience=1.0
@@ -266,15 +267,12 @@ def _made(
     latency: str | None,
     **how: Any,
 ) -> tuple[Foreign, Job]:
+    for name in {"nodes", "digest"}.intersection(parameters):
+        raise BadUse(f"there is no option --{name}" + "; use --node-count" * (name == "nodes"))
     wanted, program = workload_named(workload), Program.of(command)
     chosen = resolve.Chosen(Foreign.running(program, wanted, traced=not real_time, **how))
     (values,), job_values = resolve.values_of(parameters, [chosen], resolve.Chosen(wanted))  # type: ignore[list-item]
-    links = parse_latency(latency or "1ms")
-    if (latency or "").startswith("regions") or getattr(links, "seconds", 1) == 0:
-        raise BadUse(
-            f"--latency takes a time above 0, a range, exp: or lognormal: for a program, not {latency!r}"
-        )
-    patience = min(600.0, max(wanted.timeout, 10 * getattr(links, "seconds", getattr(links, "mean", 0.0))))
+    patience = schedules.patience(wanted.timeout, latency or "1ms")
     own = {"patience": patience, **values, "nodes": nodes, "digest": program.digest}
     return chosen.make(own), resolve.make(wanted, job_values)
 

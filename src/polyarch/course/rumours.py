@@ -39,18 +39,19 @@ class Node:
         """Exercise: see to it that a peer learns the messages that were lost on their way."""
         return
 
-    def keep_time(self):
-        while True:
-            time.sleep(1)
-            with self.lock:
-                self.every_second()
-
-    def run(self):
-        threading.Thread(target=self.keep_time, daemon=True).start()
+    def listen(self):
         for line in sys.stdin:
             message = json.loads(line)
             with self.lock:
                 self.receive(message["src"], message["body"])
+
+    def run(self):
+        listening = threading.Thread(target=self.listen, daemon=True)
+        listening.start()
+        while listening.is_alive():
+            time.sleep(1)
+            with self.lock:
+                self.every_second()
 
 
 if __name__ == "__main__":

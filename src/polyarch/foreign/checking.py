@@ -98,6 +98,8 @@ class Performance:
         conflict = self.made[1].conflict(result.history, result.audit) if broken else ()
         lines = tuple(map(line, log))
         end = broken.at if broken else max([schedule.duration, *(one.time for one in lines[-1:])])
+        if self.fleet.failed_at is not None:  # it is noticed later
+            end = self.fleet.failed_at * 1e-9 - result.begin
         kind, detail = (broken.kind, printable(broken.detail, 2000)) if broken else ("", "")
         return Account(
             schedule.duration, schedule.latency, schedule.faults, lines, tuple(conflict), kind, detail, end

@@ -48,6 +48,8 @@ class Fleet(Attachable):
         self.services: dict[str, Service] = {}
         self.problems: dict[str, str] = {}
         """The first violation of each promise that all programs make.  After one, no program runs again."""
+        self.failed_at: int | None = None
+        """When a program failed, by the simulator's clock."""
         self.notes: dict[str, None] = {}
         self.log: list[Entry] | None = None
         self.server_messages = self.client_messages = self.requests = 0

@@ -201,7 +201,7 @@ class Server(Endpoint):
                     FOLLOWS_PROTOCOL, f"sent {printable(kind)} with the unknown {field} {printable(name)!r}"
                 )
         second = self.looked // 10**9
-        self.second, self.sent = second, self.sent + 1 if second == self.second else 1
+        self.second, self.sent = second, self.sent + (dest[0] != "c") if second == self.second else 0
         if self.sent > _STORM:
             return self._fail(
                 NO_STORM, f"sent more than {_STORM:,} messages in one second, the last a {printable(kind)}"
@@ -224,6 +224,8 @@ class Server(Endpoint):
         lines = [line for line in self.last_errors.splitlines() if line.strip()]
         telling = [line for line in lines if re.search(rb"panic|^\S*(Error|Exception)\b", line)]
         said = f" (stderr: {printable((telling or lines)[-1])})" if lines and promise == KEEPS_RUNNING else ""
+        if not self.fleet.problems:
+            self.fleet.failed_at = self._kernel.now
         self.fleet.violate(promise, f"{self.name} {what}{said}")
 
 

@@ -13,6 +13,7 @@ import msgspec
 from polyarch.core import Random
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting, draw
 from polyarch.faults.spec import Fault
+from polyarch.runtimes.sim.options import parse_latency
 
 DEFAULT_FAULTS = ("partition", "loss", "delay")
 FAULTS = (*DEFAULT_FAULTS, "duplicate", "reorder", "pause", "skew", "drift", "crash")
@@ -22,6 +23,16 @@ NEED_TRACER = ("pause", "skew", "drift")
 def with_roles(text: str) -> str:
     """A fault with the simulator's names for nodes: ``crash:n1@2`` becomes ``crash:node-1@2``."""
     return re.sub(r"\bn(\d+)\b", r"node-\1", text)
+
+
+def patience(least: float, latency: str) -> float:
+    """Seconds that a client waits: ten times the links' latency, or ``least``.  ``ValueError`` for a latency
+    that programs cannot have."""
+    links = parse_latency(latency)
+    usual = next((getattr(links, n) for n in ("seconds", "mean", "median", "high") if hasattr(links, n)), 0)
+    if not usual:
+        raise ValueError(f"--latency takes a time above 0, a range, exp: or lognormal: here, not {latency!r}")
+    return float(min(600.0, max(least, 10 * usual)))
 
 
 def among_nodes(faults: Sequence[Fault]) -> Iterator[Fault]:

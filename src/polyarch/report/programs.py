@@ -26,6 +26,7 @@ from polyarch.report.page import framed, whole_page
 from polyarch.report.story import Event
 
 _IN_TERMINAL, _ON_PAGE = 70, 800  # events
+_ALARMING = re.compile(r"panic|^stderr: \S*(Error|Exception)\b")
 _STYLES = {"violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green", "several": "dim",
            "head": "bold", "stderr": "magenta"}  # fmt: skip
 _FIGURES = {
@@ -103,7 +104,7 @@ def _condensed(events: Sequence[Event], allowance: int) -> Iterator[Event]:
 
 
 def _some(run: Sequence[Event], allowance: int, *, ending: bool) -> Iterator[Event]:
-    """First come lost messages, then what was not said before; a node's last words are always kept."""
+    """First come errors and lost messages, then what was not said before.  Last words are always kept."""
     said: Counter[Any] = Counter()
     ranks = []
     for at, event in enumerate(run):
@@ -114,7 +115,8 @@ def _some(run: Sequence[Event], allowance: int, *, ending: bool) -> Iterator[Eve
             event.target,
             re.sub(r"\d+", "", event.text[:30]) if not event.target else event.text.split(" ")[0],
         )
-        ranks.append((said[what], not lost, at))
+        alarming = event.kind == "stderr" and _ALARMING.search(event.text) is not None
+        ranks.append((said[what], 0 if alarming else 1 if lost else 2, at))
         said[what] += 1
     kept = {at for repeats, _, at in sorted(ranks)[:allowance] if repeats < 3 or len(run) <= allowance}
     if ending:
@@ -176,7 +178,8 @@ def _pictured(record: ProgramCheck | ProgramReplay) -> str:
         event.time = max(event.time, before.time + 1e-9)
     texts = [*told.summary, *(caveat.plain for caveat in _caveats(record))]
     lines = "".join(f"<li>{escape(line.strip())}</li>" for line in texts)
-    return f'<h1>{escape(told.title)}</h1><ul>{lines}</ul><div class="scroll">{story.picture(told)}</div>'
+    fitted = '<svg style="max-width:100%;height:auto;font-size:11px" '
+    return f"<h1>{escape(told.title)}</h1><ul>{lines}</ul>{story.picture(told).replace('<svg ', fitted, 1)}"
 
 
 # -- the records ---------------------------------------------------------------------------------------------

@@ -41,8 +41,8 @@ class Traced:
         """``number``: distinguishes its process ids from those of other nodes and earlier starts."""
         self._tracer = subprocess.Popen(
             [_tracer(), str(seed), str(_FIRST_PID + 1009 * number), *program.words],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, env=_QUIETER | program.environment(folder),
-            start_new_session=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, start_new_session=True,
+            env=_QUIETER | program.environment(folder),
         )  # fmt: skip
         assert self._tracer.stdin is not None
         assert self._tracer.stdout is not None

@@ -70,7 +70,7 @@ class GSet(Converging):
             for element in owed
             if (lacking := [node for node in held if element not in held[node]])
         ]
-        lost = [f"{len(lost)} of {len(owed)} are missing; {first}" for first in lost[:1]]
+        lost = [f"{len(lost)} of {len(owed)} missing; {first}" for first in lost[:1]]
         return [
             verdict(
                 f"every acknowledged {self.noun} reaches every node",
