@@ -54,7 +54,10 @@ def build(runtime: str, folder: Path) -> list[str]:
     compiler, command = {
         "go": (["go", "build", "-o", out, str(NODES / "gossip.go")], [out]),
         "rust": (["rustc", "--edition=2021", "-O", "-o", out, str(NODES / "gossip.rs")], [out]),
-        "tokio": (["cargo", "build", "--offline", "--quiet", *debian], [str(folder / "target/debug/gossip")]),
+        "tokio": (
+            ["cargo", "build", "--release", "--offline", "--quiet", *debian],
+            [str(folder / "target/release/gossip")],
+        ),
         "java": (["javac", "-d", out, str(NODES / "Gossip.java")], ["java", "-cp", out, "Gossip"]),
         "node": ([], ["node", str(NODES / "gossip.js")]),
         "ruby": ([], ["ruby", str(NODES / "gossip.rb")]),
