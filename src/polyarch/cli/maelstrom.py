@@ -61,6 +61,12 @@ def _answer(ask: Any, *given: Any, of: dict[str, Any], without: tuple[str, ...] 
     return answer(ask, *given, options=rest, **shown)
 
 
+@maelstrom.default
+def without_command() -> int:
+    """Test a program in any language that speaks Maelstrom's protocol."""
+    raise BadUse("maelstrom needs a command, such as test; see polyarch maelstrom --help")
+
+
 @maelstrom.command(name="test")
 def run_test(
     *arguments: Annotated[str, Option(help="Arguments for the program.")],
