@@ -6,6 +6,8 @@
 #   make systems  other people's programs, run unmodified and broken; under 10 minutes
 #   make docker-test  --on docker, on a private engine that it installs and starts; needs root and Debian
 #                (ENGINE=podman tries Podman; make docker-bench measures there)
+#   make languages  nodes in eight runtimes, 1,000 repeats each; installs Go, Rust, Java, Ruby and Node.js from
+#                conda-forge (tokio needs Debian's librust-tokio-dev); hours, or minutes with REPEATS=10
 #   make cluster-test  --on cluster and --workers ray, on two Ray nodes that it starts here; under 8 minutes
 #   make fast    compile the simulator's kernel in any case: without a C compiler it installs the ziglang wheel
 #                (POLYARCH_KERNEL=python leaves the compiled kernel aside)
@@ -69,13 +71,15 @@ ENGINE_PACKAGES := docker.io docker-registry iptables iproute2 busybox-static ng
 ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/compose" tests/engine/private_engine.sh $(ENGINE)
 
 BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
+BUILD_TRACER := $(BIN)/python -m polyarch.foreign.tracer.build
 ON_EACH_KERNEL := tests/conformance $(addprefix tests/runtimes/test_,determinism.py calls_as_tasks.py garbage.py)
 
-.PHONY: install demo test fast wheel test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs answers lint bench bench-test lock clean
+.PHONY: install demo test fast wheel test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs answers lint bench bench-test languages lock clean
 .DELETE_ON_ERROR:
 
 install: $(INSTALLED_FAST)
 	@$(BUILD_KERNEL) --optional
+	@$(BUILD_TRACER)
 
 demo: $(INSTALLED)
 	$(BIN)/polyarch compare shop --on local --report out/report --json out/compare.json
@@ -85,6 +89,7 @@ test: install $(INSTALLED_DEV)
 
 fast: $(INSTALLED_FAST) $(if $(shell command -v $(firstword $(CC))),,$(INSTALLED_ZIG))
 	@$(BUILD_KERNEL)
+	@$(BUILD_TRACER)
 
 wheel: fast
 	$(BIN)/python -m hatchling build -t wheel
@@ -108,6 +113,14 @@ docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE)
 
 docker-bench: install $(FOR_ENGINE)/.installed-$(ENGINE)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python benchmarks/engine.py'
+
+REPEATS ?= 1000
+languages: install
+	@test -n "$(CONDA)" || { echo "polyarch: install micromamba, or run benchmarks/languages.py with your own compilers" >&2; exit 1; }
+	@test -d $(VENV)/languages || $(CONDA) create --yes --quiet --prefix $(VENV)/languages --override-channels \
+		--channel conda-forge go-nocgo rust openjdk ruby nodejs >/dev/null
+	mkdir -p out/benchmarks
+	PATH="$$PATH:$(CURDIR)/$(VENV)/languages/bin" $(BIN)/python benchmarks/languages.py --repeats $(REPEATS) --json out/benchmarks/languages.json
 
 cluster-test: $(INSTALLED_CLUSTER)
 	$(BIN)/python -m pytest -m cluster --durations 0 tests/cluster tests/conformance

@@ -13,5 +13,7 @@ class Kernel(BuildHookInterface):
         """``version`` is "editable" for an installation in place, which finds the kernel there."""
         made = sorted(Path(self.root, "src", "polyarch").glob("_*.so*"))
         if made and version == "standard":
-            build_data["force_include"] = {str(file): f"polyarch/{file.name}" for file in made}
+            source = Path(self.root, "src")
+            made += source.glob("polyarch/foreign/tracer/tracer-*.bin")
+            build_data["force_include"] = {str(file): str(file.relative_to(source)) for file in made}
             build_data |= {"pure_python": False, "infer_tag": True}

@@ -107,6 +107,8 @@ MAY_IMPORT = {
     **{name: [*EXPERIMENT[at:], *BELOW_EXPERIMENT] for at, name in enumerate(EXPERIMENT)},
     # Only the settings know that a target may be the user's own system
     "experiment.settings": [*EXPERIMENT[1:], *BELOW_EXPERIMENT, "own_systems.system"],
+    # Programs in other languages are an architecture, with jobs and a search of their own
+    "foreign": ["core", "checkers", "jobs", "faults", "runtimes", "experiment", "foreign"],
     "diagnosis": ["core", "components.ledger", "own_systems", "runtimes", "experiment", "diagnosis"],
     "deploy": ["core", "own_systems", "runtimes", "experiment", "diagnosis", "deploy"],
     "laws": [
@@ -126,9 +128,19 @@ MAY_IMPORT = {
     "compiled": [],
     "moved": ["moved"],
     # L4
-    "report": ["core", "faults", "measure", "experiment", "diagnosis", "deploy", "report"],
+    "report": ["core", "faults", "measure", "experiment", "diagnosis", "deploy", "foreign", "report"],
     # L5
-    "api": ["core", "runtimes.hints", "own_systems", "experiment", "diagnosis", "deploy", "report", "api"],
+    "api": [
+        "core",
+        "runtimes.hints",
+        "own_systems",
+        "experiment",
+        "diagnosis",
+        "deploy",
+        "foreign",
+        "report",
+        "api",
+    ],
     # L6: evidence runs its comparisons through the API, as a user would
     "evidence": ["core", "runtimes.base", "experiment", "laws", "machines", "report", "api", "evidence"],
     # L7

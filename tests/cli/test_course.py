@@ -178,9 +178,9 @@ def test_a_lesson_has_no_links_to_files_in_a_terminal() -> None:
     assert ";increments.py" not in shown
 
 
-def test_a_course_has_twelve_lessons_of_one_shape(polyarch: Any) -> None:
+def test_a_course_has_thirteen_lessons_of_one_shape(polyarch: Any) -> None:
     known = lessons()
-    assert list(known) == list(range(1, 13))
+    assert list(known) == list(range(1, 14))
     for lesson in known.values():
         assert list(lesson.parts) == ["Prediction", "Run", "Picture", "Exercise"]
         assert lesson.question.endswith("?")
@@ -190,7 +190,7 @@ def test_a_course_has_twelve_lessons_of_one_shape(polyarch: Any) -> None:
         (exercise,) = lesson.file.parent.glob(f"{lesson.exercise}.*")
         assert lesson.judges
         assert all(f"polyarch {judge}" in exercise.read_text() for judge in lesson.judges)
-    assert "there are 1 to 12" in polyarch.complaint("lesson", 13)
+    assert "there are 1 to 13" in polyarch.complaint("lesson", 14)
 
 
 def test_a_story_ends_a_crash_when_the_load_ends(polyarch: Any, tmp_path: Path) -> None:

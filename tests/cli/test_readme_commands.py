@@ -29,6 +29,7 @@ ASKED = [
     for command in dict.fromkeys(COMMANDS)
     if re.match("(run|compare|scale) (?!-- )", command)
     and "--serve" not in command
+    and " -- " not in command
     and not any(file in command for file in OWN)
 ]
 OF_ARCHITECTURES = [
@@ -88,6 +89,7 @@ def test_whoever_follows_a_page_sees_what_it_shows(
 ) -> None:
     monkeypatch.setenv("COLUMNS", "88")
     file = tmp_path / "store.py"
+    (tmp_path / "rumours.py").write_text((LESSONS[0].parent / "rumours.py").read_text())
     for language, code, command, shown in STEPS.findall(source.read_text()):
         if language == "python":
             file.write_text(code)

@@ -22,6 +22,7 @@ from rich.markup import escape
 
 from polyarch.cli import output
 from polyarch.cli.app import performed
+from polyarch.cli.maelstrom import routed
 from polyarch.cli.view import show_page
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
@@ -58,7 +59,7 @@ class Lesson(NamedTuple):
     @property
     def judges(self) -> list[str]:
         """The commands that succeed if the exercise is solved: ``check messages.py``."""
-        named = rf"^    polyarch ((?:check|run) {self.exercise}\.\w+.*)$"
+        named = rf"^    polyarch ((?:check|run) (?:--workload .* )?{self.exercise}\.\w+.*)$"
         return re.findall(named, self.parts["Exercise"], re.MULTILINE)
 
     @property
@@ -208,8 +209,9 @@ def _figure(text: str) -> float:
 def _ran(command: str, text: io.StringIO, page: Path | None = None) -> str:
     """Run a command that prints to ``text``; return its output.  ``page``: where to write its recording."""
     record = [] if page is None else ["--record", str(page.with_suffix(".json"))]
+    words = [str(COURSE / word) if word.endswith(".py") else word for word in shlex.split(command)]
     with contextlib.redirect_stdout(text):
-        performed([*shlex.split(command), *record])
+        performed([*routed(words), *record])
     if page is not None:
         write_recording(load_recording(page.with_suffix(".json")), page)
         page.with_suffix(".json").unlink()
@@ -270,6 +272,8 @@ def new_(
 
 def solved(command: Sequence[str]) -> str:
     """The message after a successful command, if it is one that judges an exercise."""
+    if "--workload" in command:  # the exercise is the program after --
+        command = [command[0], command[-1], *command[1:]]
     if (
         len(command) < 2
         or command[0] not in ("check", "run")

@@ -271,6 +271,8 @@ class System:
         self.roles: dict[str, Role] = {}
         self.client: Node | None = None
         self.fronts: tuple[str, ...] = ()
+        self.at_close: list[Any] = []
+        """Functions that a simulation calls when it ends, to release what its nodes hold."""
         self._of: dict[int, tuple[Role, str]] = {}  # id of a declared node: its role, its address stem
         self._places: dict[str, tuple[Role | None, int]] | None = None
 

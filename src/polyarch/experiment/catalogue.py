@@ -182,9 +182,9 @@ def _find(name: str, what: str, known: dict[str, type[T]], base: type[T]) -> typ
         return _load(Path(name), what, base)
     if name in programs_of_lessons():
         module = importlib.import_module(f"{polyarch.course.__name__}.{name}")
-        (kind,) = defined_in(module, base)
-        _name(kind, module)
-        return kind
+        for kind in defined_in(module, base):
+            _name(kind, module)
+            return kind
     if what == "architecture" and name in jobs():
         offering = [a for a, kind in architectures().items() if not gap(kind, jobs()[name])]
         raise UnknownName(f"{name} is a job; architectures that offer it: {', '.join(offering) or 'none'}")

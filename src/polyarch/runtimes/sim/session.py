@@ -288,6 +288,8 @@ class SimSession(Session):
 
     def close(self) -> None:
         self.kernel.clear()
+        for release in self.system.at_close:
+            release()
 
 
 def _experimenter(session: SimSession) -> Experimenter:
