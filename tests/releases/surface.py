@@ -1,7 +1,7 @@
 """What programs can rely on: modules, names, signatures and flags.
 
-At a release, ``POLYARCH_KERNEL=python python tests/releases/surface.py > tests/releases/surface.json`` pins
-them.  Compiled functions have no signatures.
+At a release, ``POLYARCH_KERNEL=python python tests/releases/surface.py > tests/releases/surface-N.json``
+pins them; the files of earlier releases stay.  Compiled functions have no signatures.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import json
 from pathlib import Path
 
 import polyarch as pa
+from polyarch import core
 from polyarch.cli.main import app
 
 SOURCE = Path(pa.__file__).parent
@@ -44,8 +45,9 @@ def parameters(function) -> list[list[str]]:
 def signatures() -> dict[str, list[list[str]]]:
     """The parameters of ``pa``'s functions, and of the public methods of its classes."""
     found = {}
-    for name in pa.__all__:
-        thing = getattr(pa, name)
+    package = pa if hasattr(pa, "__all__") else core  # the first release had only the core
+    for name in package.__all__:
+        thing = getattr(package, name)
         if inspect.isfunction(thing):
             found[name] = parameters(thing)
         elif inspect.isclass(thing):

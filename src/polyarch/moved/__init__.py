@@ -1,7 +1,7 @@
 """Keeps released import paths working: forwards the modules and names of ``table.py``.
 
 Using an old path gives a ``DeprecationWarning`` that names the new one.  Files that name a class, such as
-saved schedules and exported manifests, are translated by ``current``.
+saved schedules and exported manifests, are translated by ``current``.  ``members.py`` keeps renamed hooks.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
+from polyarch.moved import first_release
+from polyarch.moved.members import RENAMED, keep_members
 from polyarch.moved.table import TABLE
 
 TYPE_CHECKING = False  # importing typing would take longer than the rest of this file
@@ -24,12 +26,14 @@ __all__ = ["MOVED", "current"]
 _GONE = "gone: "
 
 MOVED = {
-    f"polyarch.{old}": new if new.startswith(_GONE) else f"polyarch.{new}"
-    for old, _, new in (row.partition(" -> ") for row in TABLE.splitlines() if row)
+    f"polyarch.{module}{colon}{name}": new if new.startswith(_GONE) else f"polyarch.{new}"
+    for old, _, new in (row.partition(" -> ") for row in (first_release.TABLE + TABLE).splitlines() if row)
+    for module, colon, names in [old.partition(":")]
+    for name in names.split(",")
 }
 """The rows of the table, with full module names."""
 
-_MODULES = {old.partition(":")[0] for old in MOVED}
+_MODULES = {old.partition(":")[0] for old in MOVED} | RENAMED.keys()
 _PACKAGES = {module.rsplit(".", up)[0] for module in _MODULES for up in range(1, module.count("."))}
 _overwritten: dict[tuple[str, str], list[object]] = {}
 """For an old module and a name, the values that assignments through that module have replaced."""
@@ -55,7 +59,8 @@ def _warn(old: str, new: str, *, level: int) -> None:
 
 
 class _Forwarding(ModuleType):
-    """A module in the table: names that have moved are read and assigned at their new place."""
+    """A module in the table: names that have moved are read and assigned at their new place.  Its
+    helpers are called through the class, because the module's own names would hide them."""
 
     def _place(self, name: str) -> tuple[ModuleType, str] | None:
         if name.startswith("__"):
@@ -79,15 +84,16 @@ class _Forwarding(ModuleType):
 
     def __getattr__(self, name: str) -> Any:
         if name == "__all__":
-            return self._exported()
-        place = self._place(name)
+            return _Forwarding._exported(self)
+        place = _Forwarding._place(self, name)
         if place is None or not hasattr(*place):
             raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
         _warn(f"{self.__name__}.{name}", f"{place[0].__name__}.{place[1]}", level=2)
         return getattr(*place)
 
     def __setattr__(self, name: str, value: Any) -> None:
-        place = self._place(name)
+        reused = MOVED.get(f"{self.__name__}:{name}", "").startswith(_GONE)
+        place = None if reused else _Forwarding._place(self, name)
         if place is None or not hasattr(*place):
             super().__setattr__(name, value)
             return
@@ -100,7 +106,7 @@ class _Forwarding(ModuleType):
     def __delattr__(self, name: str) -> None:
         """Undo the last assignment: patching tools restore a name that a module lacks by deleting it."""
         earlier = _overwritten.get((self.__name__, name))
-        if earlier and (place := self._place(name)):
+        if earlier and (place := _Forwarding._place(self, name)):
             setattr(*place, earlier.pop())
         else:
             super().__delattr__(name)
@@ -130,6 +136,7 @@ class _Loader:
     def exec_module(self, module: ModuleType) -> None:
         if self.real is not None:
             self.real.exec_module(module)
+            keep_members(module)
         else:
             current(module.__name__)  # raises if it was removed
         module.__class__ = _Forwarding
