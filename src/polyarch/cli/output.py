@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from rich.console import Console
+from rich.console import Console, ConsoleOptions, RenderableType
 from rich.markup import escape
 from rich.progress import (
     BarColumn,
@@ -23,15 +23,18 @@ from rich.progress import (
     TextColumn,
     TimeElapsedColumn,
 )
+from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
 from polyarch.core import Architecture, Job, System
 from polyarch.core.messages import schema_of
+from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.results.base import parts, save, write
+from polyarch.experiment.results.base import parts, save, shown, write
 from polyarch.experiment.settings.paths import check_file, check_folder
 from polyarch.experiment.settings.resolve import unknown_option
 from polyarch.laws.engine import laws
@@ -44,10 +47,15 @@ def console() -> Console:
 
 
 class _Console(Console):
-    """A console that raises an error when its reader is gone; rich's own exits with code 1."""
+    """A console that raises an error when its reader is gone; rich's own exits with code 1.  No text that
+    it prints can control the terminal."""
 
     def on_broken_pipe(self) -> None:
         raise BrokenPipeError
+
+    def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
+        for text, style, control in super().render(renderable, options):
+            yield Segment(text if control else printable(text), style, control)
 
 
 def print_json(document: Any) -> None:
@@ -67,21 +75,22 @@ def answer(
     """Call a function of the Python API, print and save its record, and return the exit code."""
     check_file("--json", json)
     check_folder("--report", report)
+    ask = inspect.unwrap(ask)  # the command line has already told its options from a user's parameters
     known = inspect.signature(ask).parameters
     for name in parameters:
         if name.replace("-", "_") in known:  # a keyword argument in Python, but not an option
             raise BadUse(unknown_option(name, []))
     quiet = json == "-"
     out = console()
-    shown: list[Any] = []
+    first: list[Any] = []
 
     def early(found: Any) -> None:
         """Print the first results, which are not repeated later."""
         tell("", 0.0, None)
-        for part in parts(found, out.width, full):
+        for part in parts(shown(found), out.width, full):
             out.print(part, crop=False)
         out.print()
-        shown.append(found)
+        first.append(found)
 
     with progress(quiet=quiet, spins="workers" not in known) as tell:
         told: dict[str, Any] = {"progress": tell} if "progress" in known else {}
@@ -91,13 +100,13 @@ def answer(
             record = ask(*given, **options, **told, **parameters)
         except Interrupted as interrupt:
             record = interrupt.record
-    page = write(record, Path(report)) if report is not None else None
+    page = write(shown(record), Path(report)) if report is not None else None
     try:
         if not quiet:
             if page is not None:
                 out.print(f"report: {page}\n", soft_wrap=True)
-            rest = msgspec.structs.replace(record, requests=()) if shown else record
-            for part in parts(rest, out.width, full):
+            rest = msgspec.structs.replace(record, requests=()) if first else record
+            for part in parts(shown(rest), out.width, full):
                 out.print(part, crop=False)
     finally:  # the reader of the text may have exited, as head does
         if json:
@@ -311,8 +320,9 @@ def progress(*, quiet: bool, spins: bool = True) -> Iterator[Callable[[str, floa
             bar.stop()
             return
         bar.start()
+        said = escape(printable(redacted(phase)))
         # A total of None would keep the previous total, so reset the bar for the next phase.
-        bar.reset(line, description=phase, total=total, completed=int(done) if total is None else 0)
+        bar.reset(line, description=said, total=total, completed=int(done) if total is None else 0)
         bar.update(line, completed=done, refresh=True)
 
     try:

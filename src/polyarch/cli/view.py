@@ -13,6 +13,7 @@ from typing import Annotated, Literal
 import msgspec
 from cyclopts import Parameter as Option
 
+from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings.paths import check_readable
@@ -46,8 +47,9 @@ def view_(
         page = write_recording(recording, output or file.with_name(f"{stem}.html"))
         show_page(page, browser=browser)
         return 0
-    for number, run in enumerate(recording.runs):
-        name = f"{stem}-{run.architecture}" if len(recording.runs) > 1 else stem
+    for number, run in enumerate(without_secrets(recording.runs)):
+        called = run.architecture.replace("/", "-")
+        name = f"{stem}-{called}" if len(recording.runs) > 1 else stem
         target = output if output is not None and not number else file.with_name(f"{name}.{export}.json")
         write_file(target, msgspec.json.encode(_EXPORTS[export](run)))
         print(target)

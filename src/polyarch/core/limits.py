@@ -7,6 +7,7 @@ Every reader of a user's file goes through the ``Limit`` of its kind: ``COMPOSE.
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import zlib
@@ -74,7 +75,9 @@ class Limit(NamedTuple):
 
     def read(self, file: File) -> bytes:
         """The whole content of a file or a pipe; unpacked if it is compressed with gzip."""
-        return b"".join(self.pieces(file))
+        whole = io.BytesIO()  # joining the pieces would need twice the memory
+        whole.writelines(self.pieces(file))
+        return whole.getvalue()
 
     def text(self, file: File, errors: str = "strict") -> str:
         """The content as text, in whichever Unicode encoding it was saved.  Line ends are not changed."""
@@ -185,6 +188,7 @@ PROCFILE = Limit("a Procfile", 1)
 OPENAPI = Limit("an OpenAPI file", 50, depth=128, values=2_000_000)
 HAR = Limit("a HAR file", 200, depth=256, values=5_000_000)
 LOG = Limit("a log or a list of requests", 250, depth=64)
+TRACE = Limit("a trace", 250)
 HISTORY = Limit("a history", 100, depth=64, values=10_000_000)
 RECORD = Limit("a record", 100, depth=64, values=5_000_000)
 RECORDING = Limit("a recording", 250, depth=128, values=25_000_000)

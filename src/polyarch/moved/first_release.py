@@ -134,7 +134,6 @@ blocks.sessions -> blocks.traffic.sessions
 blocks.shard_safeguards -> architectures.data.sharded
 blocks.shipping:Log,Shipper -> gone: use ReplicatedLog and GroupMember of blocks.stores.replicated_log
 blocks.shipping -> blocks.stores.replicated_log
-blocks.shop:ORDERS,PAYMENTS,PRODUCTS,SHIPMENTS,USERS -> gone: use blocks.shop.services.TABLES
 blocks.shop -> blocks.shop.services
 blocks.shop_web -> blocks.shop.web
 blocks.shortlist -> architectures.peer_to_peer.kademlia.shortlist

@@ -5,7 +5,11 @@ from __future__ import annotations
 import contextlib
 import importlib
 import importlib.util
+import os
+import re
 import sys
+import sysconfig
+import traceback
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
@@ -41,8 +45,11 @@ class ImportPath(Record):
 
     @classmethod
     def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:
-        kind = type(instance)
-        return cls(kind.__module__, kind.__qualname__, file_of(sys.modules[kind.__module__]), values)
+        return cls.to(type(instance), values)
+
+    @classmethod
+    def to(cls, kind: type, values: dict[str, Any] | None = None) -> ImportPath:
+        return cls(kind.__module__, kind.__qualname__, file_of(sys.modules[kind.__module__]), values or {})
 
     def loaded(self, kind: type[T]) -> type[T] | None:
         """The class, if its module is loaded and it is of this kind."""
@@ -73,7 +80,8 @@ class ImportPath(Record):
     @property
     def _loaded_as(self) -> str:
         """A script is called ``__main__`` only in its own process."""
-        if self.module == "__main__" and file_of(sys.modules["__main__"]) != self.file:
+        script = file_of(sys.modules["__main__"])
+        if self.module == "__main__" and self.file not in (script, Path(script).name):
             return Path(self.file).stem
         return self.module
 
@@ -85,6 +93,24 @@ def file_of(module: ModuleType) -> str:
     """The file that defines a module; empty if there is none, as in a notebook."""
     file = getattr(module, "__file__", None) or ""
     return str(Path(file).absolute()) if file and not file.startswith("<") else ""
+
+
+def users_line(error: BaseException | None) -> str:
+    """``/home/ada/mine.py:12``: the innermost line of a user's code that led to an error, also in a fork;
+    empty if there is none."""
+    if error is None:
+        return ""
+    lines = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(error.__traceback__)]
+    lines += _NOTED.findall("\n".join(getattr(error, "__notes__", ())))
+    own = [
+        f"{file}:{line}" for file, line in lines if not file.startswith(_OTHERS) and Path(file).is_absolute()
+    ]
+    own = [place for place in own if not re.search(r"[/\\](site|dist)-packages[/\\]", place)]
+    return users_line(error.__cause__) or (own[-1] if own else "")
+
+
+_NOTED = re.compile(r'(?:in a forked process, |File ")(.+?)(?::|", line )(\d+)')
+_OTHERS = (f"{Path(__file__).parents[1]}{os.sep}", f"{sysconfig.get_path('stdlib')}{os.sep}")
 
 
 class Enough(BaseException):

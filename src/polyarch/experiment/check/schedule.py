@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 import msgspec
 
@@ -34,6 +34,9 @@ class PlannedVisit(Record, array_like=True):
 
 class Schedule(Record):
     """Everything that determines a run."""
+
+    verbatim: ClassVar[bool] = True
+    """Nothing in it is masked, because it could then not be replayed."""
 
     architecture: ImportPath
     job: ImportPath

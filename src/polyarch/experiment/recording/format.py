@@ -16,8 +16,10 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.core import Done, Failure, Record, Request, Response, Verdict
+from polyarch.core.redaction import redacted, without_secrets
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison
+from polyarch.experiment.results.stored import RECORDING
 
 CALL, ANSWER, FAILURE, ONEWAY = range(4)
 """Kinds of messages."""
@@ -150,24 +152,47 @@ class Recording(Record):
 
     runs: tuple[Run, ...]
     comparison: Comparison | None = None
-    polyarch: str = "recording 1"
+    polyarch: str = RECORDING.mark
     """The format of this file."""
 
     def save(self, file: str | Path) -> None:
         """Write it as JSON; compressed if the name ends with ``.gz``."""
-        data = msgspec.json.encode(self)
+        data = msgspec.json.encode(without_secrets(self))
         write_file(file, gzip.compress(data, 6, mtime=0) if str(file).endswith(".gz") else data)
 
 
 def load_recording(file: str | Path) -> Recording:
     """Read a file written by ``Recording.save``; ``ValueError`` if it is invalid."""
-    data = Path(file).read_bytes()
     try:
-        if data.startswith(b"\x1f\x8b"):
-            data = gzip.decompress(data)
-        return msgspec.json.decode(data, type=Recording)
-    except (msgspec.MsgspecError, UnicodeDecodeError, OSError, EOFError) as error:
+        recording = RECORDING.decode(RECORDING.limit.json(file), Recording, file)
+        for run in recording.runs:
+            _check_numbers(run)
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ValueError(f"{file} is not a recording of polyarch run --record: {error}") from None
+    return recording
+
+
+def _check_numbers(run: Run) -> None:
+    """Check that the columns fit together, and that their numbers refer to something."""
+    m, o = run.messages, run.operations
+    for table in m, o:
+        if len({len(column) for column in msgspec.structs.astuple(table)}) > 1:
+            raise msgspec.ValidationError(
+                f"the columns of its {type(table).__name__.lower()} differ in length"
+            )
+    disturbed = [who for fault in run.disturbances for who in (*fault.who, *fault.to)]
+    for what, least, count, columns in (
+        ("process", 0, len(run.parts), (m.source, m.target, disturbed)),
+        ("process", -1, len(run.parts), ([one.who for one in run.leaders],)),
+        ("name", 0, len(run.names), (m.name, o.name)),
+        ("text", 0, len(run.texts), (m.text, o.asked, o.got)),
+        ("message", -1, len(m.sent), (m.cause, m.call)),
+        ("operation", -1, len(o.begin), (m.operation, run.violated.operations if run.violated else ())),
+        ("kind of message", 0, 4, (m.kind,)),
+        ("outcome", 0, 3, (o.outcome,)),
+    ):
+        if any(column and not least <= min(column) <= max(column) < count for column in columns):
+            raise msgspec.ValidationError(f"it refers to a {what} that it does not have")
 
 
 # -- words ------------------------------------------------------------------------------------------------
@@ -194,11 +219,12 @@ def _plain(value: Any) -> str:
     if isinstance(value, tuple | list):
         return f"[{', '.join(map(_plain, value[:8]))}{', …' if len(value) > 8 else ''}]"
     if isinstance(value, bytes | str) and len(value) > 80:
-        value = value[:80]
+        value = (redacted(value[:1000]) if isinstance(value, str) else value)[:80]
     return repr(value)
 
 
 def _short(text: str, most: int = 60) -> str:
+    text = redacted(text[:1000])  # first, because a secret that was cut short might not be recognised
     return text if len(text) <= most else text[: most - 1] + "…"
 
 
@@ -211,7 +237,7 @@ def command_line(verb: str, *words: str, options: Any = None, parameters: Mappin
     for name, value in [*given.items(), *parameters.items()]:
         if value is None or (name in usual and value == usual[name]):
             continue
-        option = "--" + {"faults": "fault"}.get(name, name).replace("_", "-")
+        option = "--" + {"faults": "fault"}.get(name, name).rstrip("_").replace("_", "-")
         for one in value if isinstance(value, tuple | list) else (value,):
             line += [option, f"{one:g}" if isinstance(one, float) else str(one)]
     return shlex.join(line)

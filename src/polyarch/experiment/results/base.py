@@ -12,27 +12,33 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from functools import singledispatch
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar, Literal, TypeVar
 
 import msgspec
 
+from polyarch.core.printable import printable
 from polyarch.core.records import Record
+from polyarch.core.redaction import without_secrets
 from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.stored import RECORD, Format
+
+T = TypeVar("T")
 
 
 class ResultRecord(Record):
     """The result of an experiment: a prompt shows its answer, a notebook also its charts."""
 
+    stored_as: ClassVar[Format] = RECORD
+
     def to_dict(self) -> dict[str, Any]:
         """The record as dictionaries, lists and plain values, as in its JSON file."""
-        record: dict[str, Any] = msgspec.to_builtins(self)
-        return record
+        return _document(self)
 
     def rows(self) -> list[dict[str, Any]]:
         """Flat rows for ``pandas.DataFrame`` or ``polars.DataFrame``: one for each run, with a column for
         each figure, named like its attribute (``latency_ms.p99``).  Figures that were not measured are
         None."""
-        rows = [flat(part) for part in self._rows()]
+        rows = [flat(part) for part in without_secrets(self)._rows()]
         return [{name: row.get(name) for name in dict.fromkeys(n for r in rows for n in r)} for row in rows]
 
     def _rows(self) -> Iterable[Any]:
@@ -45,7 +51,7 @@ class ResultRecord(Record):
     def report(self, folder: str | Path) -> Path | None:
         """Write a page with charts into a folder; returns the file to open, or None if there is nothing to
         report."""
-        return write(self, Path(folder))
+        return write(shown(self), Path(folder))
 
     def text(self, *, full: bool = False) -> str:
         """The output of the command line; ``full``: with all figures."""
@@ -55,7 +61,7 @@ class ResultRecord(Record):
         width = shutil.get_terminal_size((100, 24)).columns
         # Force plain text, whatever rich detects about a notebook and the environment.
         console = Console(file=written, width=width, force_jupyter=False, color_system=None)
-        console.print(*parts(self, width, full), sep="\n", crop=False)
+        console.print(*parts(shown(self), width, full), sep="\n", crop=False)
         return "\n".join(line.rstrip() for line in written.getvalue().splitlines()).strip("\n")
 
     def __repr__(self) -> str:
@@ -65,7 +71,12 @@ class ResultRecord(Record):
             return super().__repr__()
 
     def _repr_html_(self) -> str:
-        return page(self)
+        return page(shown(self))
+
+
+def shown(record: T) -> T:
+    """The record as it may be displayed: without secrets, and without characters that control a terminal."""
+    return without_secrets(record, printable)
 
 
 def flat(values: Any, above: str = "") -> dict[str, Any]:
@@ -114,9 +125,15 @@ def write(record: object, folder: Path) -> Path | None:
     return None
 
 
+def _document(record: Record, order: Literal["deterministic"] | None = None) -> dict[str, Any]:
+    """The content of a record's file: without secrets, and with the version of its format."""
+    document: dict[str, Any] = msgspec.to_builtins(without_secrets(record), order=order)
+    return {**document, "polyarch": record.stored_as.mark} if isinstance(record, ResultRecord) else document
+
+
 def dumps(record: Record) -> str:
     """The record as indented JSON with a stable order of keys and a newline at the end."""
-    compact = msgspec.json.encode(record, order="deterministic")
+    compact = msgspec.json.encode(_document(record, "deterministic"))
     return msgspec.json.format(compact, indent=2).decode() + "\n"
 
 

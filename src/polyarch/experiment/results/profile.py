@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from pathlib import Path
+from typing import ClassVar
 
 import msgspec
 
@@ -11,6 +12,7 @@ from polyarch.core.records import Record
 from polyarch.core.system import System
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Environment, Prediction
+from polyarch.experiment.results.stored import PROFILE, Format
 from polyarch.measure.machine import BUSY
 from polyarch.runtimes.sim.calibrated import Machine
 
@@ -69,6 +71,8 @@ class Checked(Record, frozen=True, kw_only=True):
 class Profile(ResultRecord, frozen=True, kw_only=True):
     """The measurements of one system on one machine."""
 
+    stored_as: ClassVar[Format] = PROFILE
+
     architecture: str
     job: str
     parameters: dict[str, object]
@@ -117,6 +121,6 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
 def read(file: str | Path) -> Profile:
     """Read a saved profile; ``ValueError`` if it is invalid."""
     try:
-        return msgspec.json.decode(Path(file).read_bytes(), type=Profile)
+        return PROFILE.decode(PROFILE.limit.json(file), Profile, file)
     except (OSError, msgspec.DecodeError) as error:
         raise ValueError(f"--profile: {file} is not a profile of polyarch calibrate: {error}") from None

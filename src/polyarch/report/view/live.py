@@ -20,6 +20,7 @@ from typing import Any
 
 import msgspec
 
+from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.recording.steering import Order, Report, Steering
 from polyarch.report.view.page import band, for_script, framed, packaged, page_of
@@ -82,7 +83,7 @@ class LivePage:
             "speed": report.speed,
             "problem": report.problem,
         }  # fmt: skip
-        event = b"data: " + msgspec.json.encode(data) + b"\n\n"
+        event = b"data: " + msgspec.json.encode(without_secrets(data)) + b"\n\n"
         if told is not None:
             parts = b"event: parts\ndata: " + msgspec.json.encode(report.run.parts) + b"\n\n"
             if not self._first:

@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from polyarch.experiment.recording.format import Recording, Run
+from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.report.view.telling import Happened, Incident, Told, seconds, tell
@@ -32,6 +33,7 @@ def write_recording(recording: Recording, file: Path) -> Path:
 
 def page_of(recording: Recording) -> str:
     """A recording as HTML."""
+    recording = shown(recording)
     told = [tell(run) for run in recording.runs]
     comparison = recording.comparison
     articles = [_article(number, run, told[number]) for number, run in enumerate(recording.runs)]
@@ -172,13 +174,13 @@ def _tick(us: int) -> str:
 def _latencies(run: Run, told: Told, width: int = 860, height: int = 210) -> str:
     """Every operation as a dot, with the faults as bands behind them."""
     o = run.operations
-    shown = [i for i, client in enumerate(o.client) if client >= 0]
-    if not shown:
+    dots = [i for i, client in enumerate(o.client) if client >= 0]
+    if not dots:
         return ""
-    shown = shown[:: -(-len(shown) // 1500)]
+    dots = dots[:: -(-len(dots) // 1500)]
     left, top, bottom = 52, 20, 22
-    length = max(run.duration, *(o.end[i] for i in shown), 1)
-    took = {i: max(1, o.end[i] - o.begin[i]) for i in shown}
+    length = max(run.duration, *(o.end[i] for i in dots), 1)
+    took = {i: max(1, o.end[i] - o.begin[i]) for i in dots}
     low, high = math.log10(min(took.values()) * 0.7), math.log10(max(took.values()) * 1.5)
 
     def x(at: float) -> float:
@@ -207,8 +209,8 @@ def _latencies(run: Run, told: Told, width: int = 860, height: int = 210) -> str
     for at in range(0, length + 1, step):
         anchor = "end" if at > 0.95 * length else "middle"
         drawn.append(f'<text x="{x(at)}" y="{height - 5}" text-anchor="{anchor}">{at / 1e6:.3g} s</text>')
-    good = "".join(f"M{x(o.end[i])} {y(took[i])}h0" for i in shown if not o.outcome[i])
-    bad = "".join(f"M{x(o.end[i]) - 3} {y(took[i]) - 3}l6 6m0-6l-6 6" for i in shown if o.outcome[i])
+    good = "".join(f"M{x(o.end[i])} {y(took[i])}h0" for i in dots if not o.outcome[i])
+    bad = "".join(f"M{x(o.end[i]) - 3} {y(took[i]) - 3}l6 6m0-6l-6 6" for i in dots if o.outcome[i])
     drawn.append(
         f'<path d="{good}" stroke="var(--ask)" stroke-width="5" stroke-linecap="round" opacity=".7"/>'
     )

@@ -1,0 +1,154 @@
+"""Recognises passwords, tokens and cookies, and masks them in whatever is printed or saved.
+
+A secret is recognised by its place (a header, a field, a parameter of a query, an option, the login of a URL)
+or, once ``remember`` has seen it in such a place, by its value.  ``POLYARCH_SECRETS=show`` turns masking off.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, TypeVar, cast
+
+import msgspec
+
+T = TypeVar("T")
+
+MASK = "***"
+
+_STRONG = re.compile(
+    r"(?:passw(?:or)?d|passphrase|requirepass|masterauth|(?<![a-z])(?:pass|pwd?|otp|jwt|dsn)|secret|token|credentials?|authorization"
+    r"|cookie|sess(?:ion)?_?id|signature|(?:api|access|private|secret|signing|master|app|encryption|license"
+    r"|subscription|auth)_?key)(?:_(?:hash|value|base|id|confirm|confirmation|[0-9]+))*[0-9]*$"
+)
+"""Names whose values are secret."""
+_WEAK = re.compile(r"(?<![a-z])(?:key|auth|session|sid|sig|salt)$")
+"""Names that also have harmless uses: their values are secret if they look random."""
+_HARMLESS = re.compile(r"|\*+|[0-9]{1,3}(?:\.[0-9]+)?|(?i:true|false|none|null)|\{[\w,-]+\}|/[a-z0-9_./-]+")
+_RANDOM = re.compile(r"(?=.*[0-9])(?=.*[A-Za-z])[\w+/=%~.-]{12,}")
+
+_HINTS = r"pass|pw|otp|jwt|dsn|secret|token|credential|auth|cookie|sess|sig|key|sid|salt"
+_NAME = rf"(?<![\w.-])(?P<name>[\w.-]{{0,60}}?(?:{_HINTS})[\w.-]{{0,30}}+)"
+_HEADER = r"(?<![\w.-])(?P<name>(?:proxy-)?authorization|(?:set-)?cookie|x-[\w-]{1,60}+)"
+_PLACES = tuple(
+    re.compile(pattern, re.I)
+    for pattern in (
+        rf"""-H\s*["']{{0,4}}(?P<q>["']){_NAME}:\s*(?P<value>(?:(?!(?P=q)).)*+)""",
+        rf"""{_HEADER}: +(?P<value>[^"'\r\n]*+)""",
+        rf"""{_NAME}(?:["']\s*:|\s*=)\s*(?P<q>["'])(?P<value>(?:\\.|(?!(?P=q)).)*+)""",
+        rf"""{_NAME}\\"\s*:\s*\\"(?P<value>(?:(?!\\").)*+)""",  # JSON in a string
+        rf"""{_NAME}"\s*:\s*(?P<value>[0-9]++)""",
+        rf"""{_NAME}(?:\]|%5D)?=(?P<value>[^&\s"';]*+)""",
+        rf"""(?<![\w-])(?=--){_NAME} +(?P<q>["'])(?P<value>(?:(?!(?P=q)).)*+)""",
+        rf"""(?<![\w-])(?=--){_NAME} +(?P<value>[^\s"'-][^\s"']*+)""",
+        rf"""{_NAME}: +(?P<value>(?=[^\s"']*[0-9])(?=[^\s"']*[a-z])[^\s"']{{7,}}+)""",  # in a log's sentence
+        rf"""<{_NAME}>(?P<value>[^<]*+)""",
+        rf"""name="{_NAME}"\s+(?P<value>[^\r\n]*+)""",  # a part of a form
+        r"""://[^/\s:@]{0,200}+:(?P<value>[^/\s"']{1,500})@""",
+        r"""\bbearer +(?P<value>[\w+/=~.-]{8,}+)""",
+        r"""(?<![\w-])(?P<value>eyJ[\w-]{8,}+\.[\w-]*+\.?[\w-]*+)""",  # a JSON Web Token
+        r"""PRIVATE KEY-----\s*(?P<value>[\w+/=][\w\s+/=\\]{20,}+)""",
+    )
+)
+_ANY = re.compile(rf"{_HINTS}|://|bearer|eyj")
+_WORD = re.compile(r".{0,5}|[a-z]{0,10}")
+"""Passwords such as ``example`` may also be words of messages, which masking would make unreadable."""
+
+_known: dict[str, None] = {}
+_known_pattern: list[re.Pattern[str]] = []
+
+
+def is_secret(name: str, value: str) -> bool:
+    """Whether a variable, a header, an option or a field holds a secret."""
+    return _is_named_secret(name, value) or any(secrets_in(value))
+
+
+def _is_named_secret(name: str, value: str) -> bool:
+    words = re.sub(r"[.-]|(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    if _HARMLESS.fullmatch(value) or words.endswith("idempotency_key"):
+        return False
+    weak = _WEAK.search(words) and (words.startswith("x_") or looks_random(value))
+    return bool(weak or _STRONG.search(words))
+
+
+def looks_random(value: str) -> bool:
+    """Whether a value is long and mixes letters and digits, as generated secrets do."""
+    return _RANDOM.fullmatch(value) is not None
+
+
+def _found(place: re.Pattern[str], text: str) -> Iterator[re.Match[str]]:
+    for found in place.finditer(text):
+        if _is_named_secret(found.groupdict().get("name", "secret"), found["value"]):
+            yield found
+
+
+def secrets_in(text: str) -> Iterator[str]:
+    """The secrets that a text holds in places made for them."""
+    if _ANY.search(text.lower()):
+        yield from (found["value"] for place in _PLACES for found in _found(place, text))
+
+
+def remember(texts: Iterable[str], spared: Iterable[str] = ()) -> None:
+    """From now on, mask the secrets in these texts wherever they appear, such as in a service's log.
+    ``spared``: names that must stay readable, even if a password is one of them or a part of one."""
+    names, before = "\n".join(spared).lower(), len(_known)
+    for secret in (secret for text in dict.fromkeys(texts) for secret in secrets_in(text)):
+        parts = [part for part in re.split(r"[\s;]+|=(?=[^=])", secret) if looks_random(part)]  # of cookies
+        for value in (secret, *parts):
+            if not _WORD.fullmatch(value) and value.lower() not in names:
+                _known[value] = None
+    if len(_known) > before:
+        longest_first = "|".join(map(re.escape, sorted(_known, key=len, reverse=True)))
+        _known_pattern[:] = [re.compile(rf"(?<![A-Za-z0-9])(?:{longest_first})(?![A-Za-z0-9])")]
+
+
+def redacted(text: str) -> str:
+    """The text with its secrets masked."""
+    masked = _known_pattern[0].sub(MASK, text) if _known_pattern else text
+    for place in _PLACES if _ANY.search(masked.lower()) else ():
+        for found in reversed(list(_found(place, masked))):
+            masked = masked[: found.start("value")] + MASK + masked[found.end("value") :]
+    return text if masked == text or _is_off() else masked
+
+
+def _is_off() -> bool:
+    return os.environ.get("POLYARCH_SECRETS") == "show"
+
+
+def without_secrets(value: T, then: Callable[[str], str] = str) -> T:
+    """A record, or any other plain value, with all its texts redacted, and then changed by ``then``.  A
+    record whose class is ``verbatim`` stays as it is."""
+    changed: dict[str, str] = {}
+
+    def copy(one: Any, field: str = "") -> Any:
+        if isinstance(one, str):
+            if one not in changed:
+                changed[one] = then(redacted(one))
+            return one if changed[one] == one else changed[one]
+        if isinstance(one, msgspec.Struct) and not getattr(type(one), "verbatim", False):
+            old = msgspec.structs.asdict(one)
+            new = {name: part for name in old if (part := copy(old[name], name)) is not old[name]}
+            return msgspec.structs.replace(one, **new) if new else one
+        if isinstance(one, dict):
+            mapping: dict[Any, Any] = {}
+            for key, part in one.items():
+                named = field == "parameters" and isinstance(part, str) and _is_named_secret(str(key), part)
+                mapping[_unused(copy(key), mapping)] = MASK if named and not _is_off() else copy(part)
+            return one if mapping == one else mapping
+        if isinstance(one, list | tuple) and not all(type(part) is int for part in one):
+            parts = [copy(part) for part in one]
+            if any(after is not before for after, before in zip(parts, one)):
+                return getattr(type(one), "_make", type(one))(parts)
+        return one
+
+    return cast("T", copy(value))
+
+
+def _unused(key: Any, mapping: dict[Any, Any]) -> Any:
+    """Keys that differed only in their secrets stay different."""
+    unused, number = key, 1
+    while unused in mapping:
+        number += 1
+        unused = f"{key} ({number})"
+    return unused
