@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
+from polyarch.core.limits import TRACE
 from polyarch.core.placement import ISOLATION, Placement
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.profile import Profile, read
@@ -105,6 +106,7 @@ class Conditions:
             raise BadUse("--speedup goes with --trace FILE")
         if self.trace is not None:
             check_readable(self.trace, "--trace: ", again=True)
+            TRACE.check_size(Path(self.trace).stat().st_size, f"--trace {self.trace}")
 
     def runtime(self, job: type[Job], made: Iterable[Architecture]) -> str:
         """The runtime, if none is given: live, if it cannot be simulated.  A profile implies a simulation."""
@@ -192,7 +194,8 @@ def positive(name: str, value: Any, unit: str = "a number") -> float:
     """The positive number given for an option."""
     if isinstance(value, bool) or not isinstance(value, Real) or not 0 < float(value) < 1e9:
         given = f"{value:g}" if isinstance(value, Real) else repr(value)
-        raise BadUse(f"--{name} takes {unit} above 0, not {given}")
+        wanted = "below 1,000,000,000" if isinstance(value, Real) and float(value) >= 1e9 else "above 0"
+        raise BadUse(f"--{name} takes {unit} {wanted}, not {given}")
     return float(value)
 
 

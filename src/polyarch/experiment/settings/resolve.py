@@ -12,6 +12,7 @@ import dataclasses
 import math
 import os
 import re
+import shlex
 import sys
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -19,7 +20,9 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 from polyarch.core import Architecture, Job, Random, System
+from polyarch.core.limits import ENV_FILE
 from polyarch.core.listing import compact
+from polyarch.core.redaction import remember
 from polyarch.core.system import MOST_NODES, field_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
@@ -29,7 +32,7 @@ from polyarch.experiment.settings.options import MOST_OF_ANYTHING, RESERVED, Con
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.system import OwnSystem, is_system, settled
-from polyarch.runtimes.hints import takes
+from polyarch.runtimes.hints import say, takes
 from polyarch.runtimes.loading import runs_are_asked_for
 
 K = TypeVar("K", bound=Architecture | Job)
@@ -68,9 +71,9 @@ class Chosen(Generic[K]):
     @property
     def name(self) -> str:
         """``raft:servers=7``, or ``compose.yaml`` for a user's own system."""
-        settings, parameters = dict(self.settings), self.kind.parameters
+        settings, options = dict(self.settings), {n: p.option for n, p in self.kind.parameters.items()}
         called = Path(settings.pop("file")).name if self.kind is OwnSystem else self.kind.name
-        return ":".join([called, *(f"{parameters[n].option}={word(v)}" for n, v in settings.items())])
+        return ":".join([called, *(f"{options.get(n, n)}={word(v)}" for n, v in settings.items())])
 
     def has(self, option: str) -> bool:
         """Whether it has this parameter."""
@@ -134,9 +137,21 @@ def _object(given: Any, base: type[K], such_as: str) -> Chosen[K]:
         a_what = {"Job": "a job", "Architecture": "an architecture"}[base.__name__]
         raise BadUse(f"{given!r} is not {a_what}: give a name such as {such_as!r}, a class or an instance")
     catalogue.called(kind)
-    return Chosen(
-        kind, {} if kind is given else {n: v for n, v in vars(given).items() if n in kind.parameters}
-    )
+    if kind is given:
+        return Chosen(kind)
+    values = given.values  # its parameters, and what else it is made with, such as ``without``
+    settings = {n: v for n, v in vars(given).items() if n in values}
+    if isinstance(given, Architecture) and (others := sorted(vars(given).keys() - values.keys() - {"name"})):
+        again = make(kind, settings)
+        for name in others:
+            value = getattr(given, name)
+            if (
+                name[0] != "_"
+                and isinstance(value, str | float | int)
+                and getattr(again, name, None) != value
+            ):
+                say(f"{kind.name}: {name}={value!r} is not a parameter, so the run is made without it")
+    return Chosen(kind, settings)
 
 
 def job_of(kind: type[Architecture], given: Any = None) -> Chosen[Job]:
@@ -164,7 +179,7 @@ def values_of(
     given: Mapping[str, Any], chosen: Sequence[Chosen[Architecture]], job: Chosen[Job], on: str | None = None
 ) -> tuple[list[dict[str, Any]], dict[str, Any]]:
     """Separate the remaining options into the parameters of each architecture and of the job."""
-    values = {field_of(name): value for name, value in given.items()}
+    values = {field_of(name.rstrip("_-")): value for name, value in given.items()}  # see own_parameters.py
     if chosen[0].kind is OwnSystem:
         values = settled(values, chosen[0].settings["file"], on)
     elif on == "docker":
@@ -268,6 +283,8 @@ def check_question(question: Question) -> None:
     name = question.called
     system = built(question.architecture, name, question.options.get("per_process", 1))
     question.placement.check(system)
+    if isinstance(question.architecture, OwnSystem):
+        _read_secrets(question.architecture, question.job)
     if question.placement.isolation != "none" and isinstance(question.architecture, OwnSystem):
         raise BadUse("--isolation: the services of your own system always have namespaces of their own")
     load = load_of(question)
@@ -299,6 +316,18 @@ def check_question(question: Question) -> None:
     for fault in faults:
         if fault.kind == "delay":
             hint_at_unit("--fault", fault.text)
+
+
+def _read_secrets(own: OwnSystem, job: Any) -> None:
+    """Read the users' requests, and remember the secrets in them and in the services' settings."""
+    description = own.description
+    texts = [str(template) for template in job.templates] if job.ask or description.ask else []
+    for service in description.services:
+        texts += [shlex.join(service.command), *(f"{n}='{v}'" for n, v in service.environment.items())]
+    with contextlib.suppress(OSError, ValueError):  # its reader reports that
+        texts += ENV_FILE.text(Path(description.root, ".env"), "replace").splitlines()
+    names = [name for service in description.services for name in (service.name, service.what)]
+    remember(texts, spared=[description.name, description.file, *names])
 
 
 def _reason(error: Exception) -> str:

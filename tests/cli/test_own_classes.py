@@ -1,0 +1,68 @@
+"""A user's own classes: their mistakes show their line, and their parameters keep their names."""
+
+import json
+
+import pytest
+
+import polyarch as pa
+from polyarch.experiment import catalogue
+
+FAULTY = """
+from polyarch.architectures.client_server.single_server import SingleServer
+from polyarch.jobs.kv import Kv
+
+class Mine(Kv):
+    {}
+        {{}}["oops"]; yield
+
+class Faulty(SingleServer):
+    jobs = (Mine,)
+"""
+
+
+@pytest.mark.parametrize("command", ["run", "check --seeds 2 --workers 2"])
+@pytest.mark.parametrize("hook", ["def visits(self, random):", "def check(self, history, audit):"])
+def test_a_mistake_in_a_job_shows_its_line(polyarch, tmp_path, hook, command):
+    (tmp_path / "faulty.py").write_text(FAULTY.format(hook))
+    line = polyarch.complaint(*command.split(), "faulty.py", "--duration", 0.2)
+    assert "faulty.py:7" in line
+    assert "KeyError: 'oops'" in line
+
+
+def test_a_bug_of_polyarch_is_not_blamed_on_the_user(polyarch, monkeypatch):
+    monkeypatch.setattr(catalogue, "matrix", {}.popitem)
+    assert polyarch("list")[0] == 4
+
+
+@pytest.fixture
+def clashing(store):
+    more = '    view: int = parameter(1, "its own")\n    record: str = parameter("", "its own")\n'
+    store.write_text(store.read_text().replace("    source = ", more + "    source = "))
+    return store
+
+
+def test_a_parameter_wins_over_a_later_option(polyarch, clashing, tmp_path):
+    for command in ("run", "--duration", 0.1), ("check", "--seeds", 1, "--duration", 0.1):
+        _, out, err = polyarch(command[0], *command[1:], clashing, "--view", 7, "--record=all", "--json", "-")
+        assert json.loads(out or err)["parameters"].items() >= {"view": 7, "record": "all"}.items()
+    assert not (tmp_path / "all").exists()
+    _, out, _ = polyarch("run", clashing, "--duration", 0.1, "--json", "-")
+    assert json.loads(out)["parameters"]["view"] == 1
+
+
+def test_a_parameter_wins_over_a_later_keyword(polyarch, clashing):
+    for given in clashing, catalogue.architecture(str(clashing)):
+        assert pa.run(given, duration=0.1, view=7).parameters["view"] == 7
+
+
+def test_an_instance_is_checked_without_the_safeguard_that_it_lacks(tmp_path):
+    raft = catalogue.architecture("raft")(without="majority_commits", servers=3)
+    found = pa.check(raft, "kv", seeds=1, duration=0.2, workers=1, folder=tmp_path)
+    assert found.parameters.items() >= {"without": "majority_commits", "servers": 3}.items()
+
+
+def test_what_an_instance_loses_is_said(capsys):
+    server = catalogue.architecture("single_server")()
+    server.careless = True
+    pa.run(server, "kv", duration=0.1)
+    assert "careless=True is not a parameter" in capsys.readouterr().err
