@@ -12,6 +12,8 @@ from collections.abc import Hashable, Iterator
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
+from polyarch.core.limits import HISTORY
+
 _BLANK = r"(?:[\s,]|;[^\n]*)*+"
 _TOKEN = re.compile(
     _BLANK + r"""(?:(\#\{|[(\[{])|([)\]}])|"((?:[^"\\]|\\.)*+)"|(\\.[^\s,()\[\]{}"]*|[^\s,()\[\]{}";]+))?""",
@@ -51,6 +53,8 @@ def _values(text: str, at: int, around: str = "") -> Iterator[tuple[int, Any]]:
         start, at = match.start(match.lastindex or 0), match.end()
         if opening:
             stack.append((opening, start, []))
+            if len(stack) > HISTORY.depth:
+                HISTORY.check_depth(len(stack), f"line {text.count(chr(10), 0, start) + 1}")
             continue
         if match.lastindex is None:
             if at < len(text) or stack[-1][0]:

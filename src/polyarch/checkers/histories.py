@@ -28,6 +28,7 @@ from typing import Any, NamedTuple
 from polyarch.checkers import edn
 from polyarch.checkers.calls import Call
 from polyarch.checkers.linearizability import KV, MUTEX, REGISTER
+from polyarch.core.limits import HISTORY
 
 MODELS = {"register": REGISTER, "kv": KV, "mutex": MUTEX}
 _ARGUMENTS = {
@@ -39,6 +40,8 @@ _ARGUMENTS = {
 _COUNTS = {name: count for names in _ARGUMENTS.values() for name, count in names.items()}
 _READS = ("read", "get")
 _SWAPS = ("cas", "compare_and_set")
+_KEYS = ("key", "k", "register", "object")
+"""Fields that say which of several objects an operation is about."""
 
 
 class History(NamedTuple):
@@ -50,11 +53,12 @@ class History(NamedTuple):
     """The value before the first write."""
 
 
-def read_history(text: str, model: str | None = None, initial: Any = None) -> History:
+def read_history(text: str, model: str | None = None, initial: Any = None, *, keyed: bool = False) -> History:
     """Read a history.  If no model is given, it is inferred from the operations.  ``initial``: the value
-    before the first write.  ``ValueError``, with the line, if the history cannot be read."""
+    before the first write.  ``keyed``: take the values of events for ``[key value]``, even if nothing shows
+    that they are.  ``ValueError``, with the line, if the history cannot be read."""
     try:
-        found = list(_calls(text.replace("\r\n", "\n").replace("\r", "\n")))
+        found = list(_calls(text.replace("\r\n", "\n").replace("\r", "\n"), keyed))
     except RecursionError:
         raise ValueError("a value is nested too deeply") from None
     names = {call.name for _, call in found}
@@ -71,13 +75,14 @@ def read_history(text: str, model: str | None = None, initial: Any = None) -> Hi
     return History(model, calls, _empty(calls) if first is None and model == "kv" else first)
 
 
-def _calls(text: str) -> Iterator[tuple[int, Call]]:
+def _calls(text: str, keyed: bool) -> Iterator[tuple[int, Call]]:
     """The calls with their lines, from any of the formats."""
     if not re.match(r'[\s\[]*\{\s*"', text):
-        return _paired(list(_logged(text)) or [_event(line, one, ":") for line, one in edn.elements(text)])
+        return _paired(list(_logged(text)) or [_event(n, one, ":") for n, one in edn.elements(text)], keyed)
+    HISTORY.check_json(text, "its JSON")
     objects = list(_objects(text))
     if "f" in objects[0][1]:
-        return _paired([_event(line, one, "") for line, one in objects])
+        return _paired([_event(line, one, "") for line, one in objects], keyed)
     return ((line, call) for line, one in objects if (call := _operation(line, one)) is not None)
 
 
@@ -157,6 +162,8 @@ def _operation(line: int, one: dict[str, Any]) -> Call | None:
     name = name.lower()
     if outcome not in ("ok", "fail", "info"):
         raise ValueError(f"line {line}: outcome {outcome!r}: ok, fail (did not happen) or info (may have)")
+    if "outcome" not in one and (field := next((f for f in one if _tells_of_failure(f, one[f])), None)):
+        raise ValueError(f'line {line}: "{field}" is not read; add an "outcome": ok, fail or info (unknown)')
     start = _time(line, one, "start")
     end = _time(line, one, "end") if outcome == "ok" else math.inf
     if end < start:
@@ -167,9 +174,25 @@ def _operation(line: int, one: dict[str, Any]) -> Call | None:
         raise ValueError(f"line {line}: {name} takes {count} arguments, not {len(arguments)}")
     if outcome == "fail":
         return None
-    key, rest = (arguments[0], arguments[1:]) if keyed else (None, arguments)
+    key, rest = (arguments[0], arguments[1:]) if keyed else (_key(one, ""), arguments)
     answer = _answer(line, name, rest, one) if outcome == "ok" else None
     return Call(name, tuple(map(plain, rest)), start, end, answer, plain(key), one.get("client", 0))
+
+
+def _tells_of_failure(field: str, value: Any) -> bool:
+    """Whether a field that is not part of the format says that an operation did not succeed."""
+    if field in ("error", "err", "exception", "failed", "timeout", "timed_out"):
+        return value is True or (bool(value) and not isinstance(value, int | Decimal))
+    if field in ("ok", "success", "status", "type", "state", "result"):
+        return value is False or (isinstance(value, str) and _FAILURE.match(value) is not None)
+    return False
+
+
+_FAILURE = re.compile(r"fail|err|info|time|unknown|abort|refus|reject|pending", re.I)
+
+
+def _key(one: dict[Any, Any], mark: str) -> Any:
+    return next((one[mark + field] for field in _KEYS if mark + field in one), None)
 
 
 def _answer(line: int, name: str, arguments: Sequence[Any], one: dict[str, Any]) -> Hashable:
@@ -217,6 +240,7 @@ class _Event(NamedTuple):
     key: Any = None
     index: Any = None
     time: Any = None
+    has_value: bool = True
 
 
 def _event(line: int, one: Any, mark: str) -> _Event:
@@ -226,11 +250,13 @@ def _event(line: int, one: Any, mark: str) -> _Event:
     kind, name = (str(one.get(mark + field)).removeprefix(":") for field in ("type", "f"))
     if kind not in ("invoke", "ok", "fail", "info") or mark + "f" not in one:
         raise ValueError(f"line {line}: an event needs a type (invoke, ok, fail or info) and an f")
-    process, *more = (one.get(mark + field) for field in ("process", "value", "key", "index", "time"))
-    return _Event(line, plain(process), kind, name.replace("-", "_"), *more)
+    process, value, index, time = (one.get(mark + field) for field in ("process", "value", "index", "time"))
+    name, key = name.replace("-", "_"), _key(one, mark)
+    return _Event(line, plain(process), kind, name, value, key, index, time, mark + "value" in one)
 
 
 _LOGGED = re.compile(r"(?<!\S)(\d+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s*(.*)")
+_ANY_PROCESS = re.compile(rf"(?<!\S)(?!:nemesis|\S*:type)(\S+)\s+:(?:invoke|ok)\s+:(?:{'|'.join(_COUNTS)})\b")
 
 
 def _logged(text: str) -> Iterator[_Event]:
@@ -243,16 +269,18 @@ def _logged(text: str) -> Iterator[_Event]:
             except ValueError:
                 raise ValueError(f"line {number}: {rest!r} is not a valid value") from None
             yield _Event(number, int(process), kind, name.replace("-", "_"), value)
+        elif match := _ANY_PROCESS.search(line):  # without this event, others would seem to be wrong
+            raise ValueError(f"line {number}: a process must be a number, not {match[1][:40]!r}")
 
 
-def _paired(events: Sequence[_Event]) -> Iterator[tuple[int, Call]]:
+def _paired(events: Sequence[_Event], keyed: bool) -> Iterator[tuple[int, Call]]:
     """Match the beginnings and ends of operations."""
     # Fault injection (the nemesis) appears as a process with its own name.
-    events = [e for e in events if not str(e.process).startswith(":") and e.process != "nemesis"]
-    reads = [e.value for e in events if e.kind == "invoke" and e.name in _READS]
-    if reads and all(map(_is_pair, reads)):
-        # Jepsen's independent keys: each value is [key value], even in the invocation of a read.
-        events = [e._replace(key=e.value[0], value=e.value[1]) if _is_pair(e.value) else e for e in events]
+    events = [e for e in events if e.process not in (":nemesis", "nemesis")]
+    events = [e for e in events if e.name in _COUNTS or not str(e.process).startswith(":")]
+    _check_values(events)
+    if keyed or _have_keys([e for e in events if e.kind == "invoke"]):
+        events = [_split(event) for event in events]
     running: defaultdict[Any, list[tuple[Any, _Event]]] = defaultdict(list)
     for now, event in zip(_moments(events), events):
         begun = running[event.process]
@@ -260,11 +288,44 @@ def _paired(events: Sequence[_Event]) -> Iterator[tuple[int, Call]]:
             begun.append((now, event))
         elif begun or event.kind != "info":  # otherwise it is a note, such as a crash of the process
             start, first = begun.pop(_which(event, [one for _, one in begun]))
+            if first.key is None:
+                first = first._replace(key=event.key)
+            if first.value is None and _COUNTS.get(first.name):  # only its end says what it wrote
+                first = first._replace(value=event.value)
             if event.kind != "fail":
                 yield first.line, _call(first, start, now if event.kind == "ok" else math.inf, event.value)
     for begun in running.values():
         for start, first in begun:
             yield first.line, _call(first, start, math.inf)
+
+
+def _check_values(events: Sequence[_Event]) -> None:
+    """Refuse a history that keeps its values in some other field: all of them would be taken for nil."""
+    reads = [e for e in events if e.name in _READS and e.kind == "ok"]
+    for those in reads, [e for e in events if _COUNTS.get(e.name)]:
+        if those and not any(event.has_value for event in those):
+            raise ValueError(f"line {those[0].line}: no {those[0].name} has a field called value")
+
+
+def _have_keys(begun: Sequence[_Event]) -> bool:
+    """Whether these invocations are of Jepsen's independent keys, where each value is ``[key value]``: even
+    that of a read, and that of a cas is ``[key [expected new]]``."""
+    if reads := [e.value for e in begun if e.name in _READS]:
+        return all(map(_is_pair, reads))
+    if not all(_is_pair(e.value) and e.key is None and not _is_pair(e.value[0]) for e in begun):
+        return False
+    swaps = [e.value[1] for e in begun if e.name in _SWAPS]
+    locks = [e.value[1] for e in begun if e.name in _ARGUMENTS["mutex"]]
+    return all(map(_is_pair, swaps)) and all(value is None for value in locks)
+
+
+def _split(event: _Event) -> _Event:
+    """An event whose value is ``[key value]``, or only the key if it begins a read."""
+    if _is_pair(event.value):
+        return event._replace(key=event.value[0], value=event.value[1])
+    if event.kind == "invoke" and event.name in _READS and event.value is not None:
+        return event._replace(key=event.value, value=None)
+    return event
 
 
 def _moments(events: Sequence[_Event]) -> Sequence[Any]:
@@ -309,7 +370,7 @@ def _call(begun: _Event, start: Any, end: Any, answer: Any = None) -> Call:
     arguments = tuple(map(plain, value if count == 2 else [value][:count]))
     result = None
     if end != math.inf and count != 1:
-        result = plain(answer) if name in _READS else True
+        result = plain(answer) if name in _READS else answer is not False
     return Call(name, arguments, start, end, result, plain(key), process)
 
 
