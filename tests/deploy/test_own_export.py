@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import base64
+import re
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -141,3 +144,71 @@ def test_only_a_compose_file_can_be_exported(tmp_path: Path) -> None:
     (tmp_path / "server.py").write_text("")
     with pytest.raises(ValueError, match="only a Compose file names images"):
         pa.export(tmp_path / "Procfile")
+
+
+DETAILED = """
+services:
+  web:
+    build: {context: ./my app, target: prod, args: {MODE: fast, NPM_TOKEN: "${PW}"}}
+    command: [python, server.py, --key, "${PW}", --password, in-file, "$$(HOME)", "$$HOME"]
+    environment: {PLAIN: "pre-${PW}", PRICE: "a$$$$b"}
+    healthcheck: {test: [CMD, ping, "${PW}"]}
+    volumes: ["./tls.key:/tls.key", "./a logo:/logo", "./site.conf:/site.conf"]
+    secrets: [word, {source: variable, target: other}]
+    configs: [{source: motto, target: /etc/motto}]
+  db: {image: "example/search:8"}
+secrets: {word: {file: ./word.txt}, variable: {environment: PW}}
+configs: {motto: {content: "open\\n"}}
+"""
+
+
+def test_kubernetes_gets_what_docker_would_and_secrets_only_in_secrets(shop, record, tmp_path):
+    folder = shop.parent
+    (folder / "my app").mkdir()
+    files = {
+        "compose.yaml": DETAILED.encode(), ".env": b"PW=from-env", "tls.key": b"k", "word.txt": b"w",
+        "a logo": b"\xff\x00\r\n", "site.conf": b"requirepass abcd\n",
+        "polyarch.yaml": b"services: {db: python server.py}", "my app/Dockerfile": b"FROM python:3.12 AS prod",
+    }  # fmt: skip
+    for name, content in files.items():
+        (folder / name).write_bytes(content)
+    made = pa.export(shop, to="kubernetes", output=tmp_path / "out", measured=record)
+    public, secret = (objects(tmp_path / "out" / name) for name in ("kubernetes.yaml", "secret.yaml"))
+    assert not re.search("from-env|in-file|abcd", f"{public} {made.start} {made.notes}")
+    web, db = (public["Deployment", name]["spec"]["template"]["spec"] for name in ("web", "db"))
+    assert db["containers"][0]["image"] == "example/search:8"
+    assert "args" not in db["containers"][0]
+    assert shlex.split(made.start[0])[6:] == [
+        "--target", "prod", "--build-arg", "MODE=fast", "--build-arg", "NPM_TOKEN", str(folder / "my app"),
+    ]  # fmt: skip
+
+    (container,), stored, variables = web["containers"], secret["Secret", "shop-secrets"]["stringData"], {}
+
+    def expanded(text):  # as Kubernetes does
+        return re.sub(r"\$\$|\$\((\w+)\)", lambda found: variables[found[1]] if found[1] else "$", text)
+
+    for one in container["env"]:
+        key = one.get("valueFrom", {}).get("secretKeyRef", {}).get("key")
+        variables[one["name"]] = stored[key] if key else expanded(one["value"])
+    assert (variables["PLAIN"], variables["PRICE"]) == ("pre-from-env", "a$$b")
+    arguments = [expanded(word) for word in container["args"][2:]]
+    assert arguments == ["--key", "from-env", "--password", "in-file", "$(HOME)", "$HOME"]
+    probe = container["readinessProbe"]["exec"]["command"][-1]
+    assert variables[re.fullmatch(r'eval "\$(\w+)"', probe)[1]] == "ping from-env"
+
+    def content(mount):
+        if found := secret.get(("Secret", mount["name"])):
+            return "secret", base64.b64decode(found["data"][mount["subPath"]])
+        found = public["ConfigMap", mount["name"]]
+        if "data" in found:
+            return "public", found["data"][mount["subPath"]].encode()
+        return "public", base64.b64decode(found["binaryData"][mount["subPath"]])
+
+    assert {mount["mountPath"]: content(mount) for mount in container["volumeMounts"]} == {
+        "/tls.key": ("secret", b"k"),
+        "/logo": ("public", files["a logo"]),
+        "/site.conf": ("secret", files["site.conf"]),
+        "/run/secrets/word": ("secret", b"w"),
+        "/run/secrets/other": ("secret", b"from-env"),
+        "/etc/motto": ("public", b"open\n"),
+    }

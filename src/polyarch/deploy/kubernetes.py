@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -67,6 +69,24 @@ def network_policy(name: str, labels: Mapping[str, str], rule: Mapping[str, Any]
     """A NetworkPolicy that admits the traffic described by ``rule`` to the pods with these labels."""
     spec = {"podSelector": {"matchLabels": labels}, "policyTypes": ["Ingress"], "ingress": [rule]}
     return manifest("NetworkPolicy", name, labels, spec=spec)
+
+
+def literal(text: str) -> str:
+    """A text for a command or a variable, where Kubernetes would expand ``$(NAME)`` and halve ``$$``."""
+    return re.sub(r"\$+(?=\()|\${2,}", lambda dollars: 2 * dollars[0], text)
+
+
+def key_of(name: str) -> str:
+    """A name as a key of a ConfigMap or a Secret."""
+    return re.sub(r"[^-._a-zA-Z0-9]|^\.(?=\.)", "_", name)
+
+
+def config_map(name: str, labels: Mapping[str, str], key: str, content: bytes) -> dict[str, Any]:
+    """A ConfigMap with one file, byte for byte."""
+    try:
+        return manifest("ConfigMap", name, labels, data={key: content.decode()})
+    except UnicodeDecodeError:
+        return manifest("ConfigMap", name, labels, binaryData={key: base64.b64encode(content).decode()})
 
 
 def secret_variable(name: str, secret: str, key: str) -> dict[str, Any]:

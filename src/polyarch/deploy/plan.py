@@ -5,17 +5,27 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from polyarch.core import Architecture, Dns, System
+from polyarch.core import Architecture, Dns, Record, System
 from polyarch.deploy.architectures import Manifests, Target, asked_for
 from polyarch.deploy.services import OwnManifests
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
-from polyarch.experiment.results.run import BlastRadius, Comparison, Environment, RunRecord, environment, load
+from polyarch.experiment.results.run import (
+    BlastRadius,
+    Comparison,
+    Environment,
+    RunRecord,
+    environment,
+    load,
+    loads,
+)
+from polyarch.experiment.results.stored import RECORD
 from polyarch.experiment.settings.paths import check_folder, check_readable
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.readers.compose_merge import overrides_of
@@ -47,6 +57,12 @@ class Exported(ResultRecord, frozen=True, kw_only=True):
     def exit_code(self) -> int:
         """Always 0: the files were written."""
         return 0
+
+
+class RunOrComparison(Record):
+    """What tells their files apart."""
+
+    runs: object = None
 
 
 def check_exportable(architecture: Architecture, name: str) -> System:
@@ -151,10 +167,11 @@ class Plan:
     def _read(self, file: Path) -> RunRecord:
         check_readable(file, "--from ")
         runs: tuple[RunRecord, ...]
-        try:
-            runs = (load(file, RunRecord),)
-        except ValueError:
-            comparison = load(file, Comparison)
+        data = RECORD.limit.json(file)
+        if loads(data, RunOrComparison, name=str(file)).runs is None:
+            runs = (loads(data, RunRecord, name=str(file)),)
+        else:
+            comparison = loads(data, Comparison, name=str(file))
             runs = comparison.runs
             killed = [card for card in comparison.blast_radius if card.architecture == self.name]
             self.killed = killed or self.killed
@@ -174,21 +191,24 @@ class Plan:
             source = Path(self.own.file)
             title, builds, notes = source.name, made.builds, made.notes  # `files` fills both lists
             named = (source, *overrides_of(source), self.folder / "measured.yaml")  # -f hides overrides
-            compose = " -f ".join(map(str, named))
+            compose = " -f ".join(shlex.quote(str(file)) for file in named)
         else:
             requests, tolerates = requests_of(run, self.system), tolerance(self.killed or ())
             made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates)
-            title, builds = self.name, [f"docker build -t {made.name} {self.folder}/image"]
+            title, builds = (
+                self.name,
+                [shlex.join(["docker", "build", "-t", made.name, f"{self.folder}/image"])],
+            )
             notes = [
                 "messages between nodes are authenticated, but not encrypted: keep their network private"
             ]
-            compose = f"{self.folder}/compose.yaml"
+            compose = shlex.quote(f"{self.folder}/compose.yaml")
         files = made.files(self.to)
         for file, content in files.items():
             write_file(self.folder / file, content, private=file == Manifests.secret[self.to])
         start = {
             "compose": (f"docker compose -f {compose} up --build",),
-            "kubernetes": (*builds, f"kubectl apply -f {self.folder}"),
+            "kubernetes": (*builds, f"kubectl apply -f {shlex.quote(str(self.folder))}"),
         }
         return Exported(
             architecture=title,

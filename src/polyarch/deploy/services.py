@@ -7,22 +7,20 @@ objects are generated, as far as the Compose file contains the information; gaps
 from __future__ import annotations
 
 import json
+import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from polyarch.deploy import kubernetes
 from polyarch.deploy.architectures import Target, asked_for, reservations, yaml_text
+from polyarch.deploy.own_secrets import Secrets
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
 
-_SECRET = re.compile(r"PASS|SECRET|TOKEN|CREDENTIAL|_KEY|DSN|DATABASE_URL", re.I)
-"""Environment variables whose values go into a Secret."""
-_LOGIN = re.compile(r"://[^/@\s]*@|password=", re.I)
-"""Values that go there too, whatever their name: addresses with credentials."""
 _LARGE = 500_000
 """Maximum size of a file in a ConfigMap, in bytes."""
 
@@ -47,7 +45,12 @@ class OwnManifests:
         self.name = name
         self.found = found
         self.requests = requests_of(found)
-        self.told = Sources(Path(description.file), variables).project().map("services")
+        sources = Sources(Path(description.file), variables)
+        self.variables = sources.variables
+        self.secrets = Secrets(name, sources.variables, variables)
+        self.project = sources.project(with_ours=False)  # programs that stand in for images are not deployed
+        here = Sources(Path(description.file), variables).project().map("services")
+        self.told = {**here, **self.project.map("services")}
         self.services = {
             name: service
             for service in description.services
@@ -69,9 +72,9 @@ class OwnManifests:
                 if (part := self.parts.get(service.name))
             }
             return {"measured.yaml": yaml_text([{"services": services}])}
-        objects, secrets = list[dict[str, Any]](), dict[str, str]()
+        objects: list[dict[str, Any]] = []
         for name, service in self.services.items():
-            objects += self._service(self._host(name), service, self.told[name], secrets)
+            objects += self._service(self._host(name), service, self.told[name])
         self.notes += [
             f"{name} is left out: it did not run here" for name in self.told if name not in self.services
         ]
@@ -81,10 +84,8 @@ class OwnManifests:
                 f"each pod gets its own volume {volume}: to share it, use a ReadWriteMany claim"
             )
         made = {"kubernetes.yaml": yaml_text(objects)}
-        if secrets:
-            made["secret.yaml"] = yaml_text(
-                [kubernetes.manifest("Secret", f"{self.name}-secrets", {}, stringData=secrets)]
-            )
+        if secrets := self.secrets.manifests():
+            made["secret.yaml"] = yaml_text(secrets)
         return made
 
     def _host(self, name: str) -> str:
@@ -96,9 +97,7 @@ class OwnManifests:
             self.notes.append(note)
         return host
 
-    def _service(
-        self, name: str, service: Service, told: Any, secrets: dict[str, str]
-    ) -> Iterator[dict[str, Any]]:
+    def _service(self, name: str, service: Service, told: Any) -> Iterator[dict[str, Any]]:
         labels = kubernetes.labels_of(self.name, name)
         container: dict[str, Any] = {
             "name": name,
@@ -107,35 +106,36 @@ class OwnManifests:
         if part := self.parts.get(service.name):  # a task that ends is not measured
             container["resources"] = {"requests": self.requests[part.name]}
         if "build" in told:
-            build = told.map("build")
-            file = Path(str(build["context"])) / str(build.get("dockerfile") or "Dockerfile")
-            self.builds.append(f"docker build -t {container['image']} -f {file} {build['context']}")
+            self._build(name, container["image"], told.map("build"))
             container["imagePullPolicy"] = "IfNotPresent"
+        variables = list(self._variables(name, told))
         for ours, theirs in ("command", "entrypoint"), ("args", "command"):
             if words := told.get(theirs):
-                container[ours] = [*map(str, words)] if isinstance(words, list) else shlex.split(str(words))
-        container["env"] = list(self._variables(name, told, secrets))
+                split = [*map(_text, words)] if isinstance(words, list) else shlex.split(str(words))
+                container[ours] = self.secrets.command(name, split, variables)
+        container["env"] = variables
         ports = part.ports if part else ()
         container["ports"] = [{"containerPort": port} for port in ports]
-        if probe := _probe(told.map("healthcheck"), ports):
+        if probe := _probe(self.secrets.probe(name, _health(told.map("healthcheck")), variables), ports):
             container |= {"readinessProbe": probe, "startupProbe": {**probe, "failureThreshold": 60}}
         if folder := told.get("working_dir"):
             container["workingDir"] = str(folder)
         volumes, disks = [], []
-        for number, (target, entry) in enumerate(told.map("volumes").items()):
-            mounted, source = f"{name}-{number}", str(entry.get("source") or "")
-            if entry.get("type", "volume") != "bind":
+        for number, (target, file) in enumerate(self._mounts(name, told)):
+            mounted = f"{name}-{number}"
+            mount = {"name": mounted, "mountPath": target}
+            if file is None:
                 disks.append(mounted)
-            elif Path(source).is_file() and Path(source).stat().st_size < _LARGE:
-                text = Path(source).read_text(errors="replace")
-                yield kubernetes.manifest("ConfigMap", mounted, labels, data={Path(source).name: text})
-                volumes.append({"name": mounted, "configMap": {"name": mounted}})
             else:
-                self.notes.append(f"{name}: {source} is not mounted at {target}: put it into the image")
-                continue
-            mount = {"name": mounted, "mountPath": str(target)}
-            inside = {} if mounted in disks else {"subPath": Path(source).name}
-            container.setdefault("volumeMounts", []).append({**mount, **inside})
+                key = mount["subPath"] = kubernetes.key_of(file.name)
+                mode = {"defaultMode": 0o755} if file.is_program else {}
+                if file.is_private or self.secrets.is_secret_file(file.name, file.content):
+                    self.secrets.add_file(mounted, labels, key, file.content)
+                    volumes.append({"name": mounted, "secret": {"secretName": mounted, **mode}})
+                else:
+                    yield kubernetes.config_map(mounted, labels, key, file.content)
+                    volumes.append({"name": mounted, "configMap": {"name": mounted, **mode}})
+            container.setdefault("volumeMounts", []).append(mount)
         pod: dict[str, Any] = {"containers": [container], "automountServiceAccountToken": False}
         pod["enableServiceLinks"] = False  # they would set variables such as REDIS_PORT to a URL
         if part is None:
@@ -158,31 +158,99 @@ class OwnManifests:
         if card := next((f for f in self.found.failures if f.role == part.name and f.way == "crash"), None):
             yield kubernetes.disruption_budget(name, labels, tolerates=not card.single_point_of_failure)
 
-    def _variables(self, name: str, told: Any, secrets: dict[str, str]) -> Iterator[dict[str, Any]]:
+    def _build(self, name: str, image: str, build: Any) -> None:
+        context = str(build["context"])
+        file = str(build.get("dockerfile") or "Dockerfile")
+        words = [
+            "docker",
+            "build",
+            "-t",
+            image,
+            "-f",
+            str(Path(context, file)) if context[0] == "/" else file,
+        ]
+        if build.get("dockerfile_inline"):
+            self.notes.append(f"{name}: save its dockerfile_inline as {words[-1]}")
+        if target := build.get("target"):
+            words += ["--target", str(target)]
+        for argument, given in build.map("args").items():
+            value = self.variables.get(argument) if given is None else _text(given)
+            if value is not None and self.secrets.holds_one(argument, value):
+                self.notes.append(f"{name}: the build argument {argument} is secret: set it in your shell")
+                value = None
+            words += ["--build-arg", argument if value is None else f"{argument}={value}"]
+        self.builds.append(shlex.join([*words, context]))
+
+    def _mounts(self, name: str, told: Any) -> Iterator[tuple[str, _File | None]]:
+        """The paths in a container at which there is a file, or else a disk."""
+        for target, entry in told.map("volumes").items():
+            if entry.get("type", "volume") != "bind":
+                yield str(target), None
+            elif file := _read(str(entry["source"])):
+                yield str(target), file
+            else:
+                self.notes.append(
+                    f"{name}: {entry['source']} is not mounted at {target}: put it into the image"
+                )
+        for kind, folder in ("secrets", "/run/secrets"), ("configs", "/"):
+            for source, entry in told.map(kind).items():
+                target = posixpath.join(folder, str((entry or {}).get("target") or source))
+                defined = self.project.map(kind).map(source)
+                text = self.variables.get(defined.get("environment") or "", defined.get("content"))
+                file = _read(str(defined["file"])) if "file" in defined else None
+                if text is not None:
+                    file = _File(source, str(text).encode())
+                if file is None:
+                    self.notes.append(
+                        f"{name}: {source} is not mounted at {target}: its content is not known here"
+                    )
+                else:
+                    yield target, file._replace(is_private=file.is_private or kind == "secrets")
+
+    def _variables(self, name: str, told: Any) -> Iterator[dict[str, Any]]:
         for file in told.get("env_file") or ():
             self.notes.append(
-                f"{name}: the variables of {file['path']} are not included: create a ConfigMap from it"
+                f"{name}: the variables of {file['path']} are not included: create a Secret from it"
             )
         for variable, value in told.map("environment").items():
             if value is None:
                 self.notes.append(f"{name}: {variable} is taken from your shell by Docker: set a value")
-            elif _SECRET.search(str(variable)) or _LOGIN.search(str(value)):
-                key = f"{name}.{variable}"
-                secrets[key] = _text(value)
-                yield kubernetes.secret_variable(str(variable), f"{self.name}-secrets", key)
             else:
-                yield {"name": str(variable), "value": _text(value)}
+                yield self.secrets.variable(name, str(variable), _text(value))
+
+
+class _File(NamedTuple):
+    """A file that a container is given."""
+
+    name: str
+    content: bytes
+    is_private: bool = False
+    is_program: bool = False
+
+
+def _read(source: str) -> _File | None:
+    """The file at a path, if there is one that fits into an object of Kubernetes."""
+    path = Path(source)
+    if not path.is_file() or (about := path.stat()).st_size >= _LARGE:
+        return None
+    return _File(path.name, path.read_bytes(), not about.st_mode & 0o044, bool(about.st_mode & 0o100))
 
 
 def _text(value: Any) -> str:
     return json.dumps(value) if isinstance(value, bool) else str(value)
 
 
-def _probe(health: Any, ports: tuple[int, ...]) -> dict[str, Any]:
-    """The Kubernetes readiness probe of a service."""
+def _health(health: Any) -> list[str]:
+    """The command of a health check; empty if there is none."""
     test = health.get("test")
-    if test and test not in ("NONE", ["NONE"]) and not health.get("disable"):
-        words = [str(word) for word in test] if isinstance(test, list) else ["CMD-SHELL", str(test)]
-        command = words[1:] if words[0] == "CMD" else ["/bin/sh", "-c", words[1]]
+    if not test or test in ("NONE", ["NONE"]) or health.get("disable"):
+        return []
+    words = [_text(word) for word in test] if isinstance(test, list) else ["CMD-SHELL", _text(test)]
+    return words[1:] if words[0] == "CMD" else ["/bin/sh", "-c", " ".join(words[1:])]
+
+
+def _probe(command: list[str], ports: tuple[int, ...]) -> dict[str, Any]:
+    """The Kubernetes readiness probe of a service."""
+    if command:
         return {"exec": {"command": command}, "timeoutSeconds": 5, "periodSeconds": 5}
     return {"tcpSocket": {"port": ports[0]}, "periodSeconds": 5} if ports else {}
