@@ -16,8 +16,12 @@ function URLs".
 from __future__ import annotations
 
 import base64
+import contextlib
+import re
 from collections import deque
+from email.utils import formatdate
 from typing import Any
+from urllib.parse import parse_qs, unquote
 
 import msgspec
 
@@ -117,34 +121,50 @@ class LambdaFunction(Code):
 def event_of(request: Request, name: str, time: float) -> dict[str, Any]:
     """Convert a request to an event in payload format 2.0."""
     path, _, query = request.target.partition("?")
+    headers = {"host": "127.0.0.1", "x-forwarded-proto": "http", **request.headers}
+    _, day, month, year, clock, _ = formatdate(time).split()
     event: dict[str, Any] = {
         "version": "2.0",
         "routeKey": "$default",
         "rawPath": path,
         "rawQueryString": query,
-        "headers": request.headers,
+        "headers": headers,
         "requestContext": {
+            "accountId": "anonymous",
+            "apiId": "local",
+            "domainName": headers["host"],
+            "domainPrefix": headers["host"].partition(".")[0],
             "http": {
                 "method": request.method,
-                "path": path,
+                "path": unquote(path),
                 "protocol": "HTTP/1.1",
                 "sourceIp": request.client,
+                "userAgent": headers.get("user-agent", ""),
             },
             "requestId": name,
             "routeKey": "$default",
             "stage": "$default",
+            "time": f"{day}/{month}/{year}:{clock} +0000",
             "timeEpoch": round(time * 1e3),
         },
         "isBase64Encoded": False,
     }
-    if query:
-        event["queryStringParameters"] = request.parts()[1]
+    if cookies := [pair.strip() for pair in headers.get("cookie", "").split(";") if pair.strip()]:
+        event["cookies"] = cookies
+    if fields := parse_qs(query, keep_blank_values=True):
+        event["queryStringParameters"] = {field: ",".join(values) for field, values in fields.items()}
     if request.body:
-        try:
-            event["body"] = request.body.decode()
-        except UnicodeDecodeError:
+        headers["content-length"] = str(len(request.body))
+        if _TEXT.match(headers.get("content-type", "text/plain")) and "content-encoding" not in headers:
+            with contextlib.suppress(UnicodeDecodeError):
+                event["body"] = request.body.decode()
+        if "body" not in event:
             event["body"], event["isBase64Encoded"] = base64.b64encode(request.body).decode(), True
     return event
+
+
+_TEXT = re.compile(r"text/|application/([\w.-]+\+)?(json|xml|javascript)\b", re.I)
+"""Content types whose bodies a handler gets as text; all others, forms too, are encoded in Base64."""
 
 
 def response_of(result: bytes) -> Response:
