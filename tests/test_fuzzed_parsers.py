@@ -21,7 +21,8 @@ ODD = [
 
 FAULTS = [
     "crash:server-0@2-4", "crash:best:20%:server@1", "pause:any:server@1-2", "partition:server-0,web|*@1-3",
-    "loss:10%@0-5", "delay:20ms:web>server@0-5", "skew:server-1:0.5@1-3", "load:2x@1-2", "crash:leader@500ms-1s",
+    "loss:10%@0-5", "delay:20ms:web>server@0-5", "skew:server-1:0.5@1-3", "load:2x@1-2",
+    "crash:leader@500ms-1s",
 ]  # fmt: skip
 HISTORIES = [
     "[{:type :invoke, :f :write, :value [0 3], :process 0, :time 1}\n"

@@ -14,7 +14,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         self.rfile.read(int(self.headers["content-length"]))
-        body = f"\x1b]0;title\x07 [/] refused {os.environ['DB_PW']} {self.headers['authorization'][7:]}".encode()
+        token = self.headers["authorization"].split()[1]
+        body = f"\x1b]0;title\x07 [/] refused {os.environ['DB_PW']} {token}".encode()
         self.send_response(500)
         self.send_header("content-length", str(len(body)))
         self.end_headers()
@@ -35,7 +36,7 @@ def test_a_run_of_an_own_system_shows_and_saves_no_secret(polyarch, tmp_path):
     (tmp_path / "web.py").write_text(SERVER)
     (tmp_path / "Procfile").write_text(f"web: {sys.executable} web.py\n")
     (tmp_path / ".env").write_text("DB_PW=LEAK-of-env\n")
-    ask = """POST /in?token=LEAK-of-url {"password": "LEAK-of-body"} -H 'Authorization: Bearer LEAK0of0header'"""
+    ask = 'POST /in?token=LEAK-of-url {"password": "LEAK-of-body"} -H "Authorization: Bearer LEAK0of0header"'
     files = "--json", "out/run.json", "--record", "out/recording.json", "--report", "out"
     _, out, err = polyarch("run", tmp_path / "Procfile", "--duration", 0.5, "--ask", ask, "--full", *files)
     assert r"\x1b]0;title\x07 [/] refused *** ***" in " ".join(out.split())

@@ -168,7 +168,8 @@ def test_kubernetes_gets_what_docker_would_and_secrets_only_in_secrets(shop, rec
     files = {
         "compose.yaml": DETAILED.encode(), ".env": b"PW=from-env", "tls.key": b"k", "word.txt": b"w",
         "a logo": b"\xff\x00\r\n", "site.conf": b"requirepass abcd\n",
-        "polyarch.yaml": b"services: {db: python server.py}", "my app/Dockerfile": b"FROM python:3.12 AS prod",
+        "polyarch.yaml": b"services: {db: python server.py}",
+        "my app/Dockerfile": b"FROM python:3.12 AS prod",
     }  # fmt: skip
     for name, content in files.items():
         (folder / name).write_bytes(content)

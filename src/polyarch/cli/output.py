@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from rich.console import Console, ConsoleOptions, RenderableType
+from rich.console import Console
 from rich.markup import escape
 from rich.progress import (
     BarColumn,
@@ -23,7 +23,6 @@ from rich.progress import (
     TextColumn,
     TimeElapsedColumn,
 )
-from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
@@ -35,6 +34,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import parts, save, shown, write
+from polyarch.experiment.results.console import SafeConsole
 from polyarch.experiment.settings.paths import check_file, check_folder
 from polyarch.experiment.settings.resolve import unknown_option
 from polyarch.laws.engine import laws
@@ -46,16 +46,11 @@ def console() -> Console:
     return _Console(highlight=False, width=shutil.get_terminal_size((100, 24)).columns)
 
 
-class _Console(Console):
-    """A console that raises an error when its reader is gone; rich's own exits with code 1.  No text that
-    it prints can control the terminal."""
+class _Console(SafeConsole):
+    """A console that raises an error when its reader is gone; rich's own exits with code 1."""
 
     def on_broken_pipe(self) -> None:
         raise BrokenPipeError
-
-    def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
-        for text, style, control in super().render(renderable, options):
-            yield Segment(text if control else printable(text), style, control)
 
 
 def print_json(document: Any) -> None:

@@ -55,12 +55,12 @@ class ResultRecord(Record):
 
     def text(self, *, full: bool = False) -> str:
         """The output of the command line; ``full``: with all figures."""
-        from rich.console import Console
+        from polyarch.experiment.results.console import SafeConsole
 
         written = io.StringIO()
         width = shutil.get_terminal_size((100, 24)).columns
         # Force plain text, whatever rich detects about a notebook and the environment.
-        console = Console(file=written, width=width, force_jupyter=False, color_system=None)
+        console = SafeConsole(file=written, width=width, force_jupyter=False, color_system=None)
         console.print(*parts(shown(self), width, full), sep="\n", crop=False)
         return "\n".join(line.rstrip() for line in written.getvalue().splitlines()).strip("\n")
 
@@ -111,9 +111,9 @@ def page(record: object) -> str:
 
 def as_text(record: object) -> str:
     """The terminal's output as HTML."""
-    from rich.console import Console
+    from polyarch.experiment.results.console import SafeConsole
 
-    console = Console(file=io.StringIO(), force_jupyter=False, record=True, width=100)
+    console = SafeConsole(file=io.StringIO(), force_jupyter=False, record=True, width=100)
     console.print(*parts(record, 100), sep="\n")
     return console.export_html(inline_styles=True, code_format="<pre>{code}</pre>")
 
