@@ -105,6 +105,30 @@ def test_killing_the_parent_leaves_no_process_and_no_folder(tmp_path: Path, sign
     assert eventually(lambda: not folder.exists())
 
 
+def test_without_pidfd_open_the_death_of_the_parent_is_noticed_too(tmp_path: Path) -> None:
+    """conda-forge's Python lacks it.  A fork keeps the control socket open, so that does not tell."""
+    script = """
+    from polyarch.supervise import guardian
+    *python, file = guardian.PROGRAM
+    without = "import os, runpy; vars(os).pop('pidfd_open', 0); "
+    without += f"runpy.run_path({file!r}, run_name='__main__')"
+    await janitor.stop()
+    guardian.PROGRAM = (*python, "-c", without)
+    janitor = await Janitor.start()
+    log = janitor.folder / "log"
+    pids = [janitor.pid, await spawn("sleep", "1000")]
+    pids.append(os.fork() or signal.pause())
+    """
+    main, folder, (*pids, fork) = start_main(tmp_path, script)
+    try:
+        assert not any(map(gone, pids))
+        main.kill()
+        main.wait()
+        assert eventually(lambda: all(map(gone, pids)) and not folder.exists(), 30)
+    finally:
+        os.kill(fork, signal.SIGKILL)
+
+
 def test_killing_the_janitor_kills_its_children_and_the_parent_removes_the_folder() -> None:
     async def test(janitor: Janitor) -> None:
         process = await janitor.spawn(SLEEP, log=janitor.folder / "log")

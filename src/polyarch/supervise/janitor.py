@@ -402,15 +402,16 @@ def main() -> None:
         poll = select.poll()
         for descriptor in (0, wake):
             poll.register(descriptor, select.POLLIN)
+        look_every = None
         try:
             # Also if a forked copy of the parent still holds the control socket open.
             poll.register(os.pidfd_open(parent), select.POLLIN)
-        except OSError:
-            pass  # an old kernel, or the parent is dead: the socket tells
+        except (OSError, AttributeError):  # an old kernel, a Python that was built for one, or no parent
+            look_every = 200  # ms
         tell({"event": "ready", "folder": folder})
         pending = b""
         while not (gone or ended or grace is not None):
-            for descriptor, _ in poll.poll():
+            for descriptor, _ in poll.poll(look_every):
                 if descriptor == wake:
                     os.read(wake, 4096)
                 elif descriptor == 0 and (data := os.read(0, 1 << 16)):
@@ -419,6 +420,7 @@ def main() -> None:
                         grace = run.obey(json.loads(line)) if grace is None else grace
                 else:
                     gone = True
+            gone = gone or (look_every is not None and os.getppid() != parent)
             run.reap()
     finally:  # even after an exception
         run.end(grace or 0.0)
