@@ -58,7 +58,9 @@ def undivided(calls: list[Call]) -> list[Call]:
 
 def main() -> None:
     parser = arguments(__doc__ or "", runs=3)
-    parser.add_argument("--histories", type=Path, default=Path("/work/shared/data/histories"))
+    parser.add_argument(
+        "--histories", type=Path, default=Path(__file__).resolve().parents[2] / "shared/data/histories"
+    )
     options = parser.parse_args()
     cases: list[tuple[str, list[Call], Model]] = []
     for path in sorted(options.histories.glob("*.[lt][ox][gt]")):

@@ -32,9 +32,9 @@ def nodes_of(session: SimSession) -> dict[str, Any]:
     return {a: env.node for a, env in directory if a.startswith("server-") and env.node is not None}
 
 
-async def load(x: Experimenter, job: Kv, clients: int, until: float) -> list[Done]:
+async def load(x: Experimenter, job: Kv, clients: int, until: float, visits: Any = None) -> list[Done]:
     """Closed-loop clients; the history."""
-    visits, history = job.visits(x.random.fork("load")), []
+    visits, history = visits or job.visits(x.random.fork("load")), []
 
     async def client(number: int) -> None:
         while x.now < until:
@@ -153,22 +153,28 @@ def chaos(
 def live_kill(
     architecture: Architecture, victims: list[str], seconds: float = 3.0
 ) -> tuple[int, list[Verdict]]:
-    """Real processes, some killed and started again under load: successes, and verdicts."""
+    """Real processes, some killed and started again under load: successes after that, and verdicts.  The load
+    goes on until there are 100, however slow the machine is."""
     job = Kv(keys=10)
     with open_session("local", architecture, seed=1) as session:
 
-        async def experiment(x: Experimenter) -> tuple[list[Done], list[Verdict]]:
+        async def experiment(x: Experimenter) -> tuple[int, list[Verdict]]:
             await architecture.ready(x)
-            loading = x.spawn(load(x, job, 8, x.now + seconds))
+            visits = job.visits(x.random.fork("load"))
+            loading = x.spawn(load(x, job, 8, x.now + seconds, visits))
             for victim in victims:
                 await x.sleep(0.6)
                 await x.control.crash(victim)
                 await x.sleep(0.7)
                 await x.control.restart(victim)
+            back = x.now
             history: list[Done] = await loading
             await architecture.ready(x)
+            ok = 0
+            while ok < 100 and x.now < back + 60:
+                history += await load(x, job, 8, x.now + 0.1, visits)
+                ok = sum(done.outcome == "ok" and done.start > back for done in history)
             _, own = await architecture.observe(x)
-            return history, [*job.check(history, await job.audit(x.client)), *own]
+            return ok, [*job.check(history, await job.audit(x.client)), *own]
 
-        history, verdicts = session.perform(experiment)
-    return sum(done.outcome == "ok" for done in history), verdicts
+        return session.perform(experiment)

@@ -35,7 +35,7 @@ def test_a_run_can_be_repeated_exactly() -> None:
 @pytest.mark.local
 def test_live_servers_survive_the_kills_of_head_and_tail() -> None:
     ok, verdicts = live_kill(Chain(), [HEAD, TAIL])
-    assert ok > 40
+    assert ok >= 100
     assert [v for v in verdicts if v.holds is False] == []
 
 

@@ -6,6 +6,7 @@ import shutil
 from typing import Any
 
 import pytest
+from surviving import survived
 
 from polyarch.architectures.messaging.message_broker import MessageBroker
 from polyarch.experiment.check.execute import perform
@@ -137,7 +138,9 @@ def test_a_real_broker_loses_and_repeats_nothing_when_it_is_killed(broker: str) 
         "partitions": 2,
         "ack_wait": 1.0,
     }
-    record = ran("crash:broker@1-1.5", runtime="local", duration=2.5, **values)
+    faults = ["crash:broker@1-1.5"]
+    record = survived(
+        Question(MessageBroker(**values), QueueJob(), "local", duration=2.0, rate=50.0, faults=faults), 20
+    )
     assert record.holds
-    assert record.operations.ok > 20
     assert record.metrics["lost_events"] == record.metrics["repeated"] == 0

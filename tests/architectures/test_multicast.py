@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from polyarch.architectures.peer_to_peer.multicast import GROUP, Member, Multicast
+from polyarch.architectures.peer_to_peer.multicast import DEEPEST, GROUP, Circling, Member, Multicast
 from polyarch.blocks.overlays.broadcast import News
 from polyarch.core import Done, Refused, settle
 from polyarch.core.control import Experimenter
@@ -77,10 +77,15 @@ def test_a_message_that_goes_in_a_circle_is_not_sent_round_and_round(overlay: st
         for member, after in zip(members, [*members[1:], members[0]]):
             member.next_hop = lambda key, after=after: after.me  # as if they had old tables
         sent = sum(member.sent for member in members)
+        with pytest.raises(Circling, match=f"after {DEEPEST + 1} hops"):
+            await x.at(members[0].address, Member).climb(News(1, "x"), 0)
+        assert sum(member.sent for member in members) - sent == 2 * DEEPEST + 1  # no peer tried again
         await settle(x.client.publish(1, "x"))
         return sum(member.sent for member in members) - sent
 
-    assert session.perform(experiment) < 2000  # 64 hops, and their answers, every tenth of a second
+    assert (
+        4 * DEEPEST < session.perform(experiment) < 2000
+    )  # 64 hops, and their answers, every tenth of a second
 
 
 def test_the_root_is_the_peer_that_is_responsible_for_the_group() -> None:

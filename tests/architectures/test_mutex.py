@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from surviving import survived
 
 from polyarch.architectures.agreement.central_mutex import CentralMutex, Coordinator, Member
 from polyarch.architectures.agreement.ricart_agrawala import Process, RicartAgrawala
@@ -99,11 +100,11 @@ def test_a_run_measures_the_entries_and_their_messages(way: type[Architecture]) 
 @everywhere
 def test_live_processes_survive_a_kill(way: type[Architecture]) -> None:
     victim = {CentralMutex: "member-1", RicartAgrawala: "process-1", TokenRing: "station-1"}[way]
-    record = run(
-        Question(way(nodes=3), Mutex(), "local", duration=2.5, rate=20.0, faults=[f"crash:{victim}@0.5-1.2"])
+    record = survived(
+        Question(way(nodes=3), Mutex(), "local", duration=1.5, rate=20.0, faults=[f"crash:{victim}@0.5-1.2"]),
+        15,
     )
     assert record.holds, record.verdicts
-    assert record.operations.ok > 15
 
 
 @everywhere

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from surviving import survived
 
 from polyarch.architectures.services.service_chain import ServiceChain
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.experiment.trial.trial import Question, run
+from polyarch.experiment.trial.trial import Question
 from polyarch.jobs.compute import ComputeJob
 from polyarch.runtimes.sim.session import SimSession
 
@@ -34,6 +35,5 @@ def test_a_live_chain_answers() -> None:
     question = Question(
         architecture=ServiceChain(services=3), job=ComputeJob(), runtime="local", duration=1.0, rate=50.0
     )
-    record = run(question)
+    record = survived(question, least=20)
     assert record.holds
-    assert record.operations.ok > 20

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
+from surviving import survived
 
 from polyarch.architectures.client_server.session_store import SessionStore, Store
 from polyarch.architectures.client_server.signed_cookies import SignedCookies
@@ -78,7 +79,10 @@ def test_a_link_that_nobody_uses_may_fail() -> None:
     """Users belong to one client each: there is none on either side of the partition."""
     record = ran(SessionStore(), "partition:server-0|server-1@1-3")
     assert kept(record)
-    assert record.operations.ok == record.operations.attempted
+    assert record.operations.ok == record.operations.attempted > 800
+    assert not [name for name in record.metrics if "side" in name]
+    used = ran(SessionStore(), "partition:server|store@1-3")  # the same fault on a link that is used
+    assert used.operations.lost > 100
 
 
 def test_postgresql_keeps_sessions_as_well_as_our_own_store() -> None:
@@ -348,7 +352,9 @@ def test_a_user_of_a_check_does_everything_in_one_visit_as_browsers_do_not_share
 
 @pytest.mark.local
 def test_live_sessions_survive_the_kill_of_a_server_that_has_none() -> None:
-    record = ran(SoftState(), "crash:server-0@0.5-1", runtime="local", duration=2.0)
+    faults = ["crash:server-0@0.5-1"]
+    record = survived(
+        Question(SoftState(), SessionJob(), "local", duration=1.2, rate=200.0, faults=faults), 200
+    )
     assert record.holds, [v for v in record.verdicts if v.holds is False]
     assert kept(record)
-    assert record.operations.ok > 200

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from surviving import survived
 
 from polyarch.architectures.client_server.single_server import Server, SingleServer
 from polyarch.blocks.stores.at_most_once import RequestId, SessionLost
@@ -13,7 +14,7 @@ from polyarch.core import Job, Refused, System, Timeout, rpc, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.execute import Result, perform
 from polyarch.experiment.check.schedule import Setting, draw
-from polyarch.experiment.trial.trial import Question, run
+from polyarch.experiment.trial.trial import Question
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.session import SimSession
@@ -161,6 +162,5 @@ def test_a_live_server_survives_its_kill() -> None:
         architecture=SingleServer(), job=Kv(keys=200), runtime="local", duration=1.5, rate=200.0,
         faults=["crash:server@0.5-0.8"],
     )  # fmt: skip
-    record = run(question)
+    record = survived(question, least=100)
     assert record.holds, [v for v in record.verdicts if v.holds is False]
-    assert record.operations.ok > 20

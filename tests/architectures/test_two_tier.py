@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import msgspec
 import pytest
+from surviving import survived
 
 from polyarch.architectures.tiers.two_tier import Desk, Form, Server, Split, TwoTier
 from polyarch.core import BadArguments
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.schedule import Setting, draw
-from polyarch.experiment.trial.trial import Question, run
+from polyarch.experiment.trial.trial import Question
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.session import SimSession
@@ -117,6 +118,5 @@ def test_live_clients_are_served_at_the_thinnest_and_the_fattest_cut(split: Spli
     question = Question(
         architecture=TwoTier(split=split), job=Kv(keys=10), runtime="local", duration=1.0, rate=40.0
     )  # fmt: skip
-    record = run(question)
+    record = survived(question, least=10)
     assert record.holds, [v for v in record.verdicts if v.holds is False]
-    assert record.operations.ok > 10

@@ -13,7 +13,7 @@ from polyarch.jobs.workload import web_log
 from polyarch.laws.caching import hits, optimal
 from polyarch.laws.engine import check, laws
 
-DAY = Path("/work/shared/data/nasa_http_1995-08-01.csv")
+DAY = Path(__file__).resolve().parents[3] / "shared/data/nasa_http_1995-08-01.csv"
 
 
 @pytest.mark.skipif(not DAY.exists(), reason="the log is not here")

@@ -16,7 +16,7 @@ from polyarch.checkers.calls import Call
 from polyarch.checkers.histories import MODELS, read_history
 from polyarch.checkers.linearizability import KV, REGISTER, check, explain
 
-HISTORIES = Path("/work/shared/data/histories")
+HISTORIES = Path(__file__).resolve().parents[3] / "shared/data/histories"
 VERDICTS = json.loads((HISTORIES / "verdicts.json").read_text()) if HISTORIES.exists() else {}
 PORCUPINE = {"kv_c01_ok.txt": True, "kv_c10_ok.txt": True, "kv_c10_bad.txt": False}
 

@@ -323,7 +323,8 @@ def test_workers_end_when_their_parent_is_killed(tmp_path: Path) -> None:
     while len(workers := parent.children(recursive=True)) < 2 and time.monotonic() < deadline:
         time.sleep(0.05)
     process.kill()
-    process.wait()
+    assert process.wait() == -signal.SIGKILL, "it was still exploring"
+    assert len(workers) >= 2
     _, alive = psutil.wait_procs(workers, timeout=10)
     assert alive == []
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-HISTORIES = Path("/work/shared/data/histories")
+HISTORIES = Path(__file__).resolve().parents[3] / "shared/data/histories"
 VERDICTS = json.loads((HISTORIES / "verdicts.json").read_text()) if HISTORIES.exists() else {}
 PORCUPINE = {"kv_c01_ok.txt": True, "kv_c10_ok.txt": True, "kv_c10_bad.txt": False}
 

@@ -15,7 +15,7 @@ from polyarch.core import Done, Random
 from polyarch.jobs.pages import Page, PagesJob
 from polyarch.jobs.workload import web_log
 
-DAY = Path("/work/shared/data/nasa_http_1995-08-01.csv")
+DAY = Path(__file__).resolve().parents[3] / "shared/data/nasa_http_1995-08-01.csv"
 
 
 def read(at: float, version: int, promise: float = 10.0, **more: Any) -> Done:
