@@ -63,7 +63,8 @@ def test_another_process_replays_it_exactly_and_tells_who_said_what(found: dict[
 def test_what_it_saves_says_everything(found: dict[str, Any]) -> None:
     saved = json.loads(Path(found["violation"]["file"]).read_text())
     assert saved["found_with_seed"] == found["violation"]["seed"]
-    assert saved["schedule"]["architecture"]["file"] == str(EARLY)
+    own = Path(saved["schedule"]["architecture"]["file"])
+    assert (own.name, own.is_absolute()) == (EARLY.name, False)
     assert saved["schedule"]["visits"]
     assert saved["violation"]["kind"] == "linearizable"
 

@@ -31,7 +31,9 @@ def test_a_mistake_in_a_job_shows_its_line(polyarch, tmp_path, hook, command):
 
 def test_a_bug_of_polyarch_is_not_blamed_on_the_user(polyarch, monkeypatch):
     monkeypatch.setattr(catalogue, "matrix", {}.popitem)
-    assert polyarch("list")[0] == 4
+    code, _, err = polyarch("list")
+    assert code == 4
+    assert "POLYARCH_DEBUG=1" in err
 
 
 @pytest.fixture

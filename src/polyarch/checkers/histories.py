@@ -181,8 +181,10 @@ def _operation(line: int, one: dict[str, Any]) -> Call | None:
 
 def _tells_of_failure(field: str, value: Any) -> bool:
     """Whether a field that is not part of the format says that an operation did not succeed."""
-    if field in ("error", "err", "exception", "failed", "timeout", "timed_out"):
-        return value is True or (bool(value) and not isinstance(value, int | Decimal))
+    if field in ("error", "err", "exception"):
+        return bool(value)
+    if field in ("failed", "timeout", "timed_out"):
+        return value is True
     if field in ("ok", "success", "status", "type", "state", "result"):
         return value is False or (isinstance(value, str) and _FAILURE.match(value) is not None)
     return False

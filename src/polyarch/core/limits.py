@@ -95,13 +95,14 @@ class Limit(NamedTuple):
         """Check JSON or JSON lines without parsing them.  Mistakes of syntax are left to the parser."""
         self.check_size(len(text), where)
         depth = count = 0
-        for marks in _structure(text):
-            steps = marks.translate(_STEPS, b",")
-            opened = steps.count(1)
-            count += len(marks) - len(steps) + opened
+        pieces = []
+        for marks in _structure(text):  # first the values, which are much faster to count
+            pieces.append(steps := marks.translate(_STEPS, b","))
+            count += len(marks) - steps.count(255)
             self.check_values(count, where)
+        for steps in pieces:
             self.check_depth(max(accumulate(array("b", steps), initial=depth)), where)
-            depth += 2 * opened - len(steps)
+            depth += 2 * steps.count(1) - len(steps)
 
     def check_yaml(self, text: str, where: object) -> None:
         """Check YAML as if its aliases were expanded.  Mistakes of syntax are left to the parser."""

@@ -194,8 +194,8 @@ def positive(name: str, value: Any, unit: str = "a number") -> float:
     """The positive number given for an option."""
     if isinstance(value, bool) or not isinstance(value, Real) or not 0 < float(value) < 1e9:
         given = f"{value:g}" if isinstance(value, Real) else repr(value)
-        wanted = "below 1,000,000,000" if isinstance(value, Real) and float(value) >= 1e9 else "above 0"
-        raise BadUse(f"--{name} takes {unit} {wanted}, not {given}")
+        most = " and below 1,000,000,000" if isinstance(value, Real) and float(value) >= 1e9 else ""
+        raise BadUse(f"--{name} takes {unit} above 0{most}, not {given}")
     return float(value)
 
 
