@@ -21,6 +21,7 @@
 #                the package binaryen of Debian and conda-forge; the made files are kept)
 #   make docs    build the site in out/site and check its links, code and commands; under 6 minutes
 #   make answers  measure the answers that the site lacks; they are kept in docs/answers
+#   make bounds  quick tests with the lowest versions of the dependencies, and on the newest Python
 #   make lint    ruff (what it finds, and how it formats) and mypy
 #   make bench   the benchmarks, beside SimPy, gRPC, and Traefik and HAProxy where they are installed; about an hour
 #   make bench-test  check that the simulator and SimPy do the same work in their benchmark
@@ -74,7 +75,7 @@ BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
 BUILD_TRACER := $(BIN)/python -m polyarch.foreign.tracer.build
 ON_EACH_KERNEL := tests/conformance $(addprefix tests/runtimes/test_,determinism.py calls_as_tasks.py garbage.py)
 
-.PHONY: install demo test fast wheel test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs answers lint bench bench-test languages lock clean
+.PHONY: install demo test fast wheel test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs answers lint bounds bench bench-test languages lock clean
 .DELETE_ON_ERROR:
 
 install: $(INSTALLED_FAST)
@@ -151,6 +152,9 @@ lint: $(INSTALLED_DEV)
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
+
+bounds:
+	PYTHON=$(PYTHON) CONDA=$(CONDA) .ci/bounds
 
 bench-test: install $(INSTALLED_BENCH)
 	$(BIN)/python benchmarks/simulator.py --quick --only "Chord 1,000"

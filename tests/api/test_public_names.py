@@ -25,6 +25,8 @@ def test_nothing_is_imported_before_it_is_used() -> None:
         "polyarch",
         "polyarch.compiled",
         "polyarch.moved",
+        "polyarch.moved.first_release",
+        "polyarch.moved.members",
         "polyarch.moved.table",
         "False",
     ]

@@ -43,7 +43,8 @@ def test_figures_are_attributes_dictionaries_and_columns(run: RunRecord, tmp_pat
     assert row["verdicts.linearizable"] == "holds"
     assert all(value is None or isinstance(value, str | int | float) for value in row.values())
     run.save(tmp_path / "run.json")
-    assert json.loads((tmp_path / "run.json").read_text()) == json.loads(msgspec.json.encode(run))
+    marked = {**json.loads(msgspec.json.encode(run)), "polyarch": "record 2"}
+    assert json.loads((tmp_path / "run.json").read_text()) == marked
 
 
 def test_a_comparison_has_a_row_for_each_run_with_the_same_columns() -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from polyarch.core import Architecture
@@ -235,12 +237,12 @@ def test_a_node_that_leaves_out_what_others_count_on_is_named_before_anything_ru
     assert f"one_store cannot be built: {says}" in polyarch.complaint("run", store)
 
 
-def test_an_error_that_nobody_foresaw_is_one_line_and_can_be_looked_into(polyarch, store):
+def test_an_error_in_a_hook_is_one_line_with_its_place(polyarch, store):
     broken = "async def ready(self, x):\n        raise KeyError('gone')\n\n    def build("
     store.write_text(store.read_text().replace("def build(", broken))
-    code, _, err = polyarch("run", store, "--duration", "0.1")
-    assert code == 4
-    assert "POLYARCH_DEBUG=1" in err
+    assert re.search(
+        r"one_store.py:\d+: KeyError: 'gone'", polyarch.complaint("run", store, "--duration", "0.1")
+    )
 
 
 def test_no_parameter_of_the_catalogue_has_the_name_of_a_common_option():

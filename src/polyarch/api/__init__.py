@@ -21,6 +21,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.experiment.settings.options import RESERVED, reserve
+from polyarch.experiment.settings.own_parameters import own_parameters_first
 from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
@@ -36,6 +37,7 @@ __all__ = [
 
 for _verb in (run, compare, scale, place, transparency, calibrate, export, check):
     reserve(_verb)
+    globals()[_verb.__name__] = own_parameters_first(_verb)
 RESERVED.remove("nodes")  # scale's option gives the values of a parameter, which may have that name
 
 arun = awaitable(run)

@@ -246,7 +246,7 @@ def scale(
     """Measure scalability: saturate an architecture at several sizes, and fit the Universal Scalability Law.
 
     ``nodes``: at least three sizes (``[1, 2, 4, 8]``); ``of``: the parameter that determines the size, by
-    default the architecture's main one.  ``duration``: seconds of each measurement on ``local``.
+    default the architecture's main one.  ``duration``: seconds of each measurement.
     ``clients``: by default as many as necessary.  ``workers``: as for ``check``.  ``expect``: targets, all of
     which must be met by some size.  The other arguments are those of ``run``.
 
@@ -268,7 +268,7 @@ def scale(
         expected = targets.parse(expect, type(first.job), [type(first.architecture)])
         computing = parse_workers(workers)
 
-    effort = Effort(rounds=rounds, clients=clients, seconds=duration or 1.0)
+    effort = Effort(rounds=rounds, clients=clients, seconds=duration or 1.0, timed=duration is not None)
     if on != "sim":
         effort = dataclasses.replace(effort, most_clients=512)
 

@@ -36,18 +36,22 @@ from polyarch.cli.maelstrom import maelstrom, routed
 from polyarch.cli.running import calibrate_, export_, run_
 from polyarch.cli.topics import question_of
 from polyarch.cli.view import view_
+from polyarch.core.errors import Broken, in_words
 from polyarch.core.listing import compact
 from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
+from polyarch.experiment.catalogue import UnknownName
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import write_text
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import RESERVED, reserve
+from polyarch.experiment.settings.own_parameters import own_options_first
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.studies.plans import contestants
 from polyarch.report import wiring
 from polyarch.runtimes.base import SessionError
-from polyarch.runtimes.hints import Watched
+from polyarch.runtimes.hints import Watched, say
+from polyarch.runtimes.loading import users_line
 
 app.register_install_completion_command(help="Install completion for your shell (bash, zsh or fish).")
 _EXPLORE, _MEASURE, _VERIFY, _LEARN = (
@@ -141,7 +145,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         if os.environ.get("POLYARCH_DEBUG"):
             traceback.print_exc()
         line, code = _explained(error, tokens)
-        sys.stderr.write(f"polyarch: {line}\n")
+        say(line)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # there is nothing left to interrupt
     sys.exit(code)
 
@@ -151,7 +155,7 @@ def _run(tokens: list[str]) -> int:
     if "--" in tokens:  # a user's own program, with its arguments
         at = tokens.index("--")
         tokens = [*tokens[:1], f"$ {shlex.join(tokens[at + 1 :])}", *tokens[1:at]]
-    code = performed(tokens)
+    code = performed(own_options_first(tokens))
     if (
         code == 0
         and "-" not in tokens
@@ -189,6 +193,9 @@ def _explained(error: Exception, tokens: list[str]) -> tuple[str, int]:
     line = compact(error.line if isinstance(error, BadUse) else str(error))
     if isinstance(error, cyclopts.CycloptsError):
         return _misread(error, line, tokens), 2
+    if not isinstance(error, BadUse | UnknownName | SessionError) and (place := users_line(error)):
+        raised = error.__cause__ if isinstance(error, Broken) and error.__cause__ else error
+        return f"{os.path.basename(place)}: {compact(in_words(raised))}", 2
     if isinstance(error, SessionError):
         return line, 2
     if isinstance(error, OSError):

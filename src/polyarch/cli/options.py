@@ -193,7 +193,9 @@ class Contest(Load):
 class Sizes(Place):
     """The options of a scaling experiment."""
 
-    duration: Annotated[float | None, Option(help="local: seconds of each measurement.  [default: 1]")] = None
+    duration: Annotated[
+        float | None, Option(help="Seconds of each measurement.  [default: 1; on sim, 2,000 operations]")
+    ] = None
     clients: Annotated[
         int | None, _Int, Option(help="Number of clients used to saturate it.  [default: as many as needed]")
     ] = None

@@ -12,6 +12,7 @@ from polyarch.core.node import config_of
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.runtimes.hints import say
 
 
 def serve(question: Question, port: int, duration: float | None, json: str | None) -> int:
@@ -51,7 +52,7 @@ def serve(question: Question, port: int, duration: float | None, json: str | Non
                 sys.stdout.write(f"{name} is written: open it with any client\n")
             sys.stdout.write("press Ctrl-C to stop\n" if duration is None else f"for {duration:g} s\n")
             sys.stdout.flush()
-            session.wait(duration, front, lambda death: sys.stderr.write(f"polyarch: {death}\n"))
+            session.wait(duration, front, lambda death: say(str(death)))
         return 1 if session.deaths else 0
     finally:
         trial.close()

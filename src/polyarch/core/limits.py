@@ -7,6 +7,7 @@ Every reader of a user's file goes through the ``Limit`` of its kind: ``COMPOSE.
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import zlib
@@ -74,7 +75,9 @@ class Limit(NamedTuple):
 
     def read(self, file: File) -> bytes:
         """The whole content of a file or a pipe; unpacked if it is compressed with gzip."""
-        return b"".join(self.pieces(file))
+        whole = io.BytesIO()  # joining the pieces would need twice the memory
+        whole.writelines(self.pieces(file))
+        return whole.getvalue()
 
     def text(self, file: File, errors: str = "strict") -> str:
         """The content as text, in whichever Unicode encoding it was saved.  Line ends are not changed."""
@@ -92,13 +95,14 @@ class Limit(NamedTuple):
         """Check JSON or JSON lines without parsing them.  Mistakes of syntax are left to the parser."""
         self.check_size(len(text), where)
         depth = count = 0
-        for marks in _structure(text):
-            steps = marks.translate(_STEPS, b",")
-            opened = steps.count(1)
-            count += len(marks) - len(steps) + opened
+        pieces = []
+        for marks in _structure(text):  # first the values, which are much faster to count
+            pieces.append(steps := marks.translate(_STEPS, b","))
+            count += len(marks) - steps.count(255)
             self.check_values(count, where)
+        for steps in pieces:
             self.check_depth(max(accumulate(array("b", steps), initial=depth)), where)
-            depth += 2 * opened - len(steps)
+            depth += 2 * steps.count(1) - len(steps)
 
     def check_yaml(self, text: str, where: object) -> None:
         """Check YAML as if its aliases were expanded.  Mistakes of syntax are left to the parser."""
@@ -185,6 +189,7 @@ PROCFILE = Limit("a Procfile", 1)
 OPENAPI = Limit("an OpenAPI file", 50, depth=128, values=2_000_000)
 HAR = Limit("a HAR file", 200, depth=256, values=5_000_000)
 LOG = Limit("a log or a list of requests", 250, depth=64)
+TRACE = Limit("a trace", 250)
 HISTORY = Limit("a history", 100, depth=64, values=10_000_000)
 RECORD = Limit("a record", 100, depth=64, values=5_000_000)
 RECORDING = Limit("a recording", 250, depth=128, values=25_000_000)

@@ -16,6 +16,7 @@ import psutil
 from polyarch.components.base import Component as LiveComponent
 from polyarch.core import Architecture, Env, Http, Job, Node, System, Verdict, parameter
 from polyarch.core.messages import schema_of
+from polyarch.core.redaction import redacted
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
@@ -127,9 +128,12 @@ def modelled(
         raise ValueError(f"--profile: that is no profile of {own.name}: polyarch calibrate {own.file}")
     if own.setup != parameters.get("setup"):
         raise ValueError(f"--profile knows the setup {parameters.get('setup')}, not {own.setup}")
-    known, wanted = {one.request: one for one in learned}, list(learned)
+    known, wanted = {redacted(one.request): one for one in learned}, list(learned)
     if job.ask:
-        asked = {name_of(template): template.weight for template in job.templates}
+        asked: dict[str, float] = {}
+        for template in job.templates:  # a profile's file holds no secrets
+            name = redacted(name_of(template))
+            asked[name] = asked.get(name, 0.0) + template.weight
         if unknown := next((name for name in asked if name not in known), None):
             raise ValueError(
                 f"--profile: {unknown!r} was not measured: polyarch calibrate {own.file} --ask {unknown!r}"

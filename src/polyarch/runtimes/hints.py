@@ -19,6 +19,9 @@ from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
 
+from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted
+
 _SECONDS = 2.0
 """Interval between two inspections."""
 _LONG = 60.0
@@ -36,7 +39,7 @@ _simulation: tuple[float, float, Callable[[], float]] | None = None
 
 def say(text: str) -> None:
     """Print a line for the user."""
-    sys.stderr.write(f"polyarch: {text}\n")
+    sys.stderr.write(f"polyarch: {printable(redacted(text))}\n")
     sys.stderr.flush()
 
 

@@ -504,3 +504,5 @@ TABLES: dict[type[Node], tuple[type[Row], ...]] = {
 """The tables of each service."""
 
 ALL_TABLES = tuple(table for tables in TABLES.values() for table in tables)
+USERS, PRODUCTS, ORDERS = TABLES[Users], TABLES[Products], TABLES[Orders]
+PAYMENTS, SHIPMENTS = TABLES[Payments], TABLES[Fulfilment]

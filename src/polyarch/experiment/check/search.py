@@ -21,6 +21,7 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
+from polyarch.experiment.check import saved
 from polyarch.experiment.check.execute import Result, Violation, perform
 from polyarch.experiment.check.schedule import Schedule, Setting, draw, typed
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
@@ -30,6 +31,7 @@ from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Operations, by_kind, never
+from polyarch.experiment.results.stored import SCHEDULE
 from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector, ns
@@ -100,7 +102,7 @@ class Example(Record):
     architecture: str
     job: str
     found_with_seed: int
-    polyarch: str = "check 1"
+    polyarch: str = SCHEDULE.mark
     """The format of this file."""
 
     def is_run(self, result: Result) -> bool:
@@ -333,7 +335,7 @@ def _example(result: Result, seed: int) -> Example:
 
 def save(example: Example, folder: Path) -> Path:
     """Save a failing schedule to a file for ``replay``."""
-    text = msgspec.json.format(msgspec.json.encode(example), indent=1)
+    text = saved.encoded(example, folder)
     digest = hashlib.sha256(text).hexdigest()[:6]
     path = folder / f"{example.architecture}-{example.job}-{example.found_with_seed}-{digest}.json"
     write_file(path, text + b"\n")
@@ -342,11 +344,7 @@ def save(example: Example, folder: Path) -> Path:
 
 def load(path: Path) -> Example:
     """Read such a file; ``ValueError`` if it is invalid."""
-    try:
-        example = msgspec.json.decode(path.read_bytes(), type=Example)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ValueError(f"{path} is not a file of polyarch check: {error}") from None
-    return example
+    return saved.read(path, Example)
 
 
 def command(path: Path | str, example: Example) -> str:

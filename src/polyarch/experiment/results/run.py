@@ -24,6 +24,7 @@ import msgspec
 from polyarch.core import Done, Measure, Record, Verdict
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.stored import RECORD
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import Utilisation
 from polyarch.measure.machine import processors
@@ -123,7 +124,7 @@ class Latency(Record, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     count: int
-    """Number of measured operations."""
+    """Number of measured operations; 0 if a record of the first release does not say."""
     mean: float
     p50: float | None = None
     p90: float | None = None
@@ -457,14 +458,18 @@ R = TypeVar("R", bound=Record)
 def loads(text: str | bytes, of: type[R], *, name: str = "record") -> R:
     """Parse a record.  ``BadRecord`` contains ``name``, the field and the error."""
     try:
-        return msgspec.json.decode(text, type=of)
+        stored = getattr(of, "stored_as", RECORD)
+        stored.limit.check_json(text, name)
+        return stored.decode(text, of, name)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise BadRecord(f"{name} is not a {of.__name__}: {error}") from None
+    except ValueError as error:
+        raise BadRecord(str(error)) from None
 
 
 def load(file: str | Path, of: type[R]) -> R:
     """Read a file written by ``save``.  ``BadRecord`` if it is not such a file, ``OSError`` if unreadable."""
-    return loads(Path(file).read_bytes(), of, name=str(file))
+    return loads(RECORD.limit.json(file), of, name=str(file))
 
 
 def environment() -> Environment:

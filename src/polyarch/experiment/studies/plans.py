@@ -254,8 +254,6 @@ def scaling(
     name = _size_parameter(chosen.kind, of)
     if name in {option.replace("-", "_") for option in parameters} or not chosen.varies(name):
         raise BadUse(f"--{name} is the scaled parameter: give its values with --nodes")
-    if c.duration is not None and runtime == "sim":
-        raise BadUse("--duration goes with --on local: on sim each measurement has as many operations")
     (values,), job_values = resolve.values_of(parameters, [chosen], wanted, c.on)
     if runtime == "sim" and c.handler_cost is None and c.profile is None:
         c = dataclasses.replace(c, handler_cost=SCALED_COST)

@@ -44,6 +44,8 @@ class Effort:
     clients: int | None = None
     """Number of clients; None: as many as necessary for saturation."""
     most_clients: int = 4096
+    timed: bool = False
+    """Whether measurements on ``sim`` last ``seconds`` too."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -124,7 +126,7 @@ def closed_loop(
     expected operations per second.  If the result is clearly lower than ``before``, its exact value is
     irrelevant."""
     label = f"{clients} clients" + (" (looking for saturation)" if probe else "")
-    if trial.question.runtime != "sim":
+    if trial.question.runtime != "sim" or effort.timed:
         seconds = effort.seconds / 2 if probe else effort.seconds
         load = Load(duration=1.2 * seconds, settle=0.2 * seconds, clients=clients, account=account)
         return trial.load(load, phase=label)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
-from polyarch.core import Done, Failure, Random, System, Task, Verdict
+from polyarch.core import Broken, Done, Failure, Random, System, Task, Verdict
 from polyarch.core.control import Caused, Experimenter
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
 from polyarch.experiment.load.churn import Churning
@@ -117,7 +117,17 @@ class Trial:
     def perform(self, experiment: Callable[[Experimenter], Coroutine[Any, Any, T]]) -> T:
         """Run an experiment in the session, which can continue after Ctrl-C (except after ``InEvent``)."""
         with between_events() if self.question.runtime == "sim" else contextlib.nullcontext():
-            return self.session.perform(experiment)
+            try:
+                return self.session.perform(experiment)
+            except Broken as broken:
+                if broken.__cause__ is None and not type(self.question.job).__module__.startswith(
+                    "polyarch."
+                ):
+                    # The load client runs a user's job, and only its own report has the line.
+                    bugs = self.session.perform(lambda x: x.control.traffic()).bugs
+                    if bug := next((bug for bug in bugs if bug.startswith("loadclient")), None):
+                        raise SessionError(f"the job raised {bug.partition(': ')[2]}") from broken
+                raise
 
     def in_time(self) -> contextlib.AbstractContextManager[None]:
         """After Ctrl-C in a simulation, interrupt with ``KeyboardInterrupt`` whatever takes more than half of
@@ -310,7 +320,9 @@ class Trial:
         try:
             found = self.perform(look)
         except Failure as failure:
-            return [Verdict("the system can be looked at when all is healed", False, str(failure))], {}
+            bugs = self.perform(lambda x: x.control.traffic()).bugs if isinstance(failure, Broken) else ()
+            why = bugs[0] if bugs else str(failure)  # a node's own report has the line
+            return [Verdict("the system can be looked at when all is healed", False, why)], {}
         verdicts = judge(q.job, history, found)
         deaths = self.session.deaths
         if deaths:

@@ -17,6 +17,7 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.loading import users_line
 
 J = TypeVar("J")
 R = TypeVar("R")
@@ -138,7 +139,8 @@ def spread_out(
                 told = function(jobs[at]), None
             except Exception as error:
                 where = traceback.extract_tb(error.__traceback__)[-1]
-                error.add_note(f"in a forked process, {where.filename}:{where.lineno}")
+                place = users_line(error) or f"{where.filename}:{where.lineno}"
+                error.add_note(f"in a forked process, {place}")
                 told = None, error
             try:
                 pipe.send((at, *told))

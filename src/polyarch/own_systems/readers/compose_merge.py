@@ -45,14 +45,14 @@ class Sources:
         """Variables that files may refer to; the user's environment takes precedence over ``.env``."""
         self._loaded: dict[Path, Map] = {}
 
-    def project(self, overrides: Sequence[str] = ()) -> Map:
+    def project(self, overrides: Sequence[str] = (), *, with_ours: bool = True) -> Map:
         """Everything merged, with further ``overrides``."""
         first, *others = self._files(overrides)
         whole: Map = merge(None, self._file(first))
         for other in others:
             whole = merge(whole, self._file(other))
         ours = self.main.with_name(OURS)
-        if self.main.name != OURS and ours.is_file():
+        if with_ours and self.main.name != OURS and ours.is_file():
             whole = _with_ours(whole, merge(None, self._file(ours)))
         return whole
 
