@@ -34,7 +34,8 @@ def _(record: VerifiedTransactions, width: int, full: bool = False) -> Iterator[
             yield f"{level}: [{colour}]{verdict}[/]"
             continue
         sizes = f"{counted(record.transactions, 'transaction')}, {counted(record.keys, 'key')}"
-        yield f"[bold]{level}[/] as list-append: [bold {colour}]{verdict}[/]  ({sizes}, {record.seconds:.3g} s)"
+        result = f"[bold {colour}]{verdict}[/]  ({sizes}, {record.seconds:.3g} s)"
+        yield f"[bold]{level}[/] as list-append: {result}"
 
 
 page.register(VerifiedTransactions, as_text)

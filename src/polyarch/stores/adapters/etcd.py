@@ -1,0 +1,70 @@
+"""etcd 3.4 and later, through the JSON gateway of the client's own member."""
+
+from __future__ import annotations
+
+import base64
+import http.client
+import json
+import re
+from typing import Any
+from urllib.parse import urlsplit
+
+from polyarch.core.errors import Refused
+from polyarch.stores.adapters import Layout, Unfit
+
+
+def settings(layout: Layout) -> dict[str, Any]:
+    """The port for clients of each member."""
+    ports = {}
+    for name in layout.members:
+        variable = layout.services[name].environment.get("ETCD_LISTEN_CLIENT_URLS", "")
+        text = f"{layout.configuration(name)} listen-client-urls={variable}"
+        found = re.search(r"""listen-client-urls[=:\s'"]+(https?)://[^\s,]*:(\d+)""", text)
+        ports[name] = 0 if found and found[1] == "https" else int(found[2]) if found else 2379
+    return {"ports": ports}
+
+
+def _encoded(value: object) -> str:
+    return base64.b64encode(str(value).encode()).decode()
+
+
+class Client:
+    """Reads are etcd's default ones, which it promises to be linearizable."""
+
+    def __init__(self, member: str, ports: dict[str, int]) -> None:
+        if not ports[member]:
+            raise Unfit(f"{member} needs TLS, which the built-in adapter does not speak: use --adapter")
+        self.http = http.client.HTTPConnection(member, ports[member], timeout=1)
+        self.http.connect()
+
+    def _post(self, path: str, **body: Any) -> Any:
+        try:
+            self.http.request("POST", f"/v3/{path}", json.dumps(body))
+        except ConnectionRefusedError as error:
+            self.http.close()
+            raise Refused(str(error)) from None
+        response = self.http.getresponse()
+        answer = response.read()
+        if response.status != 200:
+            raise OSError(f"etcd answered {response.status}: {answer[:150].decode(errors='replace')}")
+        return json.loads(answer)
+
+    def get(self, key: str) -> int | None:
+        found = self._post("kv/range", key=_encoded(key)).get("kvs")
+        return int(base64.b64decode(found[0]["value"])) if found else None
+
+    def put(self, key: str, value: int) -> None:
+        self._post("kv/put", key=_encoded(key), value=_encoded(value))
+
+    def compare_and_set(self, key: str, expected: int, value: int) -> bool:
+        compare = {"key": _encoded(key), "target": "VALUE", "value": _encoded(expected)}
+        put = {"requestPut": {"key": _encoded(key), "value": _encoded(value)}}
+        return bool(self._post("kv/txn", compare=[compare], success=[put]).get("succeeded"))
+
+    def leader(self) -> str | None:
+        leader = self._post("maintenance/status").get("leader")
+        members = self._post("cluster/member/list")["members"]
+        return next((urlsplit(one["peerURLs"][0]).hostname for one in members if one["ID"] == leader), None)
+
+    def close(self) -> None:
+        self.http.close()

@@ -1,0 +1,196 @@
+"""Redis and Valkey: alone, with replicas, or with Sentinel.
+
+As Sentinel's guidelines for clients prescribe, a client asks the nearest sentinel for the primary, checks its
+role, and stays with it until something goes wrong.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import socket
+from typing import Any
+
+from polyarch.core.errors import Refused
+from polyarch.stores.adapters import Layout, Unfit
+
+_SWAP = (
+    "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1"
+)
+_PASSWORD = re.compile(r"""(?:requirepass|auth-pass \S+)[ =]+["']?([^\s"']+)""")
+_SENTINEL = re.compile(r"(?:redis|valkey)-sentinel|--sentinel\b")
+
+
+def settings(layout: Layout) -> dict[str, Any]:
+    """The ports of servers and sentinels, and the passwords in their configuration."""
+    texts = {name: layout.configuration(name) for name in layout.services}
+    watching = [name for name, text in texts.items() if _SENTINEL.search(text) or 26379 in layout.ports[name]]
+    servers = [
+        name
+        for name, service in layout.services.items()
+        if (name in layout.members or service.what == "Redis")
+        and (name not in watching or 6379 in layout.ports[name])
+    ]
+    passwords = []
+    for name in (*servers, *watching):
+        variables = layout.services[name].environment
+        passwords += _PASSWORD.findall(texts[name])
+        passwords += [value for key, value in variables.items() if key.endswith("PASSWORD")]
+    return {
+        "servers": {name: layout.port(name, 6379) for name in servers},
+        "sentinels": {name: layout.port(name, 26379) for name in watching},
+        "passwords": list(dict.fromkeys(passwords)),
+        "machines": layout.machines,
+    }
+
+
+class _Connection:
+    """The protocol RESP 2.  An error that the server answers is ``Refused``."""
+
+    def __init__(self, host: str, port: int, passwords: list[str]) -> None:
+        self.host = host
+        with socket.create_connection((host, port), timeout=0.5) as connected:
+            connected.settimeout(1)
+            self.stream = connected.makefile("rwb")
+        try:
+            self.ask("PING")
+        except Refused as refusal:
+            if not refusal.detail.startswith("NOAUTH"):
+                raise
+            for password in passwords:
+                with contextlib.suppress(Refused):
+                    self.ask("AUTH", password)
+                    return
+            raise Unfit(f"{host} needs a password that is not in the system's files: use --adapter") from None
+
+    def ask(self, *words: object) -> Any:
+        parts = [str(word).encode() for word in words]
+        self.stream.write(b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(p), p) for p in parts))
+        self.stream.flush()
+        return self._answer()
+
+    def tables(self, *words: object) -> list[dict[str, str]]:
+        return [dict(zip(one[::2], one[1::2])) for one in self.ask(*words)]
+
+    def _answer(self) -> Any:
+        line = self.stream.readline()
+        if not line.endswith(b"\r\n"):
+            raise ConnectionResetError(f"{self.host} closed the connection")
+        kind, rest = line[:1], line[1:-2].decode(errors="replace")
+        if kind == b"-":
+            raise Refused(rest)
+        if kind == b"+":
+            return rest
+        number = int(rest)
+        if kind == b":":
+            return number
+        if number < 0:
+            return None
+        if kind == b"*":
+            return [self._answer() for _ in range(number)]
+        data = self.stream.read(number + 2)
+        if len(data) < number + 2:
+            raise ConnectionResetError(f"{self.host} closed the connection")
+        return data[:-2].decode(errors="replace")
+
+    def close(self) -> None:
+        with contextlib.suppress(OSError):
+            self.stream.close()
+
+
+class Client:
+    """All reads and writes go to the primary."""
+
+    def __init__(
+        self,
+        member: str,
+        servers: dict[str, int],
+        sentinels: dict[str, int],
+        passwords: list[str],
+        machines: list[list[str]],
+    ) -> None:
+        near = next(machine for machine in machines if member in machine)
+        self.servers, self.sentinels = (
+            sorted(some.items(), key=lambda one: (one[0] != member, one[0] not in near))
+            for some in (servers, sentinels)
+        )
+        self.passwords = passwords
+        self.primary: _Connection | None = None
+
+    def _visit(self, host: str, port: int) -> contextlib.closing[_Connection]:
+        return contextlib.closing(_Connection(host, port, self.passwords))
+
+    def _address(self) -> tuple[str, int]:
+        """The primary, according to the first that answers."""
+        problem = "there is no server"
+        for host, port in self.sentinels or self.servers:
+            try:
+                with self._visit(host, port) as asked:
+                    if not self.sentinels:
+                        role = asked.ask("ROLE")
+                        return (host, port) if role[0] == "master" else (role[1], int(role[2]))
+                    for primary in asked.tables("SENTINEL", "MASTERS")[:1]:
+                        found = asked.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", primary["name"])
+                        return found[0], int(found[1])
+            except (OSError, Refused) as error:
+                problem = f"{host}: {error}"
+        raise Refused(f"nobody knows the primary: {problem}")
+
+    def _ask(self, *words: object) -> Any:
+        try:
+            if self.primary is None:
+                try:
+                    self.primary = _Connection(*self._address(), self.passwords)
+                    if self.primary.ask("ROLE")[0] != "master":
+                        raise Refused(f"{self.primary.host} is not the primary")
+                except OSError as error:
+                    raise Refused(str(error)) from None
+            return self.primary.ask(*words)
+        except Refused as refusal:
+            self.close()
+            if refusal.detail.startswith("MOVED"):
+                raise Unfit("the built-in adapter does not know Redis Cluster: use --adapter") from None
+            raise
+
+    def get(self, key: str) -> int | None:
+        found = self._ask("GET", key)
+        return None if found is None else int(found)
+
+    def put(self, key: str, value: int) -> None:
+        self._ask("SET", key, value)
+
+    def compare_and_set(self, key: str, expected: int, value: int) -> bool:
+        return bool(self._ask("EVAL", _SWAP, 1, key, expected, value))
+
+    def leader(self) -> str:
+        return self._address()[0]
+
+    def lacking(self) -> str:
+        """Why a failover would not work yet; empty if nothing is known against it."""
+        replicas = 0
+        for host, port in self.servers:
+            with self._visit(host, port) as server:
+                role = server.ask("ROLE")
+            replicas += role[0] == "slave"
+            if role[0] == "slave" and role[3] != "connected":
+                return f"{host} has not copied the data of {role[1]}"
+        for host, port in self.sentinels:
+            with self._visit(host, port) as sentinel:
+                for primary in sentinel.tables("SENTINEL", "MASTERS")[:1]:
+                    known = sentinel.tables("SENTINEL", "REPLICAS", primary["name"])
+                    if any(one["ip"] == "127.0.0.1" for one in known):
+                        raise Unfit(
+                            f"{host} knows a replica only as 127.0.0.1, because the sandbox forwards "
+                            "connections: give each server --replica-announce-ip and its service's name"
+                        )
+                    able = [one for one in known if one["flags"] == "slave"]
+                    if primary["flags"] != "master" or len(able) < max(replicas, len(known)):
+                        return f"{host} does not see the primary and all replicas"
+                    if int(primary["num-other-sentinels"]) < len(self.sentinels) - 1:
+                        return f"{host} does not know all other sentinels"
+        return ""
+
+    def close(self) -> None:
+        if self.primary is not None:
+            self.primary.close()
+        self.primary = None

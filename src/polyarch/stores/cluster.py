@@ -1,0 +1,260 @@
+"""A running store: its start, the first calls of its adapter, and waiting until it is whole."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import time
+from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Sequence
+from typing import Any, TypeVar
+
+from polyarch.components.base import ComponentError
+from polyarch.own_systems.logs import with_logs
+from polyarch.stores.adapters import Layout
+from polyarch.stores.clients import AdapterError, Client, Host
+from polyarch.stores.records import Operation
+from polyarch.stores.site import Site, open_site
+from polyarch.stores.subject import PROMISES, Subject
+from polyarch.supervise.guardian import Janitor
+
+T = TypeVar("T")
+
+FIRST_CALLS = 30.0
+"""Seconds in which each method of the adapter must succeed once, and then the store must become whole."""
+RECOVERY = 90.0
+"""Seconds in which a healed store must become whole."""
+STRAGGLERS = 8.0
+"""Seconds to wait for the other members once one works, and for the store after what looks like a bug."""
+_PREPARING = 25.0
+"""Seconds to wait for what a built-in adapter finds lacking."""
+_BUGS = ("NameError", "AttributeError", "TypeError", "ImportError", "ModuleNotFoundError", "NotImplemented")
+
+
+async def together(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+    """The results of concurrent work; the first exception cancels the rest."""
+    tasks = [asyncio.create_task(one) for one in work]
+    try:
+        return await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+@contextlib.asynccontextmanager
+async def running(subject: Subject) -> AsyncIterator[Cluster]:
+    """A store that works; all its processes end with the context.  ``ComponentError`` if it does not start,
+    ``AdapterError`` if its adapter does not work."""
+    async with await Janitor.start() as janitor:
+        cluster = Cluster(subject, await open_site(janitor, subject.description))
+        try:
+            await cluster.start(janitor)
+            yield cluster
+        except ComponentError as error:
+            raise ComponentError(with_logs(str(error), cluster.sandbox.description.logs)) from None
+        finally:
+            for host in cluster.hosts:
+                host.close()
+
+
+class Cluster:
+    """The services of a store, and the hosts of its clients."""
+
+    def __init__(self, subject: Subject, site: Site) -> None:
+        self.subject, self.site, self.sandbox = subject, site, site.sandbox
+        self.label = str(subject.adapter or f"the adapter for {subject.name}")
+        self.hosts = [Host(member, self.label) for member in subject.members]
+        self.active: list[Host] = []
+        """Those at whose members the adapter works."""
+        self.readers: list[Host] = []
+        self.promises: tuple[str, ...] = ()
+        self.methods: list[str] = []
+        """The methods that the promises need."""
+        self.values = itertools.count(1)
+        """Every written value is new."""
+        self.warnings: dict[str, None] = {}
+        self.leading: str | None = None
+        """The role of the adapter that knows the leader."""
+        self.observes = False
+        """Whether a built-in adapter can tell what is lacking."""
+
+    @contextlib.contextmanager
+    def clients(
+        self, hosts: Sequence[Host], zero: float = 0.0, role: str = "client"
+    ) -> Iterator[list[Client]]:
+        """A new client at each of these hosts."""
+        clients = [Client(host, -1, zero, role) for host in hosts]
+        try:
+            yield clients
+        finally:
+            for client in clients:
+                client.close()
+
+    # -- starting -----------------------------------------------------------------------------------------
+
+    async def start(self, janitor: Janitor) -> None:
+        """Start the services and the hosts, and wait until the store is whole."""
+        subject, product = self.subject, self.subject.product
+        services = {service.name: service for service in subject.description.services}
+        processes = [f"{s.name}-{n}" for s in services.values() for n in range(s.replicas)]
+        started = await together(map(self.site.start, processes))
+        ports = {one.process.rpartition("-")[0]: one.ports for one in started}
+        layout = Layout(services, ports, subject.members, list(subject.machines.values()))
+        told = {
+            "adapter": str(subject.adapter.absolute()) if subject.adapter else "",
+            "module": product.module if product else "",
+            "settings": product.settings(layout) if product else {},
+            "names": {name: s.name for s in subject.servers for name in (s.name, *s.aliases)},
+        }
+
+        async def start_host(place: int, host: Host) -> None:
+            await host.start(janitor, place, await self.site.inside(f"{host.member}-0"), told)
+
+        await together(itertools.starmap(start_host, enumerate(self.hosts)))
+        self._choose_promises(self.hosts[0].methods["client"])
+        await self._first_calls()
+        offered = self.hosts[0].methods
+        self.leading = next(
+            (role for role in ("client", "observer") if "leader" in offered.get(role, ())), None
+        )
+        self.observes = "lacking" in offered.get("observer", ())
+        if problem := await self.until_whole(FIRST_CALLS):
+            raise AdapterError(
+                f"{self.label}: before any fault, {problem}; is the adapter right, and are "
+                f"{', '.join(subject.members)} the members of one store?"
+            )
+
+    def _choose_promises(self, offered: Sequence[str]) -> None:
+        able = [name for name, needed in PROMISES.items() if set(needed) <= set(offered)]
+        for name in self.subject.promises:
+            if name not in able:
+                raise AdapterError(f"{self.label}: to check {name}, it needs {' and '.join(PROMISES[name])}")
+        if not able or ("get" in offered) != ("put" in offered):
+            raise AdapterError(f"{self.label}: the class needs get and put, or transact")
+        self.promises = tuple(name for name in able if name in (self.subject.promises or able))
+        self.methods = sorted({method for name in self.promises for method in PROMISES[name]}, reverse=True)
+        if "linearizable" in self.promises and "compare_and_set" in offered:
+            self.methods.append("compare_and_set")
+
+    async def _first_calls(self) -> None:
+        """Wait until each method has worked, to tell a broken adapter from a broken store."""
+        works: dict[Host, set[str]] = {host: set() for host in self.hosts}
+        errors: dict[tuple[str, str], str] = {}
+        reading = "get" if "get" in self.methods else "transact"
+
+        async def try_out(client: Client) -> None:
+            while True:
+                for method in (m for m in self.methods if m not in works[client.host]):
+                    key, value = f"polyarch-first-{next(self.values)}", next(self.values)
+                    arguments: dict[str, tuple[Any, ...]] = {
+                        "get": (key,),
+                        "put": (key, value),
+                        "compare_and_set": (key, 0, value),
+                        "transact": ([("append", f"{key}-list", value), ("r", f"{key}-list", None)],),
+                    }
+                    done = await client.call(method, *arguments[method])
+                    if done.outcome == "ok":
+                        works[client.host].add(method)
+                    errors[method, client.member] = done.error
+                await asyncio.sleep(0.2)
+
+        async def watch() -> None:
+            began = since = time.monotonic()
+            while not any(task.done() for task in trying):
+                now = time.monotonic()
+                if missing := [m for m in self.methods if not any(m in some for some in works.values())]:
+                    since = now
+                    failed = [(m, member, e) for (m, member), e in errors.items() if m in missing]
+                    is_bug = failed and all(error.startswith(_BUGS) for _, _, error in failed)
+                    if failed and now - began > (STRAGGLERS if is_bug else FIRST_CALLS):
+                        method, member, error = failed[0]
+                        raise AdapterError(
+                            f"{self.label}: {method} never succeeded in {now - began:.0f} s, before any "
+                            f"fault; at {member}: {error}"
+                        )
+                elif all(reading in some for some in works.values()) or now - since > STRAGGLERS:
+                    return
+                await asyncio.sleep(0.05)
+            await next(task for task in trying if task.done())
+
+        with self.clients(self.hosts) as clients:
+            trying = [asyncio.create_task(try_out(client)) for client in clients]
+            try:
+                await watch()
+            finally:
+                for task in trying:
+                    task.cancel()
+                await asyncio.gather(*trying, return_exceptions=True)
+        self.active = [host for host in self.hosts if works[host]]
+        self.readers = [host for host in self.hosts if reading in works[host]]
+        if idle := [host.member for host in self.hosts if not works[host]]:
+            why = errors.get((self.methods[0], idle[0]), "no answer")
+            self.warnings[f"the adapter does not work at {', '.join(idle)}, so no client is there: {why}"] = (
+                None
+            )
+
+    # -- being whole --------------------------------------------------------------------------------------
+
+    async def until_whole(self, seconds: float) -> str:
+        """Wait until writes succeed, and every member shows all of them: two sides that each accept writes
+        are not whole.  Returns what is still wrong after that time, or an empty text."""
+        await self._until_prepared()
+        until, lag = time.monotonic() + seconds, 1.0
+        while True:
+            with self.clients(self.active) as clients:
+                marks = await together(map(self._mark, clients))
+                problem = f"no write succeeds: {marks[0].error}"
+                if written := [mark for mark in marks if mark.outcome == "ok"]:
+                    readers = [client for client in clients if client.host in self.readers]
+                    found = await together(self._unseen(client, written, lag) for client in readers)
+                    problem, lag = next(filter(None, found), ""), min(1.5 * lag, 10.0)
+            if not problem or time.monotonic() > until:
+                return problem
+            await asyncio.sleep(0.2)
+
+    async def _until_prepared(self) -> None:
+        """A cluster may accept writes long before it could survive a fault."""
+        until = time.monotonic() + _PREPARING
+        with self.clients(self.hosts[:1], role="observer") as (observer,):
+            while self.observes:
+                try:
+                    done = await observer.call("lacking")
+                except AdapterError as error:
+                    if self.subject.adapter is None or not str(error).endswith("use --adapter"):
+                        raise
+                    self.observes = False  # it cannot log in, unlike the user's adapter
+                    self.leading = self.leading if self.leading == "client" else None
+                    return
+                if done.outcome == "ok" and not done.value:
+                    return
+                if time.monotonic() > until:
+                    self.observes = False
+                    self.warnings[f"after {_PREPARING:g} s of waiting, {done.value or done.error}"] = None
+                await asyncio.sleep(0.25)
+
+    async def _mark(self, client: Client) -> Operation:
+        value = next(self.values)
+        if "put" in self.methods:
+            return await client.call("put", f"polyarch-mark-{value}", value)
+        return await client.call("transact", [("append", f"polyarch-mark-{value}", value)])
+
+    async def _unseen(self, client: Client, marks: Sequence[Operation], seconds: float) -> str:
+        until = time.monotonic() + seconds
+        for mark in marks:
+            while True:
+                if mark.name == "put":
+                    read = await client.call("get", mark.arguments[0])
+                    seen = read.value == mark.arguments[1]
+                else:
+                    ((_, key, value),) = mark.arguments[0]
+                    read = await client.call("transact", [("r", key, None)])
+                    seen = read.outcome == "ok" and value in read.value[0][2]
+                if seen:
+                    break
+                if time.monotonic() > until:
+                    if read.error:
+                        return f"reads fail at {client.member}: {read.error}"
+                    return f"a read at {client.member} does not return what was written at {mark.member}"
+                await asyncio.sleep(0.05)
+        return ""

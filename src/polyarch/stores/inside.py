@@ -1,0 +1,103 @@
+"""Runs a program of this machine in a member's network, where the services' names lead to the services.
+
+    python -m polyarch.stores.inside FOLDER PROGRAM [ARGUMENT...]
+
+``FOLDER/way.json`` says how.  The program keeps this machine's files, and outlives the member.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import fcntl
+import json
+import os
+import re
+import signal
+import socket
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from polyarch.own_systems.sandbox.egress import joined
+from polyarch.supervise import kernel
+
+WAY = "way.json"
+_OWNER = 0xB701
+"""NS_GET_USERNS of ioctl_ns(2)."""
+
+
+def join(folder: Path, pid: int, host: str) -> None:
+    """Enter the network of a process of the local sandbox; ``host``: the name of its service."""
+    files = {name: Path(f"/proc/{pid}/root/etc/{name}").read_text() for name in ("hosts", "resolv.conf")}
+    if host.islower():  # the name server leads there even if the service listens only on its loopback
+        files["hosts"] = re.sub(rf"(?m)^\S+ {re.escape(host)}\n", "", files["hosts"])
+    network = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY)
+    users = fcntl.ioctl(network, _OWNER)
+    if not os.path.samestat(os.fstat(users), os.stat("/proc/self/ns/user")):
+        kernel.setns(users, kernel.NEW_USERS)
+    os.close(users)
+    kernel.setns(network, kernel.NEW_NETWORK)
+    _resolve_with(files, folder)
+
+
+def relay(folder: Path, hosts: str, addresses: str, doors: Mapping[str, Mapping[str, str]]) -> None:
+    """Enter a new network that has every address, and pass its connections on to Unix sockets.  ``doors``
+    has these by port and process; the file ``addresses`` says which process has an address now."""
+    user, group = os.geteuid(), os.getegid()
+    try:
+        kernel.unshare(kernel.NEW_NETWORK)
+    except PermissionError:
+        kernel.unshare(kernel.NEW_USERS | kernel.NEW_NETWORK)
+        kernel.map_user(user, group, user)
+    kernel.switch_on("lo")
+    with contextlib.closing(kernel.Netlink()) as netlink:
+        netlink.route("0.0.0.0", 0, "lo", local=True)
+    _resolve_with({"hosts": hosts, "resolv.conf": "nameserver 127.0.0.1\n"}, folder)
+    listeners = [socket.create_server(("", int(port)), backlog=1024) for port in doors]
+    if os.fork():
+        return
+    kernel.control_process(kernel.DIE_WITH_PARENT, signal.SIGKILL)
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        address, port = writer.get_extra_info("sockname")
+        process = json.loads(Path(addresses).read_bytes()).get(address, address)
+        if door := doors[str(port)].get(process):
+            await joined(lambda: asyncio.open_unix_connection(door))(reader, writer)
+        writer.close()
+
+    async def serve() -> None:
+        servers = [await asyncio.start_server(forward, sock=listener) for listener in listeners]
+        await asyncio.gather(*(server.serve_forever() for server in servers))
+
+    try:
+        asyncio.run(serve())
+    finally:
+        os._exit(0)
+
+
+def _resolve_with(files: dict[str, str], folder: Path) -> None:
+    """Replace files of ``/etc``, in a mount namespace of our own."""
+    if (switch := Path("/etc/nsswitch.conf")).exists():  # a resolver of the machine would not know the names
+        files[switch.name] = re.sub(r"(?m)^hosts:.*", "hosts: files dns", switch.read_text())
+    kernel.unshare(kernel.NEW_FILES)
+    kernel.mount("none", "/", flags=kernel.RECURSIVE | kernel.PRIVATE)
+    for name, text in files.items():
+        (folder / name).write_text(text)
+        if os.path.exists(f"/etc/{name}"):
+            kernel.mount(str(folder / name), f"/etc/{name}", flags=kernel.BIND)
+
+
+def main(folder: Path, command: list[str]) -> None:
+    """Go the way that the folder describes, and become the command."""
+    way = json.loads((folder / WAY).read_bytes())
+    try:
+        join(folder, **way) if "pid" in way else relay(folder, **way)
+    except OSError as error:
+        sys.exit(f"this machine refuses the namespaces for that ({error.strerror})")
+    os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"  # the machine's proxy cannot be reached from here
+    os.execv(command[0], command)
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]), sys.argv[2:])

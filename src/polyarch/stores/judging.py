@@ -1,0 +1,116 @@
+"""The verdicts on a round, and the sentence that says what went wrong."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from polyarch.checkers import linearizability, list_append
+from polyarch.checkers.calls import Call
+from polyarch.checkers.staleness import stale_reads
+from polyarch.stores.records import Operation, Round, Violation
+
+
+class Finding(NamedTuple):
+    """What one round shows about one promise."""
+
+    promise: str
+    evidence: int = 0
+    """Operations that could have broken it."""
+    doubt: str = ""
+    """Why it is undecided."""
+    violation: Violation | None = None
+    detail: str = ""
+    """The violation in a few words."""
+
+
+def judge(done: Round, promises: Sequence[str], store: str) -> Iterator[Finding]:
+    """A finding for each promise; ``store``: its name in a sentence."""
+    if "no-lost-writes" in promises:
+        yield _durability(done, store)
+    if "linearizable" in promises:
+        yield _order(done, store)
+    if levels := [promise for promise in promises if promise in list_append.LEVELS]:
+        yield from _isolation(done, levels, store)
+
+
+def _some(count: int, thing: str) -> str:
+    return f"{count:,} {thing}{'s' * (count != 1)}"
+
+
+def _sentence(text: str) -> str:
+    return f"{text if text.startswith('etcd') else text[:1].upper() + text[1:]}."
+
+
+def _durability(done: Round, store: str) -> Finding:
+    confirmed = {one.arguments[0]: one for one in done.writes if one.outcome == "ok"}
+    if not done.lost:
+        doubt = f"{_some(done.unsure, 'confirmed write')} could not be read at every member" * bool(
+            done.unsure
+        )
+        return Finding(
+            "no-lost-writes", len(confirmed), doubt or "the store did not recover" * bool(done.unwell)
+        )
+    kinds = {one.fault.kind for one in done.faults}
+    cause = "failover" if len(done.leaders) > 1 else kinds.pop() if len(kinds) == 1 else "series of faults"
+    writes = _some(len(done.lost), "write")
+    headline = f"A {cause} lost {writes} that {store} had confirmed."
+    if not done.faults:
+        headline = f"Without any fault, {store} lost {writes} that it had confirmed."
+    read = min(done.lost, key=lambda one: confirmed[one.arguments[0]].end)
+    violation = Violation("no-lost-writes", headline, done, (confirmed[read.arguments[0]], read))
+    detail = f"{len(done.lost):,} of {_some(len(confirmed), 'confirmed write')} of a round were lost"
+    return Finding("no-lost-writes", len(confirmed), "", violation, detail)
+
+
+def _order(done: Round, store: str) -> Finding:
+    happened = {(one.client, one.start): one for one in done.registers if one.outcome != "fail"}
+    calls = [
+        Call(
+            one.name, one.arguments[1:], one.start, one.end if one.outcome == "ok" else math.inf, one.value,
+            one.arguments[0], one.client,
+        )
+        for one in happened.values()
+    ]  # fmt: skip
+    outcome = linearizability.check(calls, linearizability.KV)
+    reads = sum(call.name == "get" and call.result is not None for call in calls)
+    if outcome.holds is not False:
+        return Finding("linearizable", reads, "" if outcome.holds else "a round took the checker too long")
+    conflict = linearizability.explain(calls, linearizability.KV, outcome)
+    if stale := len(stale_reads(calls)):
+        detail = f"{_some(stale, 'stale read')} in a round"
+        headline = f"{store} answered {_some(stale, 'read')} with a value that had already been overwritten"
+    else:
+        detail = "no order of the operations explains their results"
+        headline = f"{store} gave answers that no order of the operations explains"
+    witnesses = tuple(happened[call.client, call.start] for call in conflict)
+    violation = Violation("linearizable", _sentence(headline), done, witnesses)
+    return Finding("linearizable", reads, "", violation, detail)
+
+
+def steps_of(one: Operation) -> Any:
+    """The steps of a transaction, with the results of its reads if there are any."""
+    return one.value if one.outcome == "ok" else one.arguments[0]
+
+
+def _isolation(done: Round, levels: Sequence[str], store: str) -> Iterator[Finding]:
+    history = [
+        list_append.Transaction(
+            [(action, key.rpartition("-")[2], value) for action, key, value in steps_of(one)],
+            one.outcome, one.start, one.end, one.client,
+        )
+        for one in done.transactions
+    ]  # fmt: skip
+    outcome = list_append.check(history)
+    evidence = outcome.committed if outcome.observed else 0
+    for level in levels:
+        anomalies = outcome.against(level)
+        if not anomalies:
+            yield Finding(level, evidence, "" if outcome.holds(level) else "too many appends were never read")
+            continue
+        first = anomalies[0]
+        headline = _sentence(f"{store} allowed {first.name}: {first.meaning}")
+        involved = [done.transactions[int(name[1:])] for name, _ in first.transactions]
+        violation = Violation(level, headline, done, tuple(sorted(involved, key=lambda o: o.end)), anomalies)
+        yield Finding(level, evidence, "", violation, ", ".join(anomaly.name for anomaly in anomalies))

@@ -1,0 +1,144 @@
+"""Random faults for the machines of a store, and their injection."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Sequence
+from itertools import combinations, product
+from random import Random
+
+from polyarch.components.base import ComponentError
+from polyarch.own_systems.sandbox.messages import Rule
+from polyarch.stores.records import Fault, Kind, Shape
+from polyarch.stores.site import Site
+from polyarch.stores.subject import Subject
+
+KINDS: tuple[Kind, ...] = ("partition", "crash", "pause")
+
+Link = tuple[str, str]
+"""From one service to another."""
+
+
+def draw(seed: int, machines: Sequence[str], kinds: Sequence[Kind], scale: float) -> list[Fault]:
+    """One to three faults, which may overlap.  ``scale``: the seconds that a failover takes; most faults last
+    longer, and some end in the middle of it."""
+    dice, count, faults = Random(seed), len(machines), []
+    shapes: list[Shape] = ["group", "group", "group", "one-way"]
+    shapes += ["link", "bridge"] if count >= 3 else []
+    shapes += ["ring"] if count >= 4 else []
+    for number in range(dice.choice([1, 1, 1, 2, 2, 3]) if kinds else 0):
+        kind, order = dice.choice(kinds), tuple(dice.sample(machines, count))
+        shape = dice.choice(shapes) if kind == "partition" else "group"
+        size = dice.choice([1, dice.randint(1, max(1, count // 2))])
+        if kind == "crash" and dice.random() < 0.25:
+            size = count
+        elif shape == "bridge":
+            size = (count - 1) // 2
+        elif shape in ("link", "ring"):
+            size = 1
+        start = dice.uniform(0, 1.5 * scale) if number else 0.0
+        seconds = dice.uniform(0.5, 2.0) * scale + 0.5
+        faults.append(
+            Fault(kind, order, size, shape, dice.random() < 0.7, round(start, 2), round(seconds, 2))
+        )
+    return faults
+
+
+class Strike:
+    """The services and links that a fault affects, given the leader."""
+
+    def __init__(self, fault: Fault, subject: Subject, leader: str | None) -> None:
+        self.kind = fault.kind
+        order = [subject.machines[name] for name in fault.order]
+        if fault.aimed:
+            order.sort(key=lambda machine: leader not in machine)
+        self.victims = tuple(name for machine in order[: fault.size] for name in machine)
+        self.links: list[Link] = []
+        if fault.kind == "partition":
+            rest = [service.name for service in subject.servers if service.name not in self.victims]
+            self.links = _cut(fault.shape, order, self.victims, rest)
+        self.others = tuple(dict.fromkeys(to for source, to in self.links if source in self.victims))
+
+
+def _cut(
+    shape: Shape, order: Sequence[Sequence[str]], victims: Sequence[str], rest: Sequence[str]
+) -> list[Link]:
+    if shape == "ring":
+        apart = [(a, b) for a, b in combinations(range(len(order)), 2) if 1 < b - a < len(order) - 1]
+        links = [link for a, b in apart for link in product(order[a], order[b])]
+    elif shape == "link":
+        links = list(product(order[0], order[1]))
+    else:
+        links = list(product(victims, (name for name in rest if shape != "bridge" or name not in order[-1])))
+    return links if shape == "one-way" else [*links, *((to, source) for source, to in links)]
+
+
+class Nemesis:
+    """Keeps the sandbox in the state that the current faults demand."""
+
+    def __init__(self, subject: Subject, site: Site) -> None:
+        self._subject, self._site, self._sandbox = subject, site, site.sandbox
+        self._strikes: list[Strike] = []
+        self._down: dict[str, Kind] = {}
+        self._starting: dict[str, asyncio.Task[str]] = {}
+        self._turn = asyncio.Lock()
+
+    async def begin(self, strike: Strike) -> None:
+        """Inject a fault."""
+        self._strikes.append(strike)
+        await self._apply()
+
+    async def end(self, strike: Strike) -> None:
+        """Heal a fault.  Processes start in the background, because one may be healthy only with another."""
+        self._strikes.remove(strike)
+        await self._apply()
+
+    async def restarted(self) -> tuple[str, list[str]]:
+        """After the last fault, wait for the processes, and start those that have ended by themselves.
+        Returns why one does not run, if so, and a sentence for each that had ended."""
+        starting, self._starting = self._starting, {}
+        failed = [process for process, task in starting.items() if await task]
+        servers = self._subject.processes([service.name for service in self._subject.servers])
+        ended = [one for one in await self._sandbox.ended() if one.process in servers]
+        again = dict.fromkeys([*failed, *(one.process for one in ended)])
+        problems = await asyncio.gather(*map(self._start, again))
+        said = [f"{one.process.removesuffix('-0')} ended by itself: {one.cause}" for one in ended]
+        return next(filter(None, problems), ""), said
+
+    async def _apply(self) -> None:
+        async with self._turn:
+            processes = self._subject.processes
+            links = dict.fromkeys(link for strike in self._strikes for link in strike.links)
+            rules = [Rule(sources=processes([a]), targets=processes([b]), loss=1.0) for a, b in links]
+            await self._sandbox.disturb(rules)
+            wanted: dict[str, Kind] = {}
+            for kind in ("pause", "crash"):
+                victims = [name for s in self._strikes if s.kind == kind for name in s.victims]
+                wanted.update(dict.fromkeys(processes(victims), kind))
+            changed = [p for p in {**self._down, **wanted} if self._down.get(p) != wanted.get(p)]
+            await asyncio.gather(*(self._change(process, wanted.get(process)) for process in changed))
+
+    async def _change(self, process: str, wanted: Kind | None) -> None:
+        was = self._down.get(process)
+        if was == "crash" and wanted == "pause":
+            return  # it stays down until the pause is over too
+        if wanted is None:
+            del self._down[process]
+        else:
+            self._down[process] = wanted
+        if wanted == "crash":
+            if (starting := self._starting.pop(process, None)) is not None:
+                starting.cancel()
+            await self._sandbox.kill(process)
+        elif was == "crash":
+            self._starting[process] = asyncio.create_task(self._start(process))
+        else:
+            await self._sandbox.kill(process, signal.SIGSTOP if wanted else signal.SIGCONT)
+
+    async def _start(self, process: str) -> str:
+        try:
+            await self._site.start(process)
+        except ComponentError as error:
+            return str(error)
+        return ""

@@ -1,0 +1,183 @@
+"""What happened in the rounds on a store, and the results of ``check`` and ``replay``."""
+
+from __future__ import annotations
+
+from typing import Any, Literal
+
+from polyarch.checkers.list_append import Anomaly
+from polyarch.core import Record, Verdict
+from polyarch.experiment.results.base import ResultRecord
+
+Kind = Literal["crash", "pause", "partition"]
+Shape = Literal["group", "one-way", "link", "bridge", "ring"]
+Outcome = Literal["ok", "fail", "info"]
+
+FORMAT = "store check 1"
+
+
+class Fault(Record):
+    """A planned fault."""
+
+    kind: Kind
+    order: tuple[str, ...]
+    """All machines, each named after its first service; the victims come first."""
+    size: int = 1
+    """Number of victims."""
+    shape: Shape = "group"
+    """Of a partition.  The victims are cut off from the others; or they only cannot be heard; or the first
+    two machines are cut off from each other; or the last machine still reaches both sides; or each reaches
+    only its neighbours."""
+    aimed: bool = False
+    """Whether the leader's machine, if it is known, moves to the front."""
+    start: float = 0.0
+    seconds: float = 1.0
+
+
+class Injected(Record):
+    """A fault as it happened.  Times in a round are seconds since its beginning."""
+
+    fault: Fault
+    victims: tuple[str, ...]
+    """Services."""
+    others: tuple[str, ...]
+    """For a partition: the services that lose a connection with the victims."""
+    leader: str | None
+    start: float
+    end: float
+    noticed: bool = False
+    """Whether it disturbed a client, or the leader changed."""
+
+
+class Operation(Record, omit_defaults=True):
+    """A call of an adapter."""
+
+    client: int
+    member: str
+    name: str
+    arguments: tuple[Any, ...]
+    start: float
+    end: float
+    outcome: Outcome
+    """Fail: it did not happen.  Info: it may have."""
+    value: Any
+    error: str = ""
+
+
+class Round(Record):
+    """Operations on new keys under faults, then healing and a final read."""
+
+    seed: int
+    seconds: float
+    """Duration of the load."""
+    faults: tuple[Injected, ...]
+    leaders: tuple[tuple[float, str], ...]
+    """Each new leader, and when it was noticed."""
+    registers: tuple[Operation, ...]
+    """Reads and writes of a few shared keys."""
+    writes: tuple[Operation, ...]
+    """Writes of a key each."""
+    transactions: tuple[Operation, ...]
+    lost: tuple[Operation, ...] = ()
+    """For each confirmed write that no member has in the end, a last read of its key."""
+    unsure: int = 0
+    """Confirmed writes that some member lacks, or could not be asked for."""
+    unwell: str = ""
+    """Why the store was not whole again after the healing."""
+
+    @property
+    def operations(self) -> list[Operation]:
+        """All operations, in the order of their starts."""
+        return sorted((*self.registers, *self.writes, *self.transactions, *self.lost), key=lambda o: o.start)
+
+
+class Violation(Record):
+    """A broken promise, and the round that shows it."""
+
+    promise: str
+    headline: str
+    round: Round
+    witnesses: tuple[Operation, ...] = ()
+    """Operations that contradict each other."""
+    anomalies: tuple[Anomaly, ...] = ()
+
+
+class Saved(Record):
+    """A failing round in a file."""
+
+    polyarch: Literal["store check 1"]
+    promise: str
+    headline: str
+    seed: int
+    seconds: float
+    faults: tuple[Fault, ...]
+    adapter: str
+    """The user's file, relative to the folder of the Compose file; empty: a built-in adapter."""
+    members: tuple[str, ...]
+    promises: tuple[str, ...]
+    on: Literal["local", "docker"] = "local"
+
+
+class _Tried(ResultRecord, kw_only=True):
+    system: str
+    """Its file."""
+    on: str
+    store: str
+    """The product, if it is known."""
+    members: tuple[str, ...]
+    services: tuple[str, ...]
+    rounds: int
+    """Including repetitions."""
+    operations: int
+    faults: dict[str, int]
+    """Number of faults by kind."""
+    noticed: int
+    """Faults that had an effect."""
+    verdicts: tuple[Verdict, ...]
+    violation: Violation | None
+    histories: tuple[str, ...]
+    """Files with all operations, for ``polyarch verify``."""
+    unwell: str = ""
+    """Why the store did not become whole again, which ended the rounds."""
+    warnings: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
+    """What this check cannot see."""
+    wall_s: float = 0.0
+    interrupted: bool = False
+
+    @property
+    def harmless(self) -> bool:
+        """Whether there were faults, and none had any effect."""
+        return bool(self.faults) and not self.noticed
+
+    @property
+    def exit_code(self) -> int:
+        """0: all promises were kept; 1: one was broken; 3: the rounds do not tell."""
+        if self.interrupted:
+            return 130
+        if self.violation is not None:
+            return 1
+        return 3 if self.unwell or self.harmless or not all(v.holds for v in self.verdicts) else 0
+
+
+class StoreCheck(_Tried, kw_only=True):
+    """The result of ``polyarch check`` for a real store."""
+
+    failover_s: float | None = None
+    """How long the others accepted no write after a member had failed; None: no failover was seen."""
+    found_with: int = 0
+    """Faults of the round in which the violation was first seen."""
+    file: str | None = None
+    """The saved round."""
+    command: str = ""
+    """The command that repeats it."""
+    kind: Literal["check"] = "check"
+
+
+class StoreReplay(_Tried, kw_only=True):
+    """The result of repeating a saved round."""
+
+    file: str
+    promise: str
+    broke: int
+    """The rounds in which that promise was broken again."""
+    kind: Literal["replay"] = "replay"

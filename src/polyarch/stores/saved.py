@@ -1,0 +1,74 @@
+"""Reads a saved round, and matches it with the files that the user names."""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import dataclasses
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from polyarch.core.limits import SCHEDULE
+from polyarch.own_systems.readers.detect import is_system_file
+from polyarch.stores.records import FORMAT, Saved
+from polyarch.stores.subject import Subject, subject_of
+
+_LONGEST = 600.0
+"""Seconds that a saved round may ask for."""
+_MOST_FAULTS = 20
+
+
+def is_saved_round(file: str | Path) -> bool:
+    """Whether a file says that it holds a round on a store."""
+    with contextlib.suppress(OSError, ValueError, msgspec.DecodeError):
+        if Path(file).is_file():
+            return bool(msgspec.json.decode(SCHEDULE.json(file), type=dict).get("polyarch") == FORMAT)
+    return False
+
+
+def load_round(file: Path, own: Sequence[Path]) -> tuple[Saved, Subject]:
+    """The round, and the store in the files ``own``.  ``ValueError`` if they do not belong together."""
+    try:
+        saved = msgspec.json.decode(SCHEDULE.json(file), type=Saved)
+    except msgspec.DecodeError as error:
+        raise ValueError(f"{file} is not a file of polyarch check: {error}") from None
+    systems = [path for path in own if is_system_file(path)]
+    adapters = [path for path in own if path not in systems]
+    if len(systems) != 1 or len(adapters) > 1:
+        raise ValueError(
+            f"name the store's file, and its adapter if any: polyarch replay {file} compose.yaml"
+        )
+    subject = subject_of(
+        systems[0], adapters[0] if adapters else None, saved.members, saved.promises, saved.on
+    )
+    if saved.adapter and not adapters:
+        subject = dataclasses.replace(subject, adapter=_trusted(subject, saved.adapter))
+    if subject.adapter is None and subject.product is None:
+        raise ValueError(f"{systems[0]} needs an adapter: name its file too")
+    times = [saved.seconds, *(time for fault in saved.faults for time in (fault.start, fault.seconds))]
+    if not all(0 <= time <= _LONGEST for time in times) or len(saved.faults) > _MOST_FAULTS:
+        raise ValueError(f"{file}: a round has at most {_MOST_FAULTS} faults, and times up to {_LONGEST:g} s")
+    for fault in saved.faults:
+        least = 2 if fault.kind == "partition" else 1
+        if sorted(fault.order) != sorted(subject.machines) or len(fault.order) < max(least, fault.size):
+            raise ValueError(
+                f"{file} was saved for the machines {', '.join(sorted(fault.order))}, "
+                f"but {systems[0]} has {', '.join(sorted(subject.machines))}"
+            )
+    return saved, subject
+
+
+def _trusted(subject: Subject, name: str) -> Path:
+    """The adapter that a saved round names.  Such a file may come from anywhere, so it can choose only an
+    adapter in the project that the user has named."""
+    root = Path(subject.description.root).resolve()
+    path = (root / name).resolve()
+    with contextlib.suppress(OSError, ValueError, SyntaxError, RecursionError):
+        if path.is_relative_to(root) and path.suffix == ".py":
+            classes = [node for node in ast.parse(path.read_bytes()).body if isinstance(node, ast.ClassDef)]
+            for methods in ({getattr(node, "name", "") for node in kind.body} for kind in classes):
+                if {"get", "put"} <= methods or "transact" in methods:
+                    return Path(subject.description.file).parent / path.relative_to(root)
+    raise ValueError(f"the round was saved with the adapter {name}; name that file too, if you trust it")

@@ -1,0 +1,241 @@
+"""Tries rounds on a store until one breaks a promise, and repeats saved ones."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import shlex
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from polyarch.components.base import ComponentError
+from polyarch.core import Verdict
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results.files import write_file
+from polyarch.stores.cluster import Cluster, running
+from polyarch.stores.histories import Histories
+from polyarch.stores.judging import Finding, judge
+from polyarch.stores.nemesis import draw
+from polyarch.stores.records import Fault, Kind, Saved, StoreCheck, StoreReplay, Violation
+from polyarch.stores.rounds import Performance
+from polyarch.stores.subject import Subject
+
+LONGEST_FAILOVER = 40.0
+"""Seconds to wait for a failover; Sentinel's default is to wait 30 s itself."""
+_OUTAGE = 0.5
+"""Seconds without a write that count as a failover, if the leader is unknown."""
+_SCALE = 1.0
+"""The least scale of faults, in seconds."""
+_QUIET = 3.0
+"""Seconds of a round without faults."""
+_EVIDENCE = {"no-lost-writes": "confirmed writes", "linearizable": "reads"}
+_LIMITS = (
+    "A crash is SIGKILL, which keeps the page cache: what only a power failure would lose is not found.",
+    "Clocks and disks were not disturbed.",
+)
+
+
+class Search:
+    """The rounds on one cluster, and what they have shown."""
+
+    cluster: Cluster
+
+    def __init__(
+        self, subject: Subject, folder: Path, progress: Callable[[str, float, float | None], None]
+    ) -> None:
+        self.subject, self.progress = subject, progress
+        self.stem = folder / f"{Path(subject.description.file).stem}-{secrets.token_hex(3)}"
+        self.histories = Histories(self.stem)
+        self.began = time.monotonic()
+        self.findings: dict[str, list[Finding]] = {}
+        self.faults: Counter[str] = Counter()
+        self.rounds = self.operations = self.noticed = self.found_with = 0
+        self.failover: float | None = None
+        self.violation: Violation | None = None
+        self.unwell = ""
+        self.interrupted = False
+
+    def check(self, seeds: range, seconds: float, kinds: Sequence[Kind]) -> StoreCheck:
+        """Try a round for each seed, but begin none after ``seconds``; shrink and save a failing one."""
+        if len(self.subject.machines) == 1 and kinds:
+            kinds = [kind for kind in kinds if kind != "partition"]
+            if not kinds:
+                raise ValueError("--random partition needs a store of several machines")
+        self._run(lambda: self._explore(seeds, seconds, kinds))
+        file = self._save(self.violation) if self.violation else None
+        record = StoreCheck(
+            **self._common(), failover_s=self.failover, found_with=self.found_with, file=file,
+            command=self._command(file) if file else "",
+        )  # fmt: skip
+        if self.interrupted:
+            raise Interrupted(record)
+        return record
+
+    def replay(self, file: Path, saved: Saved, runs: int) -> StoreReplay:
+        """Perform a saved round several times."""
+        broke = 0
+
+        async def repeat() -> None:
+            nonlocal broke
+            while self.rounds < runs and not self.unwell:
+                self.progress("running it again", self.rounds, runs)
+                found = await self._round(saved.seed, saved.faults, saved.seconds)
+                broke += saved.promise in found
+                self.violation = (
+                    found.get(saved.promise) or self.violation or next(iter(found.values()), None)
+                )
+
+        self._run(repeat)
+        record = StoreReplay(**self._common(), file=str(file), promise=saved.promise, broke=broke)
+        if self.interrupted:
+            raise Interrupted(record)
+        return record
+
+    def _run(self, work: Callable[[], Awaitable[None]]) -> None:
+        async def main() -> None:
+            self.progress("starting the store", 0, None)
+            async with running(self.subject) as self.cluster:
+                await work()
+
+        try:
+            asyncio.run(main())
+        except ComponentError as error:
+            raise ValueError(str(error)) from None
+        except KeyboardInterrupt:
+            if not self.rounds:
+                raise
+            self.interrupted = True
+
+    # -- rounds -------------------------------------------------------------------------------------------
+
+    async def _explore(self, seeds: range, seconds: float, kinds: Sequence[Kind]) -> None:
+        machines, began = list(self.subject.machines), time.monotonic()
+        probes = self._probes(kinds)
+        drawn = 0
+        for seed in seeds:
+            spent = time.monotonic() - began
+            if self.unwell or (spent > seconds and (drawn or self.failover or self.rounds > 1)):
+                return
+            self.progress("measuring a failover" if probes else f"round {self.rounds + 1}", spent, seconds)
+            if probes:
+                found = await self._round(seed, [probes.pop(0)], measure=True)
+                probes = probes if self.failover is None else []
+            else:
+                faults = draw(seed, machines, kinds, max(_SCALE, self.failover or 0.0))
+                found, drawn = await self._round(seed, faults, 0.0 if faults else _QUIET), drawn + 1
+            if found:
+                self.violation = next(iter(found.values()))
+                self.found_with = len(self.violation.round.faults)
+                await self._shrink()
+                return
+
+    def _probes(self, kinds: Sequence[Kind]) -> list[Fault]:
+        """The first faults, which measure a failover: the leader fails, or else each machine in turn."""
+        subject, names = self.subject, tuple(self.subject.machines)
+        if len(names) == 1 or not kinds:  # the fault from which a single server has the most to lose
+            return [Fault("crash", names, seconds=0.5)] if "crash" in kinds else []
+        alone = len(subject.servers) == len(subject.members) and len(names) == len(subject.members)
+        patient = subject.product is None or subject.product.elects or not alone
+        seconds = LONGEST_FAILOVER if patient else _QUIET
+        orders = [(*names[at:], *names[:at]) for at in range(1 if self.cluster.leading else len(names))]
+        return [Fault(kinds[0], order, aimed=True, seconds=seconds) for order in orders]
+
+    async def _round(
+        self, seed: int, faults: Sequence[Fault], seconds: float = 0.0, *, measure: bool = False
+    ) -> dict[str, Violation]:
+        """Perform and judge a round; returns the violations by promise, the gravest first."""
+        performance = Performance(self.cluster, seed)
+        done = await performance.perform(faults, seconds, measure=measure)
+        if (outage := performance.outage) is not None and (outage > _OUTAGE or len(done.leaders) > 1):
+            self.failover = round(outage, 2)
+        try:
+            self.histories.add(done)
+        except OSError as error:
+            self.cluster.warnings[f"the history could not be saved: {error.strerror}"] = None
+        findings = list(judge(done, self.cluster.promises, self.subject.name))
+        for finding in findings:
+            self.findings.setdefault(finding.promise, []).append(finding)
+        self.rounds += 1
+        self.operations += len(done.operations)
+        self.faults.update(one.fault.kind for one in done.faults)
+        self.noticed += sum(one.noticed for one in done.faults)
+        self.unwell = done.unwell
+        return {finding.promise: finding.violation for finding in findings if finding.violation}
+
+    async def _shrink(self) -> None:
+        """Run it again without faults, and then without each one; keep what still breaks the promise."""
+        assert self.violation is not None
+        promise, seed = self.violation.promise, self.violation.round.seed
+        kept = [one.fault for one in self.violation.round.faults]
+        for dropped in [kept, *([fault] for fault in kept)] if kept else []:
+            fewer = [fault for fault in kept if fault not in dropped]
+            if self.unwell or (not fewer and dropped is not kept):
+                continue
+            self.progress(f"shrinking: {len(fewer)} of {self.found_with} faults", 0, None)
+            first = min((fault.start for fault in fewer), default=0.0)
+            early = [msgspec.structs.replace(fault, start=round(fault.start - first, 2)) for fault in fewer]
+            if again := (await self._round(seed, early, 0.0 if fewer else _QUIET)).get(promise):
+                self.violation, kept = again, fewer
+                if not kept:
+                    return
+
+    # -- results ------------------------------------------------------------------------------------------
+
+    def _verdict(self, promise: str) -> Verdict:
+        findings = self.findings[promise]
+        if broken := [(one.violation.round, one.detail) for one in findings if one.violation]:
+            shown = [detail for done, detail in broken if self.violation and done is self.violation.round]
+            return Verdict(promise, False, shown[0] if shown else broken[0][1])
+        if doubt := next((finding.doubt for finding in findings if finding.doubt), ""):
+            return Verdict(promise, None, doubt, undecided=True)
+        evidence = sum(finding.evidence for finding in findings)
+        return Verdict(
+            promise, evidence > 0 or None, f"{evidence:,} {_EVIDENCE.get(promise, 'transactions')}"
+        )
+
+    def _common(self) -> dict[str, Any]:
+        subject = self.subject
+        return {
+            "system": subject.description.file,
+            "on": subject.on,
+            "store": subject.product.name if subject.product else "",
+            "members": subject.members,
+            "services": tuple(service.name for service in subject.servers),
+            "rounds": self.rounds,
+            "operations": self.operations,
+            "faults": dict(sorted(self.faults.items())),
+            "noticed": self.noticed,
+            "verdicts": tuple(map(self._verdict, self.findings)),
+            "violation": self.violation,
+            "histories": tuple(self.histories.files),
+            "unwell": self.unwell,
+            "warnings": tuple(self.cluster.warnings),
+            "limits": (*_LIMITS, *self.cluster.site.limits),
+            "wall_s": round(time.monotonic() - self.began, 3),
+            "interrupted": self.interrupted,
+        }
+
+    def _save(self, violation: Violation) -> str | None:
+        subject, done = self.subject, violation.round
+        saved = Saved(
+            "store check 1", violation.promise, violation.headline, done.seed, 0.0 if done.faults else _QUIET,
+            tuple(one.fault for one in done.faults),
+            os.path.relpath(subject.adapter, subject.description.root) if subject.adapter else "",
+            subject.members, self.cluster.promises, subject.on,
+        )  # fmt: skip
+        try:
+            write_file(f"{self.stem}.json", msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
+        except OSError as error:
+            self.cluster.warnings[f"the round could not be saved: {error.strerror}"] = None
+            return None
+        return f"{self.stem}.json"
+
+    def _command(self, file: str) -> str:
+        adapter = [str(self.subject.adapter)] if self.subject.adapter else []
+        return shlex.join(["polyarch", "replay", file, self.subject.description.file, *adapter])

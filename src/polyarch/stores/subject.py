@@ -1,0 +1,157 @@
+"""What is to be checked: the members of a store, the machines that fail, the adapter and the promises."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.readers.compose_merge import Sources
+from polyarch.own_systems.readers.detect import is_compose_file
+from polyarch.own_systems.readers.located_yaml import Map
+from polyarch.own_systems.settings import read_settings
+from polyarch.own_systems.system import OwnSystem, settled
+from polyarch.stores.adapters import Product, product_of
+
+PROMISES = {
+    "no-lost-writes": ("get", "put"),
+    "linearizable": ("get", "put"),
+    "snapshot-isolation": ("transact",),
+    "serializable": ("transact",),
+}
+"""Each promise, the gravest first, and the methods of an adapter that it needs."""
+SANDBOX_OPTIONS = ("allow", "overrides", "logs")
+"""The options of every own system that apply to a store too."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Subject:
+    """A store, as its files and the options describe it."""
+
+    description: Description
+    members: tuple[str, ...]
+    machines: dict[str, tuple[str, ...]]
+    """The services that fail together, by the name of the first."""
+    adapter: Path | None
+    product: Product | None
+    promises: tuple[str, ...]
+    """Empty: all that the adapter can test."""
+    has_requests: bool
+    """Whether the files say what users ask of the system."""
+
+    @property
+    def name(self) -> str:
+        """The store in a sentence."""
+        return self.product.name if self.product else "the store"
+
+    @property
+    def on(self) -> Literal["local", "docker"]:
+        """The sandbox that it was read for."""
+        return "local" if self.description.project is None else "docker"
+
+    @property
+    def servers(self) -> list[Service]:
+        """The services that keep running."""
+        return [service for service in self.description.services if not service.completes]
+
+    def processes(self, services: Sequence[str]) -> tuple[str, ...]:
+        """The names of their processes in the sandbox."""
+        return tuple(f"{s.name}-{n}" for s in self.servers if s.name in services for n in range(s.replicas))
+
+
+def subject_of(
+    file: str | Path,
+    adapter: str | Path | None = None,
+    members: str | Sequence[str] | None = None,
+    promises: str | Sequence[str] | None = None,
+    on: str = "local",
+    **sandbox: Any,
+) -> Subject:
+    """Read a system's file and its ``polyarch.yaml``, which the arguments override.  No code is run.
+    ``sandbox``: some of ``SANDBOX_OPTIONS``.  ``ValueError`` names a mistake and its place."""
+    path = Path(file)
+    if on not in ("local", "docker"):
+        raise ValueError(f"--on takes local or docker for a store, not {on!r}")
+    if on == "docker" and not is_compose_file(path):
+        raise ValueError(f"--on docker needs a Compose file, not {path.name}")
+    description = OwnSystem(**settled(sandbox, str(path), on)).description
+    told = read_settings(path, os.environ)
+    servers = {service.name: service for service in description.services if not service.completes}
+    images = {name: str(service.container.get("image", "")) for name, service in servers.items()}
+    if on == "local" and path.suffix in (".yaml", ".yml"):
+        declared = Sources(path, os.environ).project().map("services")
+        images = {str(name): str(one.get("image") or "") for name, one in declared.items() if one}
+
+    def setting(key: str, given: Any, known: Sequence[str]) -> tuple[str, ...]:
+        if given is not None:
+            return _names(given, known, f"--{key}")
+        return _names(told[key], known, f"{told.at(key)}: {key}") if told.get(key) is not None else ()
+
+    chosen = setting("members", members, list(servers)) or _most_common(servers, images)
+    for name in chosen:
+        if servers[name].replicas > 1:
+            raise ValueError(f"{name} has replicas: each member of a store needs a service of its own")
+    products = (product_of(servers[name], images.get(name, "")) for name in chosen)
+    return Subject(
+        description,
+        chosen,
+        _machines(told, list(servers), chosen),
+        _adapter(adapter, told, path.parent),
+        next(filter(None, products), None),
+        setting("promises", promises, list(PROMISES)),
+        bool(told.get("ask") or told.get("visits")),
+    )
+
+
+def _names(given: Any, known: Sequence[str], where: str) -> tuple[str, ...]:
+    names = [name.strip() for name in given.split(",")] if isinstance(given, str) else given
+    if not isinstance(names, list | tuple) or not names:
+        raise ValueError(f"{where} takes a list of some of: {', '.join(known)}")
+    for name in names:
+        if name not in known:
+            raise ValueError(f"{where}: {name!r} is none of: {', '.join(known)}")
+    return tuple(dict.fromkeys(map(str, names)))
+
+
+def _most_common(servers: Mapping[str, Service], images: Mapping[str, str]) -> tuple[str, ...]:
+    """The services that share the most common image, or else program; among equals, a known store."""
+    groups: dict[str, list[Service]] = {}
+    for name, service in servers.items():
+        groups.setdefault(images.get(name) or service.what or service.command[0], []).append(service)
+    if not groups:
+        raise ValueError("no service keeps running, so there is no store to check")
+
+    def rank(group: list[Service]) -> tuple[int, bool, bool]:
+        first = group[0]
+        return len(group), product_of(first, images.get(first.name, "")) is not None, bool(first.what)
+
+    return tuple(service.name for service in max(groups.values(), key=rank))
+
+
+def _machines(told: Map, servers: Sequence[str], members: Sequence[str]) -> dict[str, tuple[str, ...]]:
+    """The listed groups, and a machine for each remaining member."""
+    given, where = told.get("machines") or [], f"{told.at('machines')}: machines"
+    listed = list(given.values()) if isinstance(given, Map) else given
+    if not isinstance(listed, list):
+        raise ValueError(f"{where} takes lists of services, such as [[db1, agent1], [db2, agent2]]")
+    groups = [_names(group, servers, where) for group in listed]
+    placed = [name for group in groups for name in group]
+    if twice := next((name for name in placed if placed.count(name) > 1), None):
+        raise ValueError(f"{where}: {twice} is on two machines")
+    groups += [(name,) for name in members if name not in placed]
+    return {group[0]: group for group in groups}
+
+
+def _adapter(given: str | Path | None, told: Map, folder: Path) -> Path | None:
+    if given is not None:
+        path, where = Path(given), "--adapter"
+    elif (name := told.get("adapter")) is not None:
+        path, where = folder / str(name), f"{told.at('adapter')}: adapter"
+    else:
+        return None
+    if not path.is_file():
+        raise ValueError(f"{where}: no such file: {path}")
+    return path

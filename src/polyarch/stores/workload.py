@@ -1,0 +1,169 @@
+"""The operations of one round, on keys that no other round uses, and the final reads."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from random import Random
+
+from polyarch.stores.clients import Client
+from polyarch.stores.cluster import Cluster, together
+from polyarch.stores.records import Operation
+
+_RATE = 50.0
+"""Operations per second of each kind of client, if the store answers at once; four times as many
+transactions, which must overlap to go wrong."""
+_KEYS = 3
+_LONGEST = 32
+"""Appends after which a list is replaced by a new one, so that reads stay short."""
+_LAG = 2.0
+"""Seconds for which a missing write may still appear in a store that is whole."""
+
+
+class Workload:
+    """Clients that only read are separate, because those that write get stuck where stale reads occur."""
+
+    def __init__(self, cluster: Cluster, seed: int, zero: float) -> None:
+        self.cluster, self.seed, self.zero = cluster, seed, zero
+        self.prefix = f"polyarch-{next(cluster.values)}"
+        self.shared = [f"{self.prefix}-{letter}" for letter in "xyz"[:_KEYS]]
+        self.latest = dict.fromkeys(self.shared, 0)
+        self.lists = [f"{self.prefix}-list{number}" for number in range(_KEYS)]
+        self.appends = dict.fromkeys(self.lists, 0)
+        self.registers: list[Operation] = []
+        self.writes: list[Operation] = []
+        self.transactions: list[Operation] = []
+        self.warm = asyncio.Event()
+        """Set when every client has ended an operation."""
+        self.stopping = False
+
+    async def run(self) -> None:
+        """Perform operations until ``stopping`` is set."""
+        promises, hosts = self.cluster.promises, self.cluster.active
+        kinds: list[tuple[Callable[[Client, Random], Awaitable[Operation]], float]] = []
+        if "linearizable" in promises:
+            kinds += [(self._read, _RATE), (self._change, _RATE)]
+        if "no-lost-writes" in promises:
+            kinds += [(self._write, _RATE)]
+        if "transact" in self.cluster.methods:
+            kinds += [(self._transact, 2 * _RATE)] * 2
+        each = max(3, len(hosts))
+        cold = len(kinds) * each
+
+        async def work(number: int) -> None:
+            nonlocal cold
+            (act, rate), dice = kinds[number // each], Random(f"{self.seed} {number}")
+            client = Client(hosts[number % each % len(hosts)], number, self.zero)
+            try:
+                for count in itertools.count():
+                    done = await act(client, dice)
+                    cold -= not count
+                    if not cold:
+                        self.warm.set()
+                    if self.stopping:
+                        return
+                    await asyncio.sleep(dice.uniform(0, 2 * each / rate) + 0.1 * (done.outcome == "info"))
+            finally:
+                client.close()
+
+        await together(map(work, range(len(kinds) * each)))
+
+    async def _read(self, client: Client, dice: Random) -> Operation:
+        self.registers.append(done := await client.call("get", dice.choice(self.shared)))
+        return done
+
+    async def _change(self, client: Client, dice: Random) -> Operation:
+        key, value = dice.choice(self.shared), next(self.cluster.values)
+        if "compare_and_set" in self.cluster.methods and dice.random() < 0.3 and self.latest[key]:
+            done = await client.call("compare_and_set", key, self.latest[key], value)
+        else:
+            done = await client.call("put", key, value)
+        if done.outcome == "ok" and done.value is not False:
+            self.latest[key] = value
+        self.registers.append(done)
+        return done
+
+    async def _write(self, client: Client, dice: Random) -> Operation:
+        value = next(self.cluster.values)
+        self.writes.append(done := await client.call("put", f"{self.prefix}-{value}", value))
+        return done
+
+    async def _transact(self, client: Client, dice: Random) -> Operation:
+        plan = [(dice.random() < 0.5, dice.choice(self.lists)) for _ in range(dice.randint(2, 4))]
+        # Appends go in the order of their keys, because a deadlock would stall a store with locks.
+        ordered = iter(sorted(key for appends, key in plan if appends))
+        steps = [
+            ("append", next(ordered), next(self.cluster.values)) if appends else ("r", key, None)
+            for appends, key in plan
+        ]
+        for action, key, _ in steps:
+            self.appends[key] += action == "append"
+        for at, key in enumerate(self.lists):
+            if self.appends[key] >= _LONGEST:
+                self.lists[at] = f"{self.prefix}-list{len(self.appends)}"
+                self.appends[self.lists[at]] = 0
+        self.transactions.append(done := await client.call("transact", steps))
+        return done
+
+    def first_write(self, after: float, without: Sequence[str]) -> float | None:
+        """The end of the first write that began after a time and succeeded at any but these members."""
+        ends = (
+            one.end
+            for one in (*self.registers, *self.writes, *self.transactions)
+            if one.start > after and one.outcome == "ok" and one.member not in without
+            if one.name == "put" or (one.name == "transact" and any(s[0] == "append" for s in one.value))
+        )
+        return min(ends, default=None)
+
+    # -- in the end ---------------------------------------------------------------------------------------
+
+    async def read_again(self, clients: Sequence[Client]) -> None:
+        """Read the shared keys and the lists; that reveals the order of the last appends."""
+
+        async def read(at: int, client: Client) -> None:
+            for key in self.shared if "linearizable" in self.cluster.promises else ():
+                self.registers.append(done := await client.call("get", key))
+                if done.outcome == "info":
+                    return
+            for key in list(self.appends)[at :: len(clients)] if self.transactions else ():
+                self.transactions.append(done := await client.call("transact", [("r", key, None)]))
+                if done.outcome == "info":
+                    return
+
+        await together(itertools.starmap(read, enumerate(clients)))
+
+    async def missing(self, clients: Sequence[Client]) -> tuple[list[Operation], int]:
+        """A last read for each confirmed write that no member has, and the number of those in doubt."""
+        wanted = dict(one.arguments for one in self.writes if one.outcome == "ok")
+
+        async def read(client: Client, keys: Sequence[str]) -> dict[str, Operation]:
+            found, failures = {}, 0
+            for key in keys:
+                done = await client.call("get", key)
+                failures = 0 if done.outcome == "ok" else failures + 1
+                if failures == 3:
+                    break
+                if not failures:
+                    found[key] = done
+            return found
+
+        def has(found: dict[str, Operation], key: str) -> bool:
+            return key in found and found[key].value == wanted[key]
+
+        keys = list(wanted)
+        seen = await together(read(client, keys[at :: len(clients)]) for at, client in enumerate(clients))
+        keys = [key for key in keys if not any(has(found, key) for found in seen)]
+        progress = time.monotonic()
+        while keys:
+            began, before = time.monotonic(), len(keys)
+            seen = await together(read(client, keys) for client in clients)
+            keys = [key for key in keys if not all(has(found, key) for found in seen)]
+            if len(keys) < before:
+                progress = time.monotonic()
+            elif began - progress > _LAG:
+                break
+            await asyncio.sleep(0.5 if keys else 0)
+        lost = [key for key in keys if all(key in found and not has(found, key) for found in seen)]
+        return [seen[0][key] for key in lost], len(keys) - len(lost)
