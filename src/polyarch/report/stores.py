@@ -160,8 +160,7 @@ def _parts(record: Tried, width: int, full: bool = False) -> Iterator[Renderable
                 table.add_row(f"{at:.3f} s", Text(printable(line), style))
             yield table
         for anomaly in violation.anomalies[:1]:
-            yield ""
-            yield from anomaly_lines(anomaly)
+            yield from list(anomaly_lines(anomaly))[1:]  # the first repeats the headline
         if isinstance(record, StoreCheck) and record.found_with > (left := len(violation.round.faults)):
             found = counted(record.found_with, "fault")
             yield f"Found with {found}; it happened again with {left or 'none'}."

@@ -76,6 +76,7 @@ class Cluster:
         self.warnings: dict[str, None] = {}
         self.leading: str | None = None
         """The role of the adapter that knows the leader."""
+        self.may_fail_over = True
         self.observes = False
         """Whether a built-in adapter can tell what is lacking."""
 
@@ -101,10 +102,12 @@ class Cluster:
         started = await together(map(self.site.start, processes))
         ports = {one.process.rpartition("-")[0]: one.ports for one in started}
         layout = Layout(services, ports, subject.members, list(subject.machines.values()))
+        self.may_fail_over = product is None or product.may_fail_over(layout)
         told = {
             "adapter": str(subject.adapter.absolute()) if subject.adapter else "",
             "module": product.module if product else "",
             "settings": product.settings(layout) if product else {},
+            "addresses": self.site.address_file,
             "names": {name: s.name for s in subject.servers for name in (s.name, *s.aliases)},
         }
 
@@ -218,14 +221,7 @@ class Cluster:
         until = time.monotonic() + _PREPARING
         with self.clients(self.hosts[:1], role="observer") as (observer,):
             while self.observes:
-                try:
-                    done = await observer.call("lacking")
-                except AdapterError as error:
-                    if self.subject.adapter is None or not str(error).endswith("use --adapter"):
-                        raise
-                    self.observes = False  # it cannot log in, unlike the user's adapter
-                    self.leading = self.leading if self.leading == "client" else None
-                    return
+                done = await observer.call("lacking")
                 if done.outcome == "ok" and not done.value:
                     return
                 if time.monotonic() > until:

@@ -27,7 +27,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from polyarch.core.errors import Refused
-from polyarch.stores.adapters import Unfit
+from polyarch.stores.adapters import NeedsOwnAdapter, Unfit
 
 METHODS = ("get", "put", "compare_and_set", "transact", "leader", "lacking")
 _REFUSALS = 3
@@ -103,15 +103,18 @@ def _completed(steps: Sequence[Any], result: Any) -> list[Any] | None:
     return done
 
 
-def _service(host: str | None, names: dict[str, str]) -> str | None:
+def _service(host: str | None, told: dict[str, Any]) -> str | None:
     """The service that a host name, an address or a URL stands for."""
-    if host is None:
-        return None
-    host = host.rpartition("/")[2].partition(":")[0]
+    names: dict[str, str] = told["names"]
+    host = (host or "").rpartition("/")[2].partition(":")[0]
+    if host in names or not host[:1].isdigit():
+        return names.get(host)
+    if told["addresses"]:
+        with open(told["addresses"]) as file:
+            return names.get(json.load(file).get(host, "").rpartition("-")[0])
     with contextlib.suppress(OSError):
-        if host not in names and host[:1].isdigit():
-            host = next((name for name in names if socket.gethostbyname(name) == host), host)
-    return names.get(host)
+        return next((service for name, service in names.items() if socket.gethostbyname(name) == host), None)
+    return None
 
 
 class _Host:
@@ -193,11 +196,13 @@ class _Client:
             given = [list(one) if isinstance(one, list) else one for one in arguments]
             result = _checked(method, arguments, self.call(getattr(self.made, method), *given))
         except Unfit as error:
+            if isinstance(error, NeedsOwnAdapter) and self.host.file:  # it only observes, and sees nothing
+                return "ok", None
             return "unfit", str(error)
         except BaseException as error:
             certain = self.made is None or isinstance(error, Refused)
             return "fail" if certain else "info", _in_words(error, self.host.file)
-        return "ok", _service(result, self.host.told["names"]) if method == "leader" else result
+        return "ok", _service(result, self.host.told) if method == "leader" else result
 
     def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
         result = None if self.is_async else function(*arguments)

@@ -94,6 +94,11 @@ class Nemesis:
         self._strikes.remove(strike)
         await self._apply()
 
+    async def until_started(self, seconds: float) -> None:
+        """Wait a while for the processes that are starting."""
+        if self._starting:
+            await asyncio.wait(self._starting.values(), timeout=seconds)
+
     async def restarted(self) -> tuple[str, list[str]]:
         """After the last fault, wait for the processes, and start those that have ended by themselves.
         Returns why one does not run, if so, and a sentence for each that had ended."""

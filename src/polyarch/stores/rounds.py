@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -17,6 +18,8 @@ from polyarch.stores.workload import Workload
 
 _CALM = 0.7
 """Seconds of load before the first fault and after the last."""
+_RESTART = 10.0
+"""Seconds for which the load goes on while a process is starting."""
 _DIVIDED = 1.5
 """Seconds for which a measured fault goes on after the others have taken over."""
 
@@ -46,6 +49,7 @@ class Performance:
             await workload.warm.wait()
             await asyncio.sleep(_CALM)
             await together(self._inject(fault, measure) for fault in faults)
+            await self.nemesis.until_started(_RESTART)
             await asyncio.sleep(max(_CALM, seconds - self.now))
             workload.stopping = True
 
@@ -108,7 +112,8 @@ class Performance:
             await together(map(follow, clients))
 
     def _noticed(self, fault: Injected) -> bool:
-        """Whether the leader changed, or a client that had been served got nothing in the second half."""
+        """Whether the leader changed, or a client that had been served got an error, or nothing at all in the
+        fault's second half.  Transactions are aborted without faults too."""
         if any(fault.start < at for at, _ in self.leaders[1:]):
             return True
         clients: dict[int, list[Operation]] = {}
@@ -116,8 +121,19 @@ class Performance:
             clients.setdefault(one.client, []).append(one)
         middle = (fault.start + fault.end) / 2
         for done in clients.values():
-            served = any(one.outcome == "ok" and one.end < fault.start for one in done)
-            during = [one for one in done if one.end > middle and one.start < fault.end]
-            if served and during and not any(one.outcome == "ok" and one.end < fault.end for one in during):
+            served = next((one.end for one in done if one.outcome == "ok"), math.inf)
+            errors = (
+                one
+                for one in done
+                if one.end > served
+                and one.outcome != "ok"
+                and (one.name, one.outcome) != ("transact", "fail")
+            )
+            first = next(errors, None)
+            late = [one for one in done if one.end > middle and one.start < fault.end]
+            starved = late and not any(one.outcome == "ok" and one.end < fault.end for one in late)
+            if served < fault.start and (
+                starved or (first and first.end > fault.start and first.start < fault.end)
+            ):
                 return True
         return False

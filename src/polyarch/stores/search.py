@@ -57,6 +57,8 @@ class Search:
         self.faults: Counter[str] = Counter()
         self.rounds = self.operations = self.noticed = self.found_with = 0
         self.failover: float | None = None
+        self.measured = False
+        """Whether a fault has struck the leader."""
         self.violation: Violation | None = None
         self.unwell = ""
         self.interrupted = False
@@ -125,7 +127,7 @@ class Search:
             self.progress("measuring a failover" if probes else f"round {self.rounds + 1}", spent, seconds)
             if probes:
                 found = await self._round(seed, [probes.pop(0)], measure=True)
-                probes = probes if self.failover is None else []
+                probes = [] if self.measured else probes
             else:
                 faults = draw(seed, machines, kinds, max(_SCALE, self.failover or 0.0))
                 found, drawn = await self._round(seed, faults, 0.0 if faults else _QUIET), drawn + 1
@@ -137,13 +139,11 @@ class Search:
 
     def _probes(self, kinds: Sequence[Kind]) -> list[Fault]:
         """The first faults, which measure a failover: the leader fails, or else each machine in turn."""
-        subject, names = self.subject, tuple(self.subject.machines)
+        names = tuple(self.subject.machines)
         if len(names) == 1 or not kinds:  # the fault from which a single server has the most to lose
             return [Fault("crash", names, seconds=0.5)] if "crash" in kinds else []
-        alone = len(subject.servers) == len(subject.members) and len(names) == len(subject.members)
-        patient = subject.product is None or subject.product.elects or not alone
-        seconds = LONGEST_FAILOVER if patient else _QUIET
-        orders = [(*names[at:], *names[:at]) for at in range(1 if self.cluster.leading else len(names))]
+        seconds = LONGEST_FAILOVER if self.cluster.may_fail_over else _QUIET
+        orders = [(*names[at:], *names[:at]) for at in range(len(names))]
         return [Fault(kinds[0], order, aimed=True, seconds=seconds) for order in orders]
 
     async def _round(
@@ -154,6 +154,7 @@ class Search:
         done = await performance.perform(faults, seconds, measure=measure)
         if (outage := performance.outage) is not None and (outage > _OUTAGE or len(done.leaders) > 1):
             self.failover = round(outage, 2)
+        self.measured |= measure and bool(outage is None or done.leaders or self.failover)
         try:
             self.histories.add(done)
         except OSError as error:

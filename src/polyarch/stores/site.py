@@ -28,6 +28,9 @@ class Site(abc.ABC):
     limits: tuple[str, ...] = ()
     """What differs from the user's deployment, as sentences."""
 
+    address_file = ""
+    """A file that says which process has an address, if the names do not lead to the real ones."""
+
     def __init__(self, sandbox: Sandbox, folder: Path) -> None:
         self.sandbox, self.folder = sandbox, folder
 
@@ -67,6 +70,7 @@ class _Engine(Site):
     def __init__(self, sandbox: Containers, folder: Path) -> None:
         super().__init__(sandbox, folder)
         self.engine, self.limits = sandbox, sandbox.limits
+        self.address_file = str(folder / "addresses.json")
         self.wired = {name: one for name, one in sandbox.containers.items() if one.member.network == name}
         self.named = {name: f"198.18.{at // 250}.{at % 250 + 1}" for at, name in enumerate(self.wired)}
         """The address to which the names of each process lead; its real one changes when it restarts."""
@@ -80,7 +84,7 @@ class _Engine(Site):
                 one["IPAddress"]: process for one in found["NetworkSettings"]["Networks"].values()
             }
             (self.folder / "addresses.new").write_text(json.dumps(self.addresses))
-            (self.folder / "addresses.new").replace(self.folder / "addresses.json")
+            (self.folder / "addresses.new").replace(self.address_file)
         return started
 
     async def _way(self, process: str) -> dict[str, Any]:
@@ -103,7 +107,7 @@ class _Engine(Site):
                     doors[port]["127.0.0.1"] = door
         return {
             "hosts": "\n".join([*hosts, ""]),
-            "addresses": str(self.folder / "addresses.json"),
+            "addresses": self.address_file,
             "doors": doors,
         }
 

@@ -10,7 +10,7 @@ from typing import Any, Literal
 
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
-from polyarch.own_systems.readers.detect import is_compose_file
+from polyarch.own_systems.readers.detect import described, is_compose_file
 from polyarch.own_systems.readers.located_yaml import Map
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.system import OwnSystem, settled
@@ -77,6 +77,7 @@ def subject_of(
         raise ValueError(f"--on takes local or docker for a store, not {on!r}")
     if on == "docker" and not is_compose_file(path):
         raise ValueError(f"--on docker needs a Compose file, not {path.name}")
+    described.cache_clear()  # a program may check a file again after changing it
     description = OwnSystem(**settled(sandbox, str(path), on)).description
     told = read_settings(path, os.environ)
     servers = {service.name: service for service in description.services if not service.completes}

@@ -25,6 +25,13 @@ class Unfit(Exception):
     """The adapter cannot be used with this store, however long one waits; the message says why."""
 
 
+class NeedsOwnAdapter(Unfit):
+    """A built-in adapter cannot talk to this store."""
+
+    def __str__(self) -> str:
+        return f"{self.args[0]}: write an adapter, and name it with --adapter"
+
+
 class Layout(NamedTuple):
     """A system that runs."""
 
@@ -56,8 +63,16 @@ class Product(NamedTuple):
 
     name: str
     module: str
-    elects: bool
-    """Whether its members can replace a leader without the help of other services."""
+    elects: str
+    """A pattern in the configuration of members that can replace their leader."""
+
+    def may_fail_over(self, layout: Layout) -> bool:
+        """False if the members cannot replace their leader, and no other service could do it."""
+        running = [name for name, service in layout.services.items() if not service.completes]
+        texts = (
+            f"{name} {layout.configuration(name)} {layout.services[name].environment}" for name in running
+        )
+        return len(running) > len(layout.members) or any(re.search(self.elects, t, re.I) for t in texts)
 
     def settings(self, layout: Layout) -> dict[str, Any]:
         """The arguments of its ``Client``, after the member."""
@@ -66,10 +81,10 @@ class Product(NamedTuple):
 
 
 _PRODUCTS = {
-    "etcd": Product("etcd", f"{__name__}.etcd", elects=True),
-    "valkey": Product("Valkey", f"{__name__}.redis", elects=True),
-    "redis": Product("Redis", f"{__name__}.redis", elects=True),
-    "postgres": Product("PostgreSQL", f"{__name__}.postgresql", elects=False),
+    "etcd": Product("etcd", f"{__name__}.etcd", elects=""),
+    "valkey": Product("Valkey", f"{__name__}.redis", elects="sentinel|cluster"),
+    "redis": Product("Redis", f"{__name__}.redis", elects="sentinel|cluster"),
+    "postgres": Product("PostgreSQL", f"{__name__}.postgresql", elects="promote|patroni|repmgr|autoctl"),
 }
 
 

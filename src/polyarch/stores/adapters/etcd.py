@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from polyarch.core.errors import Refused
-from polyarch.stores.adapters import Layout, Unfit
+from polyarch.stores.adapters import Layout, NeedsOwnAdapter
 
 
 def settings(layout: Layout) -> dict[str, Any]:
@@ -33,7 +33,7 @@ class Client:
 
     def __init__(self, member: str, ports: dict[str, int]) -> None:
         if not ports[member]:
-            raise Unfit(f"{member} needs TLS, which the built-in adapter does not speak: use --adapter")
+            raise NeedsOwnAdapter(f"{member} needs TLS, which the built-in adapter does not speak")
         self.http = http.client.HTTPConnection(member, ports[member], timeout=1)
         self.http.connect()
 

@@ -7,7 +7,7 @@ from typing import Any
 import asyncpg
 
 from polyarch.core.errors import Refused
-from polyarch.stores.adapters import Layout, Unfit
+from polyarch.stores.adapters import Layout, NeedsOwnAdapter
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS polyarch_values (key text PRIMARY KEY, value bigint);
@@ -53,7 +53,7 @@ class Client:
             try:
                 db = await asyncpg.connect(host=host, port=port, timeout=1, command_timeout=2, **self.login)
             except asyncpg.InvalidPasswordError as error:
-                raise Unfit(f"{host}: {error}: use --adapter") from None
+                raise NeedsOwnAdapter(f"{host}: {error}") from None
             except (OSError, asyncpg.PostgresError) as error:
                 problem = f"{host}: {str(error) or 'no answer'}"
                 continue

@@ -12,7 +12,7 @@ import socket
 from typing import Any
 
 from polyarch.core.errors import Refused
-from polyarch.stores.adapters import Layout, Unfit
+from polyarch.stores.adapters import Layout, NeedsOwnAdapter, Unfit
 
 _SWAP = (
     "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1"
@@ -61,7 +61,7 @@ class _Connection:
                 with contextlib.suppress(Refused):
                     self.ask("AUTH", password)
                     return
-            raise Unfit(f"{host} needs a password that is not in the system's files: use --adapter") from None
+            raise NeedsOwnAdapter(f"{host} needs a password that is not in the system's files") from None
 
     def ask(self, *words: object) -> Any:
         parts = [str(word).encode() for word in words]
@@ -149,7 +149,7 @@ class Client:
         except Refused as refusal:
             self.close()
             if refusal.detail.startswith("MOVED"):
-                raise Unfit("the built-in adapter does not know Redis Cluster: use --adapter") from None
+                raise NeedsOwnAdapter("the built-in adapter does not know Redis Cluster") from None
             raise
 
     def get(self, key: str) -> int | None:

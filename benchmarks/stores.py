@@ -1,0 +1,108 @@
+"""How reliably ``polyarch check`` finds what is known about real stores, and raises no false alarm.
+
+    python benchmarks/stores.py [--runs N] [--rounds N] [--only WORDS] [--json FILE]
+
+Each known flaw is searched for in ``--runs`` runs with different seeds, and each sound configuration gets
+``--rounds`` rounds; run it beside other work to see a busy machine.  It needs etcd and Redis.  The row
+"checker" times ``polyarch verify`` on 100,000 generated transactions.
+"""
+
+from __future__ import annotations
+
+import random
+import shutil
+import tempfile
+import time
+from pathlib import Path
+from typing import Any
+
+import polyarch as pa
+from common import arguments, emit, environment, positive
+
+PROJECTS = Path(__file__).parent.parent / "tests" / "systems" / "projects"
+FLAWS = {
+    "etcd, serializable reads": ("etcd", "", "linearizable", "stale", 20),
+    "Redis with Sentinel": ("sentinel", "", "no-lost-writes", "lost", 60),
+    "PostgreSQL, read committed": ("isolation", "read committed", "snapshot-isolation", "G-single", 60),
+    "PostgreSQL, repeatable read": ("isolation", "repeatable read", "serializable", "G2-item", 60),
+}
+"""Project, isolation, the promise that breaks, a word of its evidence, and the seconds to find it in."""
+SOUND = {
+    "etcd, default reads": ("etcd", ""),
+    "one Redis, appendfsync always": ("redis", ""),
+    "PostgreSQL, serializable": ("isolation", "serializable"),
+}
+
+
+def checked(project: str, isolation: str, *, own_adapter: bool = False, **options: Any) -> Any:
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = Path(shutil.copytree(PROJECTS / project, Path(scratch, project)))
+        (folder / ".env").write_text(f"ISOLATION={isolation}\n")
+        if own_adapter:
+            options["adapter"] = folder / "client.py"
+        return pa.check(folder / "compose.yaml", folder=folder / "failing", **options)
+
+
+def generated(count: int) -> str:
+    """A history of ten clients under snapshot isolation, as Jepsen writes it."""
+    dice, lists, lines, value = random.Random(0), dict[int, list[int]](), [], 0
+    for batch in range(count // 10):
+        snapshot = {key: list(lists.setdefault(key, [])) for key in range(batch // 2, batch // 2 + 10)}
+        ends = []
+        for process in range(10):
+            seen, asked, done = {key: list(values) for key, values in snapshot.items()}, [], []
+            for key in dice.choices(list(snapshot), k=4):
+                appends, value = dice.random() < 0.3, value + 1
+                seen[key] += [value] * appends
+                asked.append(f"[:append {key} {value}]" if appends else f"[:r {key} nil]")
+                done.append(asked[-1] if appends else f"[:r {key} [{' '.join(map(str, seen[key]))}]]")
+            changed = {key: values for key, values in seen.items() if values != snapshot[key]}
+            commits = all(lists[key] == snapshot[key] for key in changed)
+            lists.update(changed if commits else {})
+            event = "{{:type :{}, :f :txn, :value [{}], :process {}}}"
+            lines.append(event.format("invoke", " ".join(asked), process))
+            ends.append(
+                event.format("ok" if commits else "fail", " ".join(done if commits else asked), process)
+            )
+        lines += ends
+    return "\n".join(lines)
+
+
+def main() -> None:
+    parser = arguments(__doc__ or "", runs=20)
+    parser.add_argument("--rounds", type=positive, default=200)
+    parser.add_argument("--only", default="", help="rows whose names contain these words")
+    options = parser.parse_args()
+    if options.quick:
+        options.runs, options.rounds = 1, 2
+    rows: dict[str, str] = {}
+    if options.only in "checker":
+        with tempfile.TemporaryDirectory() as scratch:
+            (file := Path(scratch, "history.edn")).write_text(generated(100_000))
+            began = time.process_time()
+            levels = pa.verify(file, "list-append").to_dict()["levels"]
+            seconds = time.process_time() - began
+        rows["checker"] = (
+            f"{seconds:.1f} s of processor time; snapshot isolation: {levels['snapshot-isolation']}"
+        )
+    for name, (project, isolation, promise, word, limit) in FLAWS.items():
+        if options.only in name:
+            took = []
+            for run in range(options.runs):
+                found = checked(
+                    project, isolation, own_adapter=project == "etcd", seed=1000 * run, time=limit
+                )
+                if any(v.name == promise and v.broken and word in v.detail for v in found.verdicts):
+                    took.append(found.wall_s)
+            in_time = sum(seconds <= limit for seconds in took)
+            rows[name] = f"found in {len(took)} of {options.runs} runs; {in_time} ended within {limit} s"
+    for name, (project, isolation) in SOUND.items():
+        if options.only in name:
+            found = checked(project, isolation, seeds=options.rounds, time=1e6)
+            rows[name] = f"exit code {found.exit_code} after {found.rounds} rounds"
+    record = {"environment": environment(), "results": rows}
+    emit(options, record, "Real stores", ["what", "result"], list(rows.items()))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,139 @@
+"""What ``check`` makes of a store's files and options, before anything runs."""
+
+import json
+import os
+
+import pytest
+
+import polyarch as pa
+from polyarch.stores.adapters import Layout, redis
+from polyarch.stores.nemesis import KINDS, Strike, draw
+from polyarch.stores.records import Fault
+from polyarch.stores.saved import load_round
+from polyarch.stores.subject import subject_of
+
+COMPOSE = """services:
+  web: {image: shop, command: sleep 9}
+  a: {image: "redis:7", command: redis-server --requirepass hush}
+  b: {image: "redis:7", command: redis-server --port 7000}
+  c: {image: "redis:7"}
+  watch: {image: watcher, command: sh -c 'exec redis-server s.conf --sentinel'}
+"""
+ADAPTER = "class Client:\n    def get(self, key): ...\n    def put(self, key, value): ...\n"
+
+
+@pytest.fixture
+def compose(tmp_path, monkeypatch):
+    (program := tmp_path / "redis-server").touch(0o755)
+    monkeypatch.setenv("PATH", f"{program.parent}{os.pathsep}{os.environ['PATH']}")
+    (tmp_path / "project").mkdir()
+    (file := tmp_path / "project" / "compose.yaml").write_text(COMPOSE)
+    return file
+
+
+def test_the_members_share_the_most_common_image(compose):
+    subject = subject_of(compose)
+    assert (subject.members, subject.name) == (("a", "b", "c"), "Redis")
+    assert subject.machines == {"a": ("a",), "b": ("b",), "c": ("c",)}
+
+
+def test_a_changed_file_is_read_again(compose):
+    subject_of(compose)
+    compose.write_text(COMPOSE.replace("  c:", "  d:"))
+    assert subject_of(compose).members == ("a", "b", "d")
+
+
+def test_settings_come_from_polyarch_yaml_unless_options_override_them(compose):
+    compose.with_name("mine.py").write_text("raise SystemExit('reading must not run it')")
+    compose.with_name("polyarch.yaml").write_text(
+        "adapter: mine.py\nmembers: [a, b]\nmachines: [[b, watch]]\npromises: linearizable\n"
+    )
+    subject = subject_of(compose)
+    assert subject.machines == {"b": ("b", "watch"), "a": ("a",)}
+    assert (subject.adapter.name, subject.promises) == ("mine.py", ("linearizable",))
+    assert subject_of(compose, members="c").members == ("c",)
+
+
+@pytest.mark.parametrize(
+    ("settings", "options", "words"),
+    [
+        ("members: [a, d]", {}, "polyarch.yaml:1: members: 'd' is none of: web, a"),
+        ("machines: [[a, b], [b]]", {}, "b is on two machines"),
+        ("machines: a", {}, "machines takes lists of services"),
+        ("promises: [durable]", {}, "'durable' is none of: no-lost-writes"),
+        ("adapter: gone.py", {}, "no such file"),
+        ("members: [web]", {}, "check needs"),
+        ("", {"on": "sim"}, "takes local or docker"),
+        ("", {"time": -1}, "seconds"),
+        ("", {"random": "skew"}, "partition,crash,pause"),
+        ("", {"clients": 3}, "does not apply to a real store"),
+    ],
+)
+def test_a_mistake_is_refused_before_anything_starts(compose, settings, options, words):
+    if settings:
+        compose.with_name("polyarch.yaml").write_text(settings)
+    with pytest.raises(ValueError, match=words):
+        pa.check(compose, **options)
+
+
+def test_the_adapter_for_redis_finds_ports_sentinels_and_passwords(compose):
+    subject = subject_of(compose)
+    services = {service.name: service for service in subject.servers}
+    ports = {"web": (), "a": (6379,), "b": (7000,), "c": (6379,), "watch": (5000,)}
+    found = redis.settings(Layout(services, ports, subject.members, []))
+    assert found["servers"] == {"a": 6379, "b": 7000, "c": 6379}
+    assert (found["sentinels"], found["passwords"]) == ({"watch": 5000}, ["hush"])
+
+
+@pytest.mark.parametrize(
+    ("shape", "links"),
+    [
+        ("group", "c-a c-b c-watch c-web a-c b-c watch-c web-c"),
+        ("one-way", "c-a c-b c-watch c-web"),
+        ("link", "c-a a-c"),
+        ("bridge", "c-a c-watch c-web a-c watch-c web-c"),
+    ],
+)
+def test_a_partition_is_aimed_at_the_leader(compose, shape, links):
+    strike = Strike(Fault("partition", ("a", "b", "c"), 1, shape, aimed=True), subject_of(compose), "c")
+    assert sorted(map("-".join, strike.links)) == sorted(links.split())
+
+
+def test_faults_follow_from_the_seed_and_scale_with_the_failover():
+    drawn = [fault for seed in range(200) for fault in draw(seed, "abcde", KINDS, 10.0)]
+    assert drawn == [fault for seed in range(200) for fault in draw(seed, "abcde", KINDS, 10.0)]
+    assert {fault.shape for fault in drawn} == {"group", "one-way", "link", "bridge", "ring"}
+    assert {fault.size for fault in drawn if fault.kind == "crash"} == {1, 2, 5}
+    assert 0.5 < sum(fault.seconds > 10 for fault in drawn) / len(drawn) < 0.9
+
+
+def saved(compose, **changes):
+    fields = {
+        "polyarch": "store check 1", "promise": "linearizable", "headline": "", "seed": 0, "seconds": 0,
+        "faults": [{"kind": "crash", "order": ["b", "a", "c"]}], "adapter": "", "members": ["a", "b", "c"],
+        "promises": ["linearizable"],
+    }  # fmt: skip
+    (file := compose.with_name("round.json")).write_text(json.dumps(fields | changes))
+    return file
+
+
+def test_a_saved_round_can_choose_only_an_adapter_of_the_named_project(compose):
+    for name, text in ("client.py", ADAPTER), ("../outside.py", ADAPTER), ("deploy.py", "print('hello')"):
+        (compose.parent / name).write_text(text)
+    assert load_round(saved(compose, adapter="client.py"), [compose])[1].adapter.name == "client.py"
+    for name in "../outside.py", "deploy.py":
+        with pytest.raises(ValueError, match="name that file too, if you trust it"):
+            pa.replay(saved(compose, adapter=name), compose)
+
+
+@pytest.mark.parametrize(
+    ("changes", "words"),
+    [
+        ({"faults": [{"kind": "crash", "order": ["x"]}]}, "was saved for the machines x"),
+        ({"seconds": 1e9}, "times up to 600 s"),
+        ({"seed": "one"}, "is not a file of polyarch check"),
+    ],
+)
+def test_a_saved_round_must_fit_the_store(compose, changes, words):
+    with pytest.raises(ValueError, match=words):
+        pa.replay(saved(compose, **changes), compose)

@@ -1,0 +1,4 @@
+services:
+  redis:
+    image: redis:7
+    command: redis-server --appendonly yes --appendfsync always --requirepass secret

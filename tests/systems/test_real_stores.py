@@ -1,0 +1,60 @@
+"""What is known about real stores: one short run of each; ``benchmarks/stores.py`` repeats them."""
+
+import pytest
+
+import polyarch as pa
+
+pytestmark = pytest.mark.systems
+
+
+def check(project, **options):
+    return pa.check(project / "compose.yaml", folder=project / "failing", **options)
+
+
+def verdicts(found):
+    return {verdict.name: verdict.holds for verdict in found.verdicts}
+
+
+@pytest.mark.parametrize("project", ["etcd"], indirect=True)
+def test_serializable_reads_of_etcd_are_stale(project):
+    found = check(project, adapter=project / "client.py", time=20)
+    assert verdicts(found) == {"no-lost-writes": True, "linearizable": False}
+    assert "already been overwritten" in found.violation.headline
+
+
+@pytest.mark.parametrize("project", ["etcd"], indirect=True)
+def test_default_reads_of_etcd_are_linearizable(project):
+    found = check(project, seeds=2)
+    assert found.exit_code == 0, found.text()
+    assert found.failover_s is not None
+
+
+@pytest.mark.parametrize("project", ["sentinel"], indirect=True)
+def test_a_failover_of_sentinel_loses_writes(project):
+    found = check(project, time=60, promises="no-lost-writes")
+    assert found.violation.headline.startswith("A failover lost "), found.text()
+
+
+@pytest.mark.parametrize("project", ["redis"], indirect=True)
+def test_a_single_redis_that_flushes_every_write_loses_none(project):
+    found = check(project, seeds=2)
+    assert found.exit_code == 0, found.text()
+
+
+@pytest.mark.parametrize("project", ["isolation"], indirect=True)
+@pytest.mark.parametrize(
+    ("level", "anomaly", "snapshots"),
+    [
+        ("read committed", "G-single", False),
+        ("repeatable read", "G2-item", True),
+        ("serializable", None, True),
+    ],
+)
+def test_postgresql_allows_what_its_manual_says(project, level, anomaly, snapshots):
+    (project / ".env").write_text(f"ISOLATION={level}\n")
+    found = check(project, **({"random": "none"} if anomaly else {"seeds": 1}))
+    assert (found.violation.anomalies[0].name if found.violation else None) == anomaly, found.text()
+    assert verdicts(found) == {
+        "no-lost-writes": True, "linearizable": True, "snapshot-isolation": snapshots,
+        "serializable": not anomaly,
+    }  # fmt: skip
