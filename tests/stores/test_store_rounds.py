@@ -60,6 +60,7 @@ def check(tmp_path, monkeypatch):
         (tmp_path / "client.py").write_text(adapter)
         (tmp_path / "compose.yaml").write_text(
             f"services:\n  db:\n    command: {sys.executable} -S store.py {kind}\n    expose: [7000]\n"
+            "  setup:\n    command: sh -c true\n"
         )
         try:
             return pa.check("compose.yaml", adapter="client.py", seeds=1, **options)

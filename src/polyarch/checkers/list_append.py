@@ -65,6 +65,8 @@ class Anomaly:
     name: str
     transactions: tuple[tuple[str, str], ...]
     """The name and the steps of each transaction involved."""
+    positions: tuple[int, ...]
+    """Their positions in the history."""
     reasons: tuple[str, ...]
     """In a cycle: why each transaction comes before the next, and the last before the first."""
     edges: tuple[str, ...] = ()
@@ -300,12 +302,14 @@ class _Analysis:
 
     def note(self, name: str, reason: str, *involved: int) -> None:
         if name not in self.found:
-            self.found[name] = Anomaly(name, tuple(map(self.shown, dict.fromkeys(involved))), (reason,))
+            positions = tuple(dict.fromkeys(involved))
+            self.found[name] = Anomaly(name, tuple(map(self.shown, positions)), positions, (reason,))
 
     def explained(self, name: str, cycle: Cycle) -> Anomaly:
         nodes = [node for node, _, _ in cycle]
         reasons = [self.reason(*step, later) for step, later in zip(cycle, [*nodes[1:], nodes[0]])]
-        return Anomaly(name, tuple(map(self.shown, nodes)), tuple(reasons), tuple(k for _, k, _ in cycle))
+        kinds = tuple(kind for _, kind, _ in cycle)
+        return Anomaly(name, tuple(map(self.shown, nodes)), tuple(nodes), tuple(reasons), kinds)
 
     def reason(self, earlier: int, kind: str, key: Hashable, later: int) -> str:
         a, b = self.name(earlier), self.name(later)

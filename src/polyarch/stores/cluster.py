@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.logs import with_logs
+from polyarch.own_systems.sandbox.messages import Started
 from polyarch.stores.adapters import Layout
 from polyarch.stores.clients import AdapterError, Client, Host
 from polyarch.stores.records import Operation
@@ -99,7 +100,7 @@ class Cluster:
         subject, product = self.subject, self.subject.product
         services = {service.name: service for service in subject.description.services}
         processes = [f"{s.name}-{n}" for s in services.values() for n in range(s.replicas)]
-        started = await together(map(self.site.start, processes))
+        started = await together(map(self._start, processes))
         ports = {one.process.rpartition("-")[0]: one.ports for one in started}
         layout = Layout(services, ports, subject.members, list(subject.machines.values()))
         self.may_fail_over = product is None or product.may_fail_over(layout)
@@ -127,6 +128,25 @@ class Cluster:
                 f"{self.label}: before any fault, {problem}; is the adapter right, and are "
                 f"{', '.join(subject.members)} the members of one store?"
             )
+        await self._forget_tasks()
+
+    async def _start(self, process: str) -> Started:
+        try:
+            started = await self.site.start(process)
+        except ComponentError:
+            await self._forget_tasks()
+            if process in self.subject.processes([service.name for service in self.subject.servers]):
+                raise
+            started = Started(process=process, seconds=0.0, ports=(), completed=True)
+        if started.completed:
+            self.subject = self.subject.with_task(process)
+        return started
+
+    async def _forget_tasks(self) -> None:
+        """A service that sets the cluster up and then ends is rarely declared as a task."""
+        for ended in await self.sandbox.ended():
+            if not ended.status:
+                self.subject = self.subject.with_task(ended.process)
 
     def _choose_promises(self, offered: Sequence[str]) -> None:
         able = [name for name, needed in PROMISES.items() if set(needed) <= set(offered)]

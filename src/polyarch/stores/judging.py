@@ -111,6 +111,6 @@ def _isolation(done: Round, levels: Sequence[str], store: str) -> Iterator[Findi
             continue
         first = anomalies[0]
         headline = _sentence(f"{store} allowed {first.name}: {first.meaning}")
-        involved = [done.transactions[int(name[1:])] for name, _ in first.transactions]
+        involved = [done.transactions[at] for at in first.positions]
         violation = Violation(level, headline, done, tuple(sorted(involved, key=lambda o: o.end)), anomalies)
         yield Finding(level, evidence, "", violation, ", ".join(anomaly.name for anomaly in anomalies))

@@ -106,6 +106,8 @@ class Nemesis:
         failed = [process for process, task in starting.items() if await task]
         servers = self._subject.processes([service.name for service in self._subject.servers])
         ended = [one for one in await self._sandbox.ended() if one.process in servers]
+        members = self._subject.processes(self._subject.members)
+        ended = [one for one in ended if one.status or one.process in members]  # the others were tasks
         again = dict.fromkeys([*failed, *(one.process for one in ended)])
         problems = await asyncio.gather(*map(self._start, again))
         said = [f"{one.process.removesuffix('-0')} ended by itself: {one.cause}" for one in ended]

@@ -159,7 +159,7 @@ class Search:
             self.histories.add(done)
         except OSError as error:
             self.cluster.warnings[f"the history could not be saved: {error.strerror}"] = None
-        findings = list(judge(done, self.cluster.promises, self.subject.name))
+        findings = list(judge(done, self.cluster.promises, self.subject.name or "the store"))
         for finding in findings:
             self.findings.setdefault(finding.promise, []).append(finding)
         self.rounds += 1
@@ -205,7 +205,7 @@ class Search:
         return {
             "system": subject.description.file,
             "on": subject.on,
-            "store": subject.product.name if subject.product else "",
+            "store": subject.name,
             "members": subject.members,
             "services": tuple(service.name for service in subject.servers),
             "rounds": self.rounds,

@@ -8,6 +8,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
+from msgspec.structs import replace
+
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
 from polyarch.own_systems.readers.detect import described, is_compose_file
@@ -44,8 +46,9 @@ class Subject:
 
     @property
     def name(self) -> str:
-        """The store in a sentence."""
-        return self.product.name if self.product else "the store"
+        """The product, if it is known."""
+        known = (service.what for service in self.servers if service.name in self.members)
+        return self.product.name if self.product else next(filter(None, known), "")
 
     @property
     def on(self) -> Literal["local", "docker"]:
@@ -56,6 +59,15 @@ class Subject:
     def servers(self) -> list[Service]:
         """The services that keep running."""
         return [service for service in self.description.services if not service.completes]
+
+    def with_task(self, process: str) -> Subject:
+        """The same, now that a process has done its work and ended; unless it is a member."""
+        name = process.rpartition("-")[0]
+        services = tuple(
+            replace(service, completes=True) if service.name == name and name not in self.members else service
+            for service in self.description.services
+        )
+        return dataclasses.replace(self, description=replace(self.description, services=services))
 
     def processes(self, services: Sequence[str]) -> tuple[str, ...]:
         """The names of their processes in the sandbox."""

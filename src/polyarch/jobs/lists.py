@@ -1,0 +1,86 @@
+"""Transactions that append to lists and read them: every anomaly of isolation leaves a trace."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from polyarch.checkers import list_append
+from polyarch.core import Done, Job, Node, Operation, Random, Verdict, Visit, parameter, rpc
+
+Step = tuple[str, int | None]
+"""A list, and the value to append to it; None: read it."""
+Lists = tuple[tuple[int, ...], ...]
+
+PROMISES = {
+    "snapshot-isolation": "transactions have snapshot isolation",
+    "serializable": "transactions are serializable",
+    "strict-serializable": "their order agrees with real time (strictly serializable)",
+}
+_LONGEST = 32
+"""Appends after which a list is replaced by a new one, so that reads stay short."""
+
+
+class ListStore(Node):
+    """The port of a store of lists."""
+
+    timeout = 10.0
+
+    @rpc
+    async def transact(self, steps: tuple[Step, ...]) -> Lists:
+        """Perform the steps as one transaction; returns what each of its reads saw."""
+        raise NotImplementedError
+
+
+class ListsJob(Job):
+    """Append to lists and read them, in transactions of a few steps.
+
+    What is checked: snapshot isolation, serializability, and strict serializability.  A violation is named
+    as by Adya (G0, G1a, G1b, G1c, G-single, G2-item), with the shortest cycle of dependencies.
+    """
+
+    name = "lists"
+    port = ListStore
+    small = {"lists": 3}
+    lists: int = parameter(20, "lists that are in use at a time", least=1, most=10_000)
+    reads: float = parameter(0.5, "share of the steps that read", least=0, most=1)
+
+    def visits(self, random: Random) -> Iterator[Visit]:
+        appends, values = [0] * self.lists, itertools.count(1)
+        while True:
+            steps: list[Step] = []
+            for _ in range(2 + random.below(3)):
+                at, reads = random.below(self.lists), random.chance(self.reads)
+                steps.append((f"list-{at}.{appends[at] // _LONGEST}", None if reads else next(values)))
+                appends[at] += not reads
+            yield (Operation("transact", (tuple(steps),)),)
+
+    def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
+        outcome = list_append.check(list(map(transaction, history)))
+        verdicts = []
+        for level, promise in PROMISES.items():
+            holds, detail = outcome.holds(level), f"{outcome.committed} transactions"
+            for anomaly in outcome.against(level)[:1]:
+                detail = f"{anomaly.name}: {'; '.join(anomaly.reasons)}"
+            shown = holds is False or outcome.observed > 0
+            verdicts.append(Verdict(promise, holds if shown else None, detail, undecided=holds is None))
+        return verdicts
+
+    def conflict(self, history: Sequence[Done], audit: Any) -> Sequence[Done]:
+        """The transactions of the gravest anomaly."""
+        anomalies = list_append.check(list(map(transaction, history))).anomalies
+        return [history[at] for anomaly in anomalies[:1] for at in anomaly.positions]
+
+
+def transaction(d: Done) -> list_append.Transaction:
+    """An operation in the checker's format."""
+    seen = iter(d.value if d.outcome == "ok" else ())
+    steps: list[list_append.Step] = [
+        ("r", key, tuple(next(seen, ()))) if value is None else ("append", key, value)
+        for key, value in d.arguments[0]
+    ]
+    return list_append.Transaction(
+        steps, d.outcome, d.start, d.end if d.outcome == "ok" else math.inf, d.client
+    )
