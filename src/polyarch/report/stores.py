@@ -187,13 +187,18 @@ def recording(record: Tried, violation: Violation) -> Recording:
     places = {name: at + 1 for at, name in enumerate(record.services)}
     names: dict[str, int] = {}
     texts: dict[str, int] = {}
+    told = {
+        id(done.transactions[at]): f"{name}: {steps}"
+        for anomaly in violation.anomalies[:1]
+        for at, (name, steps) in zip(anomaly.positions, anomaly.transactions)
+    }
     columns = Operations(
         begin=[round(one.start * 1e6) for one in every],
         end=[round(one.end * 1e6) for one in every],
         name=[names.setdefault(one.name, len(names)) for one in every],
         outcome=[("ok", "fail", "info").index(one.outcome) for one in every],
         client=[one.client for one in every],
-        asked=[texts.setdefault(_asked(one), len(texts)) for one in every],
+        asked=[texts.setdefault(told.get(id(one)) or _asked(one), len(texts)) for one in every],
         got=[texts.setdefault(_got(one), len(texts)) for one in every],
     )
     faults = tuple(
