@@ -54,6 +54,8 @@ def check_system(
     from polyarch.stores.subject import SANDBOX_OPTIONS, subject_of
 
     with one_line():
+        if "job" in others:
+            raise BadUse(f"a real store takes no job: polyarch check {file}")
         for name in (name for name in others if name not in SANDBOX_OPTIONS):
             option = {"faults": "fault"}.get(name, name).replace("_", "-")
             raise BadUse(f"--{option} does not apply to a real store; see polyarch check --help")

@@ -181,7 +181,8 @@ class Client:
                     if any(one["ip"] == "127.0.0.1" for one in known):
                         raise Unfit(
                             f"{host} knows a replica only as 127.0.0.1, because the sandbox forwards "
-                            "connections: give each server --replica-announce-ip and its service's name"
+                            "connections: give each server --replica-announce-ip and its service's name, or "
+                            "use --on docker"
                         )
                     able = [one for one in known if one["flags"] == "slave"]
                     if primary["flags"] != "master" or len(able) < max(replicas, len(known)):
