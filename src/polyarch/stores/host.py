@@ -24,6 +24,7 @@ import traceback
 import types
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from importlib.machinery import SourceFileLoader
 from typing import Any
 
 from polyarch.core.errors import Refused
@@ -38,10 +39,10 @@ def _load(file: str) -> type:
     """The adapter in a user's file."""
     sys.dont_write_bytecode = True
     sys.path.insert(0, os.path.dirname(file))
-    module = sys.modules["polyarch_adapter"] = types.ModuleType("polyarch_adapter")
+    loader = SourceFileLoader("polyarch_adapter", file)
+    module = sys.modules[loader.name] = types.ModuleType(loader.name)
     module.__file__ = file
-    with open(file, "rb") as source:
-        exec(compile(source.read(), file, "exec"), module.__dict__)
+    loader.exec_module(module)
     own = [v for v in vars(module).values() if isinstance(v, type) and v.__module__ == module.__name__]
     able = [kind for kind in own if hasattr(kind, "put") or hasattr(kind, "transact")]
     named = [kind for kind in own if kind.__name__ == "Client"]

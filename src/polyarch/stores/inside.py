@@ -14,7 +14,6 @@ import json
 import os
 import re
 import signal
-import socket
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -41,9 +40,10 @@ def join(folder: Path, pid: int, host: str) -> None:
     _resolve_with(files, folder)
 
 
-def relay(folder: Path, hosts: str, addresses: str, doors: Mapping[str, Mapping[str, str]]) -> None:
+def relay(folder: Path, own: str, hosts: str, addresses: str, doors: Mapping[str, Mapping[str, str]]) -> None:
     """Enter a new network that has every address, and pass its connections on to Unix sockets.  ``doors``
-    has these by port and process; the file ``addresses`` says which process has an address now."""
+    has these by port and process.  The file ``addresses`` says which process has an address now; localhost
+    is the process ``own``."""
     user, group = os.geteuid(), os.getegid()
     try:
         kernel.unshare(kernel.NEW_NETWORK)
@@ -54,21 +54,26 @@ def relay(folder: Path, hosts: str, addresses: str, doors: Mapping[str, Mapping[
     with contextlib.closing(kernel.Netlink()) as netlink:
         netlink.route("0.0.0.0", 0, "lo", local=True)
     _resolve_with({"hosts": hosts, "resolv.conf": "nameserver 127.0.0.1\n"}, folder)
-    listeners = [socket.create_server(("", int(port)), backlog=1024) for port in doors]
     if os.fork():
         return
     kernel.control_process(kernel.DIE_WITH_PARENT, signal.SIGKILL)
+    owners: dict[str, str] = {}
 
     async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         address, port = writer.get_extra_info("sockname")
-        process = json.loads(Path(addresses).read_bytes()).get(address, address)
-        if door := doors[str(port)].get(process):
+        if door := doors[str(port)].get(owners[address]):
             await joined(lambda: asyncio.open_unix_connection(door))(reader, writer)
         writer.close()
 
     async def serve() -> None:
-        servers = [await asyncio.start_server(forward, sock=listener) for listener in listeners]
-        await asyncio.gather(*(server.serve_forever() for server in servers))
+        servers = []
+        while True:
+            now = {"127.0.0.1": own, **json.loads(Path(addresses).read_bytes())}
+            new = [address for address in now if address and address not in owners]
+            owners.update(now)
+            for port in doors if new else ():
+                servers.append(await asyncio.start_server(forward, new, int(port), backlog=1024))
+            await asyncio.sleep(0.1)
 
     try:
         asyncio.run(serve())

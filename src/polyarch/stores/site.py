@@ -103,9 +103,8 @@ class _Engine(Site):
                     [target], port, f"{places.index(process)}-{at}.{port}", None, process
                 )
                 doors.setdefault(port, {})[target] = door
-                if target == process:
-                    doors[port]["127.0.0.1"] = door
         return {
+            "own": process,
             "hosts": "\n".join([*hosts, ""]),
             "addresses": self.address_file,
             "doors": doors,
