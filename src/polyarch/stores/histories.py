@@ -35,7 +35,8 @@ class Histories:
                 (one.outcome, steps_of(one), one.end),
             )
         ]
-        self._append("list-append", sorted(events, key=lambda event: event["time"]))
+        events.sort(key=lambda event: event["time"])
+        self._append("list-append", events)
 
     def _append(self, model: str, lines: Iterable[object]) -> None:
         if data := msgspec.json.Encoder().encode_lines(lines):
