@@ -52,7 +52,7 @@ INSTALLED_BENCH := $(VENV)/.installed-bench
 # The programs that `make systems` runs are no part of this project: they have an environment of their own.
 # Redis, nginx and Node.js are the machine's or, where one is missing, conda-forge's.
 PROGRAMS := .venv-systems
-SERVERS := redis-server nginx npm
+SERVERS := redis-server nginx npm etcd
 CONDA := $(firstword $(foreach name,micromamba mamba conda,$(shell command -v $(name))))
 # With byte code: what a service writes while it runs is gone with the run.
 PIP_PROGRAMS := $(patsubst $(BIN)/%,$(PROGRAMS)/bin/%,$(filter-out --no-compile,$(PIP_LOCKED)))
@@ -197,7 +197,7 @@ $(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 		test -n "$(CONDA)" || { echo "polyarch: install $$name first (apt-get install $(SERVERS))" >&2; exit 1; }; \
 		echo "There is no $$name on this machine: conda-forge's are taken"; \
 		$(CONDA) create --yes --quiet --prefix $(PROGRAMS)/servers --override-channels --channel conda-forge \
-			redis-server nginx nodejs >/dev/null; break; }; done
+			redis-server nginx nodejs etcd >/dev/null; break; }; done
 	$(WITH_PROGRAMS) npm install --prefix $(PROGRAMS)/npm --silent --ignore-scripts --no-audit --no-fund json-server@0.17.4
 	@touch $@
 

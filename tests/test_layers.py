@@ -110,6 +110,7 @@ MAY_IMPORT = {
     # Programs in other languages are an architecture, with jobs and a search of their own
     "foreign": ["core", "checkers", "jobs", "faults", "runtimes", "experiment", "foreign"],
     "diagnosis": ["core", "components.ledger", "own_systems", "runtimes", "experiment", "diagnosis"],
+    "stores": ["core", "checkers", "components.base", "supervise", "own_systems", "experiment", "stores"],
     "deploy": ["core", "own_systems", "runtimes", "experiment", "diagnosis", "deploy"],
     "laws": [
         "core",
@@ -128,10 +129,22 @@ MAY_IMPORT = {
     "compiled": [],
     "moved": ["moved"],
     # L4
-    "report": ["core", "faults", "measure", "experiment", "diagnosis", "deploy", "foreign", "report"],
+    "report": [
+        "core",
+        "checkers",
+        "stores.records",
+        "faults",
+        "measure",
+        "experiment",
+        "diagnosis",
+        "deploy",
+        "foreign",
+        "report",
+    ],
     # L5
     "api": [
         "core",
+        "stores",
         "runtimes.hints",
         "own_systems",
         "experiment",

@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from polyarch.api import stores
 from polyarch.api.background import Progress
 from polyarch.core.job import Done, Job
 from polyarch.core.system import Architecture
@@ -15,6 +16,11 @@ from polyarch.experiment.check import search
 from polyarch.experiment.check.history import MODELS, Verified
 from polyarch.experiment.check.history import verify as _verify
 from polyarch.experiment.check.search import CheckRecord, Replay
+from polyarch.experiment.check.transactions import (
+    VerifiedTransactions,
+    is_of_transactions,
+    verify_transactions,
+)
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.settings import resolve
@@ -22,6 +28,7 @@ from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.options import workers as parse_workers
 from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
 from polyarch.experiment.settings.resolve import one_line
+from polyarch.stores.records import StoreCheck, StoreReplay
 
 
 def check(
@@ -41,7 +48,7 @@ def check(
     record: str | Path | None = None,
     progress: Progress | None = None,
     **parameters: Any,
-) -> CheckRecord:
+) -> CheckRecord | StoreCheck:
     """Explore schedules on the simulator until one breaks a promise; then shrink it and save it.
 
     ``seeds`` schedules are tried, beginning with ``seed``, each of ``duration`` simulated seconds, with
@@ -51,6 +58,9 @@ def check(
     of a Ray cluster.  ``record``: a file for every message of the failing schedule, if there is one.
     ``time``: seconds of real time after which no further schedule is started.
     """
+    if stores.is_real_system(architecture):
+        given = stores.changed(locals(), {"job": None, **(check.__kwdefaults__ or {})})
+        return stores.check_system(str(architecture), **given, **parameters)
     with one_line():
         conditions = Conditions.among(locals())
         integer("seeds", seeds)
@@ -82,12 +92,14 @@ def check_time(time: float | None) -> None:
         raise BadUse(f"--time takes a number of seconds above 0, not {time!r}")
 
 
-def replay(file: str | Path, *own: str | Path) -> Replay:
+def replay(file: str | Path, *own: str | Path, progress: Progress | None = None) -> Replay | StoreReplay:
     """Perform a schedule saved by ``check`` again, and report whether the run is identical.
 
     Its architecture and job come from the catalogue, from this program, or from your ``own`` files that you
     name (they are executed): a schedule that you received cannot make Polyarch execute other code.
     """
+    if stores.is_saved_round(file):
+        return stores.replay_store(file, *own, progress=progress)
     with one_line():
         check_readable(file)
         example = search.load(Path(file))
@@ -101,24 +113,29 @@ def replay(file: str | Path, *own: str | Path) -> Replay:
 
 def verify(
     history: str | Path | Iterable[Done | Mapping[str, Any]],
-    model: Literal["register", "cas-register", "kv", "mutex"] | None = None,
+    model: Literal["register", "cas-register", "kv", "mutex", "list-append"] | None = None,
     *,
     initial: Any = None,
     budget: int = 20_000_000,
-) -> Verified:
+    promise: str | None = None,
+) -> Verified | VerifiedTransactions:
     """Check whether a recorded history is linearizable.
 
     ``history``: a file (JSON lines; a Jepsen history or log; EDN as used by Knossos and Porcupine), or its
     lines as objects.  ``model``: the sequential object to check against, by default inferred from the
     operations. ``initial``: the value before the first write.  After ``budget`` steps the verdict is
-    undecided.
+    undecided.  ``promise``: for list-append transactions, the level of isolation (default: serializable).
     """
     with one_line():
         integer("budget", budget, most=2**63)
         if isinstance(history, str | Path):
             check_readable(history)
             history = Path(history)
+        if model == "list-append" or (model is None and (promise or is_of_transactions(history))):
+            return verify_transactions(history, promise)
+        if promise is not None:
+            raise BadUse("--promise goes with --model list-append")
         wanted = "register" if model == "cas-register" else model  # Knossos's name for it
         if wanted not in (None, *MODELS):
-            raise BadUse(f"--model takes one of {', '.join(MODELS)}, not {model!r}")
+            raise BadUse(f"--model takes one of {', '.join(MODELS)}, list-append, not {model!r}")
         return _verify(history, wanted, initial=initial, budget=budget)

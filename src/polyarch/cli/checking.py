@@ -33,6 +33,8 @@ def check_(
         str, Option(help=f"Random faults: all, none, or some of {','.join(RANDOM_FAULTS)}.")
     ] = "all",
     folder: Annotated[str, Option(help="Where a failing schedule is saved.")] = "failing",
+    adapter: Annotated[str | None, Option(help="Real stores: your file with a class Client.")] = None,
+    on: Annotated[str | None, Option(help="Real stores: where they run.  [default: local]")] = None,
     workers: options.Workers = None,
     record: options.Recorded = None,
     json: options.Json = None,
@@ -41,6 +43,9 @@ def check_(
 ) -> int:
     """Search random schedules for one that breaks a promise; shrink it, save it and explain it.
 
+    Given a Compose file, it checks the real store in it, in rounds of faults for --time seconds (default:
+    60); --members and --promises take names with commas.
+
     Each seed decides the operations of the clients, their times, the faults, and the delays of messages.
     ``polyarch replay FILE`` performs a saved schedule again.
 
@@ -48,6 +53,7 @@ def check_(
 
     Of a text (summary.md) it runs the commands that back its claims, each with --expect.
     """
+    parameters |= {name: value for name, value in (("adapter", adapter), ("on", on)) if value is not None}
     if architecture.endswith(".md"):
         return check_summary(Path(architecture))
     given = {
@@ -87,7 +93,7 @@ def verify_(
     /,
     *,
     model: Annotated[
-        Literal["register", "cas-register", "kv", "mutex"] | None,
+        Literal["register", "cas-register", "kv", "mutex", "list-append"] | None,
         Option(help="The sequential object to check against.  [default: chosen by the operations]"),
     ] = None,
     initial: Annotated[
@@ -96,9 +102,13 @@ def verify_(
     budget: Annotated[
         int, Option(help="Steps of the search after which the verdict is undecided.")
     ] = 20_000_000,
+    promise: Annotated[
+        Literal["read-committed", "snapshot-isolation", "serializable", "strict-serializable"] | None,
+        Option(help="list-append: the isolation that decides the exit code.  [default: serializable]"),
+    ] = None,
     json: options.Json = None,
 ) -> int:
-    """Decide whether a recorded history is linearizable.
+    """Decide whether a recorded history is linearizable, or its transactions are isolated.
 
     Exit code 0: it is; 1: it is not; 3: undecided.  If it is not, the shortest prefix that is not
     linearizable is shown, with operations in it that cannot be ordered.
@@ -106,7 +116,7 @@ def verify_(
     A line of a history is {"client": 0, "name": "put", "arguments": ["key", 3], "start": 0.1, "end": 0.2,
     "outcome": "ok", "value": null}; outcomes are ok, fail (it did not happen) and info (it may have).
     """
-    given = {"model": model, "initial": _value(initial), "budget": budget}
+    given = {"model": model, "initial": _value(initial), "budget": budget, "promise": promise}
     return answer(api.verify, history, options=given, json=json)
 
 

@@ -26,7 +26,7 @@ from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.experiment.studies.transparency import Transparency
-from polyarch.report import story
+from polyarch.report import stores, story, transactions  # noqa: F401  (two only register their displays)
 from polyarch.report.comparison import comparison_document, environment, run_document
 from polyarch.report.diagnosis import costs_document, diagnosis_document
 from polyarch.report.document import Document

@@ -44,6 +44,7 @@ from polyarch.core.retry import backoff, retry
 from polyarch.core.rows import Row
 from polyarch.jobs.bank import Bank, BankJob, Receipt, Statement, check_transfer
 from polyarch.jobs.kv import KeyValue, Kv, Value
+from polyarch.jobs.lists import Lists, ListsJob, ListStore, Step
 
 T = TypeVar("T")
 
@@ -151,6 +152,31 @@ class Gateway(Node):
         async with self.tables.transaction() as t:
             return await statements(t, accounts)
 
+    @rpc
+    async def transact(self, request: str, steps: tuple[Step, ...]) -> Lists:
+        """Append to lists and read them.  A list is stored as its values with spaces."""
+
+        async def execute(t: Transaction) -> Lists:
+            lists = {key: await locked_list(t, key) for key in sorted({key for key, _ in steps})}
+            seen = []
+            for key, value in steps:
+                if value is None:
+                    seen.append(tuple(map(int, lists[key].split())))
+                else:
+                    lists[key] += f" {value}"
+                    await t.put(Pair(key, lists[key]))
+            return tuple(seen)
+
+        return await self.once(request, Lists, execute)
+
+
+async def locked_list(t: Transaction, key: str) -> str:
+    """A list, which stays locked.  Only a row that exists can be locked, so a missing one is inserted."""
+    pair = await t.get(Pair, key)
+    if pair is None and not await t.insert(Pair(key, "")):
+        pair = await t.get(Pair, key)
+    return str(pair.value) if pair else ""
+
 
 async def statements(t: Transaction, names: tuple[str, ...]) -> tuple[Statement, ...]:
     """The states of some accounts, which stay locked."""
@@ -159,7 +185,7 @@ async def statements(t: Transaction, names: tuple[str, ...]) -> tuple[Statement,
     return tuple(Statement(row.entries, row.balance) if row else UNOPENED for row in found)
 
 
-class Client(KeyValue, Bank):
+class Client(KeyValue, Bank, ListStore):
     """Sends each request to a gateway, and to the next one if it does not answer."""
 
     gateways: tuple[str, ...]
@@ -222,13 +248,17 @@ class Client(KeyValue, Bank):
     async def balances(self, accounts: tuple[str, ...]) -> tuple[Statement, ...]:
         return await self.ask(lambda gateway: gateway.balances(accounts))
 
+    @rpc
+    async def transact(self, steps: tuple[Step, ...]) -> Lists:
+        return await self.ask_once(lambda gateway, request: gateway.transact(request, steps))
+
 
 class DistributedDatabase(Architecture):
     """Shards, replicas and transactions on several PostgreSQL servers, any of which may be lost."""
 
     name = "distributed_database"
     source = "Gifford, Weighted voting for replicated data, SOSP 1979; Gray, 1978, section 5.8.3.3"
-    jobs = (Kv, BankJob)
+    jobs = (Kv, BankJob, ListsJob)
     gaps = {"shop": "its services can use this database: three_tier --data-servers 3"}
     claims = (
         "linearizable, and every transfer atomic, whatever crashes",

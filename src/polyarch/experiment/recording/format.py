@@ -108,6 +108,10 @@ class Violated(Record):
     """When that was noticed."""
     operations: tuple[int, ...] = ()
     """Operations that contradict each other."""
+    headline: str = ""
+    """What went wrong, if the recording alone does not tell."""
+    limits: str = ""
+    """What the check cannot see."""
 
 
 class LeftOut(Record):

@@ -326,6 +326,8 @@ class _Teller:
         if violated is None:
             check = next(check for check in run.checks if check.broken)
             return _sentence(check.detail if " " in check.detail else f"{check.name}: violated")
+        if violated.headline:
+            return violated.headline
         last = [i for i in self.incidents if i.start <= violated.at and i.kind in _AFTER]
         after = f", after {last[-1].name} {_AFTER[last[-1].kind]}" if last else ""
         reads = [i for i in violated.operations if run.names[o.name[i]] in ("get", "read")]
@@ -350,7 +352,7 @@ class _Teller:
         late = sum(self.took[i] > self.slow for i in self.good)
         count = len(run.operations.begin)
         if run.violated is not None:
-            return f"{text} Broken promise: {run.violated.promise}."
+            return f"{text} Broken promise: {run.violated.promise}. {run.violated.limits}".strip()
         if self.incidents and (late or self.bad):
             parts = [f"{late:,} had to wait"] * bool(late) + [f"{len(self.bad):,} failed"] * bool(self.bad)
             text += f" Of {_count(count, 'operation')}, {' and '.join(parts)}."
@@ -371,6 +373,7 @@ class _Teller:
                 who = "in the end" if o.client[i] < 0 else f"client {o.client[i]}"
                 self._add(o.end[i], f"{who}: {text}", "bad" if i == violated.operations[-1] else "")
             detail = "these operations contradict each other" if violated.operations else violated.detail
+            detail = (violated.headline and violated.detail) or detail
             self._add(violated.at, f"broken promise, {violated.promise}: {detail}", "bad")
         if not self.happened and o.begin:
             i = self._dearest()

@@ -203,13 +203,13 @@ class Hub:
         await asyncio.sleep(0.01)  # first, what it has sent is forwarded
         self.wires.hang_up(process)
 
-    async def do_door(self, processes: list[str], port: int, name: str) -> None:
+    async def do_door(self, processes: list[str], port: int, name: str, source: str = CLIENT) -> None:
         if not (path := self.doors / name).exists():
             listener = socket.socket(socket.AF_UNIX)
             listener.bind(str(path))
             path.chmod(0o777)  # for the user; the folder keeps others out
             listener.listen(1024)
-            self.wires.listen(listener, self.in_turn(processes, port), lambda _: CLIENT)
+            self.wires.listen(listener, self.in_turn(processes, port), lambda _: source)
 
     async def do_disturb(self, rules: list[Any]) -> None:
         self.wires.disturb(msgspec.convert(rules, list[Rule]))

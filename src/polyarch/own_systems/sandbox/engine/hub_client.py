@@ -22,6 +22,7 @@ from polyarch.own_systems.sandbox.engine.hub import DOORS, PROBE
 from polyarch.own_systems.sandbox.engine.own_image import HUB
 from polyarch.own_systems.sandbox.engine.sweeper import LABEL
 from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
+from polyarch.own_systems.sandbox.messages import CLIENT
 
 __all__ = ["COPIES", "HubClient"]
 
@@ -132,9 +133,11 @@ class HubClient(Commander):
         last = self.complaint.decode(errors="replace").strip().rpartition("\n")[2]
         return f"Polyarch's own container has ended: {last or 'the engine stopped it'}"
 
-    async def door(self, processes: list[str], port: int, name: str, tcp: int | None) -> str | int:
+    async def door(
+        self, processes: list[str], port: int, name: str, tcp: int | None, source: str = CLIENT
+    ) -> str | int:
         """Open a Unix socket that leads to a port of these processes, or with ``tcp`` a port on loopback."""
-        await self.ask("door", processes=processes, port=port, name=name)
+        await self.ask("door", processes=processes, port=port, name=name, source=source)
         if not self.direct:
             await self.tunnel.listen(name)
         if tcp is None:
