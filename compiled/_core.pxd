@@ -19,7 +19,7 @@ cpdef long long timeout_ns(seconds) except? -1
 
 
 cdef class Method:
-    cdef public object check, check_result, doc, function, invoke, name, parameters
+    cdef public object as_sent, check, check_result, doc, function, invoke, name, parameters
     cdef public bint is_async, is_oneway, bulk, foreign
     cdef public object owner
     cdef public long long code, timeout_ns
@@ -41,6 +41,11 @@ cdef inline object invoke(Method method, object node, tuple arguments):
 cdef inline object check(Method method, object arguments):
     """The arguments, checked."""
     return arguments if fits(method.shape, arguments) else method.check(arguments)
+
+
+cdef inline object as_sent(Method method, tuple arguments):
+    """The arguments in a form that cannot change."""
+    return arguments if fits(method.shape, arguments) else method.as_sent(arguments)
 
 
 cdef inline object check_result(Method method, object value):
@@ -92,7 +97,7 @@ cdef class _Sync(Suspension):
 
 cdef class Task:
     cdef public Env env
-    cdef public object caller, coroutine  # freed in this order, as in Python: ``finally`` blocks can tell
+    cdef public object caller, coroutine
     cdef public long long token
     cdef public object caller_token, guard
     cdef public long long operation, depth

@@ -1,7 +1,7 @@
 cimport cython
 from libc.math cimport log
 from polyarch._core cimport (
-    Env, Journal, Method, Random, Reference, Suspension, Task, Timer, check, check_result, invoke,
+    Env, Journal, Method, Random, Reference, Suspension, Task, Timer, as_sent, check, check_result, invoke,
 )
 from polyarch._fast cimport Py_TYPE, Queue, Trace, frame_size, round, step
 from polyarch._fast cimport fetch, fetch_attributes, fetch_referents, foresee_with, items
@@ -59,15 +59,18 @@ cdef class Links(Agenda):
     cdef public long long messages, bytes
     cdef public dict by_method
     cdef public list caused
-    cdef public bint disturbable, muting
+    cdef public bint disturbable, muting, legacy
     cdef Random _chance
     cdef object _sample
     cdef bint _fifo, _calm
     cdef double _least, _width, _mean
     cdef dict _disturbed
 
-    cpdef long long delay(self, Host source, Host target)
-    cpdef tuple carry(self, Host source, Host target, long long size, long long operation, method, bint bulk)
+    cpdef long long delay(self, Host source, Host target, long long wait)
+    cpdef tuple carry(
+        self, Host source, Host target, long long size, long long operation, method, bint bulk, bint answer
+    )
+    cdef long long _arrival(self, Host source, Host target, long long sent) except -1
     cpdef tuple travel(self, Host source, Host target, long long sent)
     cpdef bint mutes(self, Host source, Host target)
     cdef tuple _combine(self, Host source, Host target)
@@ -112,6 +115,7 @@ cdef class Nodes(Links):
     )
     cpdef expire(self, Task caller, long long token, long long deadline, Method method)
     cpdef Method same_message(self, SimEnv env, Method method)
+    cpdef unguard(self, dict bucket, Task caller, long long token)
     cpdef guard(self, Task caller, long long token, long long deadline, Method method)
 
 

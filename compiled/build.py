@@ -26,6 +26,7 @@ HERE = Path(__file__).parent
 
 LOCALS = {
     "Links.delay": "delay=int arrival=int last=int",
+    "Links._arrival": "wait=int",
     "PlainEnv.call": "target=SimEnv deadline=int token=int",
     "PlainEnv.send": "target=SimEnv reference=Reference method=Method",
     "PlainEnv.give": "back=SimEnv arrival=int",
@@ -154,7 +155,7 @@ class Typed(ast.NodeTransformer):
     def visit_Call(self, node: ast.Call) -> ast.AST:
         """Arguments and results are checked in C."""
         self.generic_visit(node)
-        checked = re.fullmatch(r"method\.(invoke|check|check_result)\((.*)\)", ast.unparse(node))
+        checked = re.fullmatch(r"method\.(invoke|as_sent|check|check_result)\((.*)\)", ast.unparse(node))
         return expression(f"{checked[1]}(method, {checked[2]})") if checked else node
 
     def visit_Constant(self, node: ast.Constant) -> ast.AST:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
@@ -19,18 +20,30 @@ from polyarch.experiment.settings.resolve import setting
 
 PINNED = Path(__file__).with_name("trace_hashes.json")
 ARCHITECTURES = "raft", "chord", "two_phase_commit", "microservices"
+FIRST = {
+    "raft": {2: "b33ee072", 3: "c811fe36", 4: "692ac97e"},
+    "chord": {0: "446e1d35", 4: "b188b3ca", 7: "8a7f6717"},
+    "two_phase_commit": {1: "69b8c27b", 3: "6ec60c0f", 4: "889e9abd"},
+    "microservices": {0: "8bbbc9c3", 11: "23c3891c", 12: "9c48cf1c"},
+}
+"""Traces of the first simulator, which saved schedules need, for seeds on which today's differs."""
 SEEDS = 200
 TRIED = min(SEEDS, int(os.environ.get("POLYARCH_SEEDS", 20)))  # all in make seeds
 
 
-def hashes(name: str, seeds: range) -> list[str]:
+def hashes(name: str, seeds: Iterable[int], **how: int) -> list[str]:
     made = setting(name, None, Conditions(), "all", {})
-    return [perform(draw(made, seed), made=(made.architecture, made.job)).trace_hash for seed in seeds]
+    return [perform(draw(made, seed), made=(made.architecture, made.job), **how).trace_hash for seed in seeds]
 
 
 @pytest.mark.parametrize("name", ARCHITECTURES)
 def test_schedules_keep_their_traces(name):
     assert hashes(name, range(TRIED)) == json.loads(PINNED.read_text())[name].split()[:TRIED]
+
+
+@pytest.mark.parametrize("name", FIRST)
+def test_the_first_simulator_keeps_its_traces(name):
+    assert hashes(name, FIRST[name], simulator=1) == list(FIRST[name].values())
 
 
 if __name__ == "__main__":

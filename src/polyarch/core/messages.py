@@ -7,6 +7,7 @@ Each method's signature yields, once per class and before the first message:
   converted by msgspec or rejected as ``BadArguments`` with msgspec's explanation.  Bounds are part of the
   type (``Annotated[int, msgspec.Meta(ge=1)]``) and cost one comparison;
 * the *shape* (``shapes.py``) of arguments that a simulation can share, because all of them are immutable.
+  Other arguments are encoded when they are sent (``as_sent``), so that later changes have no effect.
 
 Awaiting the result of an rpc's stub yields ``(reference, method, arguments)`` to the code that drives the
 coroutine: that tuple is the whole interface between an author's code and a runtime.
@@ -119,6 +120,7 @@ class Method:
     """One message of a node class."""
 
     __slots__ = (
+        "as_sent",
         "bulk",
         "check",
         "check_result",
@@ -165,6 +167,8 @@ class Method:
         """Arguments that have this shape need no conversion; None: they are always copied."""
         self.result_shape = shape_of(result)
         self.check, self.invoke = _argument_check(where, self.parameters, types_, shapes, function)
+        self.as_sent = _sending(self.shape)
+        """``as_sent(arguments)``: the arguments in a form that cannot change, for ``check`` or ``invoke``."""
         self.check_result = _value_check(where, result, self.result_shape)
         self.bulk = any(map(mentions_bulk, (*types_, result)))
         """Whether it can carry bulk data, which counts for more bytes than its encoding has."""
@@ -298,6 +302,24 @@ def _argument_check(
     )
     exec(source, scope)
     return scope["check"], scope["invoke"]
+
+
+def encoded(arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Each argument as MessagePack, which a converter decodes like the value itself.  Arguments that cannot
+    be encoded are returned as they are, and are refused on arrival."""
+    try:
+        return tuple([msgspec.Raw(encode(argument)) for argument in arguments])
+    except UNSENDABLE:
+        return arguments
+
+
+def _sending(shape: Shape | None) -> Callable[[Any], tuple[Any, ...]]:
+    if shape is None:
+        return encoded
+    scope: dict[str, Any] = {"encoded": encoded}
+    test = expression(shape, "arguments", scope)
+    exec(f"def as_sent(arguments):\n    return arguments if {test} else encoded(arguments)\n", scope)
+    return typing.cast("Callable[[Any], tuple[Any, ...]]", scope["as_sent"])
 
 
 def _value_check(where: str, t: Any, shape: Shape | None) -> Callable[[Any], Any]:

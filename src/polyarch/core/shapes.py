@@ -7,6 +7,7 @@ may still be valid: msgspec then converts it, or explains what is wrong.
 
 from __future__ import annotations
 
+import copy
 import enum
 import types
 import typing
@@ -73,6 +74,23 @@ def _bounded(shape: Shape | None, annotations: tuple[Any, ...]) -> Shape | None:
             if (limit := getattr(meta, name)) is not None:
                 shape = (BOUND, (shape,), comparison, limit)
     return shape
+
+
+def snapshot(value: Any) -> Any:
+    """A copy of a message's contents that shares nothing mutable with them, and keeps their types."""
+    kind = type(value)
+    if kind in _ATOMS:
+        return value
+    if kind is tuple or kind is list:
+        return kind(map(snapshot, value))
+    if kind is dict:
+        return {key: snapshot(item) for key, item in value.items()}
+    if isinstance(value, msgspec.Struct):
+        twin = copy.copy(value)
+        for name in value.__struct_fields__:
+            msgspec.structs.force_setattr(twin, name, snapshot(getattr(value, name)))
+        return twin
+    return copy.deepcopy(value)
 
 
 def expression(shape: Shape, value: str, scope: dict[str, Any]) -> str:

@@ -30,6 +30,8 @@ from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
+SIMULATOR = 2
+"""The revision of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
 _HEALING = 60.0  # seconds within which a healed system must be ready again
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
@@ -142,11 +144,13 @@ def perform(
     made: tuple[Architecture, Job] | None = None,
     watch: Callable[[SimSession], None] | None = None,
     hashed: bool = True,
+    simulator: int = SIMULATOR,
 ) -> Result:
     """Perform a schedule on the simulator, and check the result.
 
     ``made``: the architecture and the job, if they already exist.  ``watch`` is called with the session
-    before it runs.  ``hashed``: whether the result has a trace hash, which a search does not need."""
+    before it runs.  ``hashed``: whether the result has a trace hash, which a search does not need.
+    ``simulator``: the revision of the simulator to behave as."""
     architecture, job = made or schedule.make()
     plan = _Plan(schedule, job)
     session = SimSession(
@@ -159,6 +163,7 @@ def perform(
         disk_sync=schedule.disk_sync,
         beside_clients=[Script(plan=given(plan))],
     )
+    session.kernel.legacy = simulator == 1
     if not hashed:
         session.kernel.trace = None
     try:
@@ -327,8 +332,10 @@ class _Performance:
         for machine in machines:
             machine.change(**{what: ns(fault.amount)})
         await self._over(fault, begin, end)
+        # A cost of 1 ns makes later messages queue behind those that still wait for the core.
+        least = int(what == "cost_ns" and not self.session.kernel.legacy)
         for machine, before in zip(machines, usual):
-            machine.change(**{what: before})
+            machine.change(**{what: max(before, least)})
 
     async def _over(self, fault: Fault, begin: float, end: float) -> None:
         until = end if fault.end is None else min(end, begin + fault.end)

@@ -21,7 +21,7 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.execute import Result, Violation, perform
+from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perform
 from polyarch.experiment.check.schedule import Schedule, Setting, draw, typed
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.interrupts import Interrupted
@@ -102,6 +102,8 @@ class Example(Record):
     found_with_seed: int
     polyarch: str = "check 1"
     """The format of this file."""
+    simulator: int = 1
+    """The revision of the simulator that found it."""
 
     def is_run(self, result: Result) -> bool:
         """Whether a repetition had the same result: the same trace and violation."""
@@ -327,7 +329,9 @@ def _example(result: Result, seed: int) -> Example:
     """A failing schedule in the form that is saved."""
     s = result.schedule
     architecture, job = (type(made).name or type(made).__name__ for made in s.make())
-    example = Example(s, result.violations[0], result.trace_hash, architecture, job, seed)
+    example = Example(
+        s, result.violations[0], result.trace_hash, architecture, job, seed, simulator=SIMULATOR
+    )
     return msgspec.json.decode(msgspec.json.encode(example), type=Example)
 
 
@@ -384,7 +388,11 @@ def replay(
     example: Example, made: tuple[Architecture, Job], *, watch: Callable[[Any], None] | None = None
 ) -> Result:
     """Perform a file's schedule again with the result of ``remake``; ``ValueError`` if that is impossible."""
-    return perform(typed(example.schedule, *made), made=made, watch=watch)
+    if not 1 <= example.simulator <= SIMULATOR:
+        raise ValueError(
+            f"the schedule needs revision {example.simulator} of the simulator; upgrade Polyarch"
+        )
+    return perform(typed(example.schedule, *made), made=made, watch=watch, simulator=example.simulator)
 
 
 def recorded(example: Example, made: tuple[Architecture, Job]) -> Run:

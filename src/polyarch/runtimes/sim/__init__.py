@@ -14,6 +14,10 @@ handles its arrival.  A call needs no timer.  Either its reply is on its way, or
 ``on_deadline``), or its handler has suspended (an entry in a coarse wheel of deadlines, removed by the
 reply).
 
+A message is what it was when it was sent.  Requests and one-way messages from one process to another keep
+their order unless a fault reorders them, and so do answers.  Nothing that a crashed node's ``finally`` blocks
+do has any effect.
+
 In a trial, a restart takes the time that was measured live for that kind of part (``restarts``, from
 ``benchmarks/restarts.py``), and so does starting a process of a pool.  With ``--profile``, processes have
 their measured costs (``calibrated``).  Each is one thread that needs a fixed time for an event, and more

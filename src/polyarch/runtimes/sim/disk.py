@@ -27,6 +27,15 @@ class SimDisk(Journal):
         env = self._env
         env.process.flush(env, written)
 
+    def hand_over(self, env: Any) -> SimDisk:
+        """Move the contents to a new disk for the node's next incarnation, ``env``.  The dead one keeps this
+        object, so that its writes are lost."""
+        disk = SimDisk(env)
+        disk._durable, disk._journal, disk._state = self._durable, self._journal, self._state
+        self._durable, self._journal, self._state = {}, [], {}
+        self.outlive(None)
+        return disk
+
     def crash(self, env: Any, kept: float = 0.0) -> None:
         """Lose unsynced data, except for the fraction ``kept`` of the oldest, which has already reached the
         disk, and whose last record is torn.  The disk passes to the node's next incarnation, ``env``."""

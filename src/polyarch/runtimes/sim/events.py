@@ -67,7 +67,8 @@ def on_arrival(event: tuple[Any, ...]) -> None:
     """A request arrives at a host, where it waits for a core and occupies it."""
     env = event[3]
     process = env.process
-    if process.spec.cost_ns and env.up and env.inbox is None and event[1].env.process is not process:
+    waits = process.spec.cost_ns and env.inbox is None and (env.up or env.queues())
+    if waits and event[1].env.process is not process:
         env.kernel.schedule(process.occupy(process.spec.cost_ns), (on_request, *event[1:]))
     else:
         on_request(event)
@@ -209,7 +210,7 @@ def on_oneway_arrival(event: tuple[Any, ...]) -> None:
     """A one-way message arrives at a host, where it waits for a core and occupies it."""
     env = event[1]
     process = env.process
-    if process.spec.cost_ns and env.up and env.inbox is None:
+    if process.spec.cost_ns and env.inbox is None and (env.up or env.queues()):
         env.kernel.schedule(process.occupy(process.spec.cost_ns), (on_oneway, *event[1:]))
     else:
         on_oneway(event)

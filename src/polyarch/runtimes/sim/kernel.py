@@ -8,6 +8,7 @@ crashing and pausing processes.
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
@@ -131,8 +132,7 @@ class Kernel(Nodes):
             self.bugs.append((self.now * 1e-9, env.address, task.error))
         self.lives += 1
         waiting, env.inbox, env.current = env.inbox or [], None, None
-        for event in waiting:
-            self.schedule(self.now, event)
+        self.let_in(waiting)
 
     def crash(self, name: str, *, power: bool = False, silent: bool = False, kept: float = 0.0) -> None:
         """Kill a process: its nodes lose all unsynced data (except for the fraction ``kept``, whose last
@@ -147,27 +147,29 @@ class Kernel(Nodes):
         if silent:
             self.silent.add(name)
         dead, process.envs = process.envs, ()
+        nodes = [env.node for env in dead]  # freeing them runs ``finally`` blocks: not before all are dead
         for env in dead:
-            env.up = False
+            env.up, env.node = False, None
+        for env in dead:
             waiting += env.inbox or ()
             fresh = self._env(self, process, env.address, env.declared, env.number)
+            fresh._random = copy.copy(env._random)
             if env._disk is not None:
-                if process.spec.page_cache and not power:
-                    env._disk.outlive(fresh)
-                else:
-                    env._disk.crash(fresh, kept)
-                fresh._disk = env._disk
-            fresh._random = env._random
+                fresh._disk = env._disk.hand_over(fresh)
+                if power or not process.spec.page_cache:
+                    fresh._disk.crash(fresh, kept)
             process.envs += (fresh,)
             self.directory[env.address] = fresh
+        for env, fresh in zip(dead, process.envs):
             for task in env.serving or ():
                 bucket, deadline, method = task.guard
                 if silent:
                     continue
                 broken = Broken(f"{env.address} died while it handled {method.name}")
-                bucket.pop(task.caller, None)
+                self.unguard(bucket, task.caller, task.caller_token)
                 fresh.give(task.caller, task.caller_token, deadline, task.depth, False, broken, method)
-            env.node = env.serving = None
+            env.serving = None
+        del nodes
         for event in waiting:
             if is_request(event):
                 event[0](event)
@@ -201,5 +203,4 @@ class Kernel(Nodes):
         if process.paused:
             for env in process.envs:
                 env.up = True
-            for event in self.backlogs.pop(name):
-                self.schedule(self.now, event)
+            self.let_in(self.backlogs.pop(name))

@@ -10,7 +10,7 @@ from polyarch.runtimes.base import PACKET, Rule
 from polyarch.runtimes.sim.agenda import Agenda, ns
 from polyarch.runtimes.sim.host import Host
 from polyarch.runtimes.sim.network import Exponential, Network, Uniform
-from polyarch.runtimes.sim.transfers import Transfers
+from polyarch.runtimes.sim.transfers import UNORDERED, Transfers
 
 _Disturbance = tuple[float, float, float, int, tuple[float, ...]] | tuple[()]
 """The probabilities of loss, duplication and reordering of a message, its delay in ns, and the additional
@@ -24,8 +24,8 @@ class Links(Agenda):
 
     __slots__ = (
         "_calm", "_chance", "_disturbed", "_fifo", "_least", "_mean", "_sample", "_width", "by_method",
-        "bytes", "caused", "constant", "disturbable", "messages", "muting", "network", "observer", "random",
-        "rules", "transfers",
+        "bytes", "caused", "constant", "disturbable", "legacy", "messages", "muting", "network", "observer",
+        "random", "rules", "transfers",
     )  # fmt: skip
 
     def __init__(self, seed: int, network: Network | None, *, disturbable: bool, trace: bool = True) -> None:
@@ -49,6 +49,9 @@ class Links(Agenda):
         self.observer: Callable[..., None] | None = None
         """``observer(kind, time, sender, target, method, arguments, arrivals)``; not with ``PlainEnv``."""
         self.disturbable = disturbable
+        self.legacy = False
+        """Whether to behave as the first simulator did, so that its saved schedules replay exactly: messages
+        were copied only on arrival, and could overtake delayed ones."""
         self._chance = self.random.fork("network")
         self._sample = self.network.latency.sample
         seconds = getattr(self.network.latency, "seconds", None)
@@ -65,16 +68,16 @@ class Links(Agenda):
         if not self.disturbable and not self._calm:
             raise ValueError("loss, duplication and reordering need a simulation with links")
 
-    def delay(self, source: Host, target: Host) -> int:
-        """The latency of a message between two processes.  A slow message delays those behind it on the same
-        link, as on a TCP connection.  This does not cover what ``travel`` adds (waiting to be sent, delays of
-        rules), so such messages can still be overtaken."""
+    def delay(self, source: Host, target: Host, wait: int) -> int:
+        """The time from now until a message arrives that leaves after ``wait``.  A slow message delays those
+        behind it on the same link, as on a TCP connection."""
         if self._width:
             delay: int = round((self._least + self._width * self._chance.random()) * 1e9)
         elif self._mean:
             delay = round((self._least - self._mean * log(1.0 - self._chance.random())) * 1e9)
         else:
             delay = self._sample(source, target, self._chance)
+        delay += wait
         if self._fifo:
             arrival = self.now + delay
             last = source.latest_arrival if target is source.latest_target else source.reach(target)
@@ -83,17 +86,25 @@ class Links(Agenda):
             source.latest_arrival = arrival
         return delay
 
+    def _arrival(self, source: Host, target: Host, sent: int) -> int:
+        """When a message arrives that leaves at the time ``sent``."""
+        wait = sent - self.now
+        if wait and not self.legacy:
+            self._fifo = True  # from now on, even a constant latency does not keep the order
+            return self.now + self.delay(source, target, wait)
+        return sent + (self.delay(source, target, 0) if self.constant < 0 or self._fifo else self.constant)
+
     def carry(
-        self, source: Host, target: Host, size: int, operation: int, method: str, bulk: bool
+        self, source: Host, target: Host, size: int, operation: int, method: str, bulk: bool, answer: bool
     ) -> tuple[int, ...] | None:
         """Send ``size`` bytes; returns the arrival times (none if lost, two if duplicated).  None: the
-        arrival depends on other messages, because large ones share the links; ``Nodes.transfer`` has to send
-        it."""
+        arrival depends on other messages, because it is large or behind a large one; ``Nodes.transfer`` has
+        to send it."""
         if operation:
             self.caused[0] += 1
             self.caused[1] += size
         if source.spec.beside or target.spec.beside:
-            return (self.now + (self.delay(source, target) if self.constant < 0 else self.constant),)
+            return (self.now + (self.delay(source, target, 0) if self.constant < 0 else self.constant),)
         self.messages += 1
         self.bytes += size
         self.by_method[method] = self.by_method.get(method, 0) + 1
@@ -112,14 +123,15 @@ class Links(Agenda):
             if up is not None:
                 up.small += size
                 sent = usage.link_free = max(sent, usage.link_free) + round(size / up.rate * 1e9)
+            if method not in UNORDERED and (source, target, answer) in self.transfers.connections:
+                return None
         return self.travel(source, target, sent)
 
     def travel(self, source: Host, target: Host, sent: int) -> tuple[int, ...]:
         """Send a message at a time; returns its arrival times."""
-        delay = self.constant
         disturbance = () if self._calm and not self.rules else self._disturbance(source, target)
         if not disturbance:
-            return (sent + (self.delay(source, target) if delay < 0 else delay),)
+            return (self._arrival(source, target, sent),)
         chance = self._chance
         loss, duplicate, reorder, extra, _ = disturbance
         if loss and (loss >= 1.0 or chance.random() < loss):
@@ -128,7 +140,7 @@ class Links(Agenda):
             # Delayed by up to four times the latency, outside the order of its link.
             late = self._sample(source, target, chance)
             return (sent + extra + round(late * (1 + 3 * chance.random())),)
-        arrival = sent + extra + (self.delay(source, target) if delay < 0 else delay)
+        arrival = self._arrival(source, target, sent + extra)
         if duplicate and chance.chance(duplicate):
             return (arrival, arrival + round((arrival - self.now) * chance.random()))
         return (arrival,)

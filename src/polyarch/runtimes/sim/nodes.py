@@ -13,9 +13,12 @@ from functools import partial
 from typing import Any
 
 from polyarch.core import Asker, Broken, Env, Failure, Node, Random, Task, Timer, UnknownMethod, Unreachable
+from polyarch.core.bulk import unsent
 from polyarch.core.errors import INSTEAD_OF_ASYNCIO, copy_of
 from polyarch.core.messages import FOREVER_NS, Method
+from polyarch.core.shapes import snapshot
 from polyarch.core.tasks import Suspension
+from polyarch.runtimes.base import PACKET
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.disk import SimDisk
 from polyarch.runtimes.sim.events import Until, is_request, on_deadline, on_function, on_timer
@@ -23,7 +26,7 @@ from polyarch.runtimes.sim.host import Host, Spec
 from polyarch.runtimes.sim.links import Links
 from polyarch.runtimes.sim.network import Network
 from polyarch.runtimes.sim.threads import SimThread
-from polyarch.runtimes.sim.transfers import Transfer
+from polyarch.runtimes.sim.transfers import UNORDERED, Transfer
 
 UNIX_EPOCH = 20_454 * 86_400
 """The start of every simulation: 1 January 2026, 00:00 UTC."""
@@ -72,7 +75,10 @@ def unsynced(envs: Iterable[SimEnv]) -> list[str]:
 
 
 class SimEnv(Env):
-    """One incarnation of a simulated node."""
+    """One incarnation of a simulated node.
+
+    When Python frees the coroutines of a crashed node, it runs their ``finally`` blocks, which a killed
+    process never would.  So nothing that a dead incarnation does has any effect."""
 
     __slots__ = (
         "_disk", "_random", "declared", "inbox", "kernel", "node", "number", "process", "serving",
@@ -93,6 +99,7 @@ class SimEnv(Env):
         self.serving: dict[Task, None] | None = None
         """Its suspended handlers, whose callers wait."""
         self.node: Any = None
+        """None before it starts and after it has crashed."""
 
     # -- the world ------------------------------------------------------------------------------------
 
@@ -129,6 +136,8 @@ class SimEnv(Env):
         return UNIX_EPOCH + self.now()
 
     def start_timer(self, seconds: float, timer: Timer) -> None:
+        if self.node is None:
+            return
         kernel = self.kernel
         delay = round(seconds * 1e9 / self.process.spec.drift) if seconds > 0.0 else 0
         kernel.schedule(kernel.now + delay, (on_timer, self, timer))
@@ -138,10 +147,10 @@ class SimEnv(Env):
         return Until(self.kernel.now + delay)
 
     def work(self, seconds: float) -> Suspension:
-        return Until(self.process.occupy(ns(seconds)))
+        return Until(0 if self.node is None else self.process.occupy(ns(seconds)))
 
     def blocking_call(self, seconds: float) -> Suspension:
-        return Until(self.process.occupy(ns(seconds), idle=True))
+        return Until(0 if self.node is None else self.process.occupy(ns(seconds), idle=True))
 
     def thread(self) -> SimThread:
         return SimThread(self.process, self)
@@ -154,14 +163,23 @@ class SimEnv(Env):
         return Asker(self.now, self.now() + left)
 
     async def start_process(self, role: str) -> str:
+        if self.node is None:
+            await Until(0)  # which is never resumed
         address: str = await self.kernel.pools.start(self, role)
         return address
 
     async def stop_process(self, address: str) -> None:
+        if self.node is None:
+            await Until(0)
         await self.kernel.pools.stop(self, address)
 
     def soon(self, function: Callable[[], None]) -> None:
-        self.kernel.schedule(self.kernel.now, (on_function, self, function))
+        if self.node is not None:
+            self.kernel.schedule(self.kernel.now, (on_function, self, function))
+
+    def queues(self) -> bool:
+        """Whether a node that does not run is only paused, so that messages still queue for its cores."""
+        return self.node is not None and not self.kernel.legacy
 
     def bug(self, error: BaseException) -> None:
         self.kernel.bugs.append((self.kernel.now * 1e-9, self.address, error))
@@ -200,7 +218,7 @@ class SimEnv(Env):
 
     def _settle(self, task: Task, ok: bool, value: Any) -> None:
         bucket, deadline, method = task.guard
-        bucket.pop(task.caller, None)
+        self.kernel.unguard(bucket, task.caller, task.caller_token)
         assert self.serving is not None
         del self.serving[task]
         if not self.serving:
@@ -254,8 +272,23 @@ class Nodes(Links):
         if bucket is None:
             bucket = self._wheel[slot] = {}
             self.schedule(max(self.now, slot << _WHEEL_BITS), (self._open_slot, slot))
-        bucket[caller] = (token, deadline, method)
+        if caller.token == token or self.legacy:  # otherwise it is a late duplicate of an earlier call
+            bucket[caller] = (token, deadline, method)
         return bucket
+
+    def unguard(self, bucket: dict[Task, Any], caller: Task, token: int) -> None:
+        """Remove a call from its bucket, but not a later call of the same task."""
+        if caller.token == token or self.legacy:
+            bucket.pop(caller, None)
+
+    def let_in(self, events: list[tuple[Any, ...]]) -> None:
+        """Process events that were held back, in order, and before any that arrive at the same time."""
+        if self.legacy:
+            for event in events:
+                self.schedule(self.now, event)
+            return
+        for event in reversed(events):
+            self.hasten(event if self.wrap is None else self.wrap(event))
 
     def transfer(
         self,
@@ -266,17 +299,26 @@ class Nodes(Links):
         told: tuple[Any, ...],
         until: int,
     ) -> None:
-        """Send a large message, which shares the links at both ends with others.  ``arrival``: the event at
-        its end; ``told``: arguments for an observer; ``until``: when the caller gives up."""
+        """Send a message that is large, or behind a large one.  ``arrival``: the event at its end; ``told``:
+        arguments for an observer; ``until``: when the caller gives up."""
         waits = until < FOREVER_NS
         bucket = self.guard(arrival[1], arrival[2], until, told[4]) if waits else None
-        self.transfers.begin(Transfer(source, target, size, arrival, told, until, bucket))
+        kind, method, value = told[0], told[4], told[5]
+        if kind == "answer" and self.observer is not None:
+            told = (*told[:5], snapshot(value))
+        transfer = Transfer(source, target, size, arrival, told, until, bucket)
+        transfer.small = size <= PACKET and not (method.bulk and unsent(value))
+        answer = kind in ("answer", "failure")
+        self.transfers.send(transfer, id(transfer) if method.name in UNORDERED else (source, target, answer))
 
     def transferred(self, transfer: Transfer) -> None:
         """The last byte of a large message was sent.  Lost parts are retransmitted, as on any connection,
         while the caller waits."""
         source, target, kind = transfer.source, transfer.target, transfer.told[0]
-        if not source.up or self.now >= transfer.until:
+        if not self.transfers.is_first(transfer):  # a crash has closed its connection
+            return
+        if self.now >= transfer.until:
+            self.transfers.proceed(transfer)
             return
         arrivals = self.travel(source, target, self.now)
         if self.muting and kind in ("answer", "failure") and self.mutes(source, target):
@@ -287,21 +329,21 @@ class Nodes(Links):
         if self.observer is not None:
             self.observer(*transfer.told, arrivals)
         if transfer.bucket is not None and arrivals[0] <= transfer.until:
-            transfer.bucket.pop(transfer.arrival[1], None)
+            self.unguard(transfer.bucket, transfer.arrival[1], transfer.arrival[2])
         for time in arrivals:
             self.schedule(time, transfer.arrival)
+        self.transfers.proceed(transfer)
 
     def hang_up(self, process: SimProcess) -> None:
         """A process has died: end its transfers, and notify living callers, unless its host has failed
         too."""
-        for transfer in [t for t in self.transfers.under_way if process in (t.source, t.target)]:
-            self.transfers.end(transfer)
+        for transfer in self.transfers.cut(process):
             arrival, method = transfer.arrival, transfer.told[4]
             if process.name in self.silent:
                 continue
             if transfer.target is process and is_request(arrival):
                 self.schedule(self.now, arrival)  # which will find no process
-            elif transfer.source is process and transfer.told[0] == "answer":
+            elif transfer.source is process and transfer.told[0] in ("answer", "failure"):
                 broken = Broken(f"{transfer.told[2]} died while it answered {method.name}")
                 self.fail_now(arrival[1], arrival[2], broken)
 

@@ -14,6 +14,7 @@ from typing import Any
 from polyarch.core import BadArguments, Broken, Reference, Refused, Task, TooLarge, Unreachable
 from polyarch.core.bulk import unsent
 from polyarch.core.messages import FOREVER_NS, Method
+from polyarch.core.shapes import snapshot
 from polyarch.core.wire import ANSWER, BASE, FAILURE, HEADER, MAX_FRAME, ONEWAY, REQUEST, UNSENDABLE, encode
 from polyarch.runtimes.sim.events import (
     on_answer,
@@ -48,8 +49,9 @@ class PlainEnv(SimEnv):
         if target.process is self.process:
             delay = 0
         elif delay < 0:
-            delay = kernel.delay(self.process, target.process)
-        kernel.schedule(now + delay, (on_request, task, token, target, method, arguments, deadline, 0))
+            delay = kernel.delay(self.process, target.process, 0)
+        fixed = method.as_sent(arguments)
+        kernel.schedule(now + delay, (on_request, task, token, target, method, fixed, deadline, 0))
 
     def send(self, reference: Reference, method: Method, arguments: tuple[Any, ...]) -> None:
         if not self.up:
@@ -62,8 +64,8 @@ class PlainEnv(SimEnv):
         if target.process is self.process:
             delay = 0
         elif delay < 0:
-            delay = kernel.delay(self.process, target.process)
-        kernel.schedule(kernel.now + delay, (on_oneway, target, method, arguments, 0, 0))
+            delay = kernel.delay(self.process, target.process, 0)
+        kernel.schedule(kernel.now + delay, (on_oneway, target, method, method.as_sent(arguments), 0, 0))
 
     def give(
         self, caller: Task, token: int, deadline: int, depth: int, ok: bool, value: Any, method: Method
@@ -74,7 +76,7 @@ class PlainEnv(SimEnv):
         if back.process is self.process:
             delay = 0
         elif delay < 0:
-            delay = kernel.delay(self.process, back.process)
+            delay = kernel.delay(self.process, back.process, 0)
         arrival = kernel.now + delay
         if arrival <= deadline:
             kernel.schedule(arrival, (on_answer if ok else on_failure, caller, token, value))
@@ -103,6 +105,9 @@ class LinkEnv(SimEnv):
         depth = task.depth
         spec = target.process.spec
         arrive = on_arrival if spec.cost_ns else on_request
+        fixed = arguments if kernel.legacy else method.as_sent(arguments)
+        if kernel.observer is not None and fixed is not arguments:
+            arguments = snapshot(arguments)  # an observer may keep them
         if target.process is process or (spec.site and spec.site == process.spec.site):
             arrivals: tuple[int, ...] = (now,)
         else:
@@ -115,9 +120,9 @@ class LinkEnv(SimEnv):
                     kernel.fail_now(task, token, refused)
                     return
                 bulk = method.bulk and unsent(arguments) > 0
-                sent = kernel.carry(process, target.process, size, operation, method.name, bulk)
+                sent = kernel.carry(process, target.process, size, operation, method.name, bulk, False)
                 if sent is None:
-                    event = (arrive, task, token, target, method, arguments, deadline, depth)
+                    event = (arrive, task, token, target, method, fixed, deadline, depth)
                     told = ("call", now, self.address, reference._to, method, arguments)
                     kernel.transfer(process, target.process, size, event, told, deadline)
                     return
@@ -129,7 +134,7 @@ class LinkEnv(SimEnv):
         if not arrivals:
             kernel.expire(task, token, deadline, method)
         for time in arrivals:
-            kernel.schedule(time, (arrive, task, token, target, method, arguments, deadline, depth))
+            kernel.schedule(time, (arrive, task, token, target, method, fixed, deadline, depth))
 
     def send(self, reference: Reference, method: Method, arguments: tuple[Any, ...]) -> None:
         if not self.up:
@@ -142,6 +147,9 @@ class LinkEnv(SimEnv):
         now = kernel.now
         spec = target.process.spec
         arrive = on_oneway_arrival if spec.cost_ns else on_oneway
+        fixed = arguments if kernel.legacy else method.as_sent(arguments)
+        if kernel.observer is not None and fixed is not arguments:
+            arguments = snapshot(arguments)
         current = self.current
         operation, depth = (0, 0) if current is None else (current.operation, current.depth)
         if target.process is process or (spec.site and spec.site == process.spec.site):
@@ -151,9 +159,9 @@ class LinkEnv(SimEnv):
                 depth += operation > 0
                 size = _size(method, arguments, ONEWAY, reference._to, self.address, operation, depth)
                 bulk = method.bulk and unsent(arguments) > 0
-                sent = kernel.carry(process, target.process, size, operation, method.name, bulk)
+                sent = kernel.carry(process, target.process, size, operation, method.name, bulk, False)
                 if sent is None:
-                    event = (arrive, target, method, arguments, operation, depth)
+                    event = (arrive, target, method, fixed, operation, depth)
                     told = ("send", now, self.address, reference._to, method, arguments)
                     kernel.transfer(process, target.process, size, event, told, FOREVER_NS)
                     return
@@ -163,7 +171,7 @@ class LinkEnv(SimEnv):
             if kernel.observer is not None:
                 kernel.observer("send", now, self.address, reference._to, method, arguments, arrivals)
         for time in arrivals:
-            kernel.schedule(time, (arrive, target, method, arguments, operation, depth))
+            kernel.schedule(time, (arrive, target, method, fixed, operation, depth))
 
     def give(
         self, caller: Task, token: int, deadline: int, depth: int, ok: bool, value: Any, method: Method
@@ -187,7 +195,7 @@ class LinkEnv(SimEnv):
                     failure = (FAILURE, BASE, value.code, value.detail, value.definite, depth)
                     size = len(encode(failure)) + HEADER
                 bulk = method.bulk and unsent(value) > 0
-                sent = kernel.carry(self.process, back.process, size, operation, method.name, bulk)
+                sent = kernel.carry(self.process, back.process, size, operation, method.name, bulk, True)
                 if sent is None:
                     event = (arrive if ok else on_failure, caller, token, value, depth)
                     told = ("answer" if ok else "failure", now, self.address, back.address, method, value)
@@ -200,7 +208,8 @@ class LinkEnv(SimEnv):
                 arrivals = ()
             if kernel.observer is not None:
                 kind = "answer" if ok else "failure"
-                kernel.observer(kind, now, self.address, back.address, method, value, arrivals)
+                shown = snapshot(value) if ok and method.result_shape is None else value
+                kernel.observer(kind, now, self.address, back.address, method, shown, arrivals)
         if not arrivals or arrivals[0] > deadline:
             kernel.expire(caller, token, deadline, method)
             return

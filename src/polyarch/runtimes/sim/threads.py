@@ -6,7 +6,6 @@ from collections.abc import Callable, Hashable
 from functools import lru_cache, partial
 from typing import Any
 
-from polyarch.core.env import Env
 from polyarch.core.tasks import Suspension, Task
 from polyarch.core.threads import BUSY, Computed, Thread
 from polyarch.runtimes.sim.events import on_function
@@ -25,11 +24,12 @@ class SimThread(Thread):
 
     __slots__ = ("busy", "env", "host")
 
-    def __init__(self, host: Host, env: Env) -> None:
+    def __init__(self, host: Host, env: Any) -> None:
         self.host = host
         self.env = env
         self.busy = False
-        host.spend("begun", 1)
+        if env.node is not None:
+            host.spend("begun", 1)
 
     def work(self, seconds: float) -> Suspension:
         return _Doing(self, seconds, True)
@@ -42,7 +42,8 @@ class SimThread(Thread):
         return _Doing(self, result.seconds, True, result)
 
     def end(self) -> None:
-        self.host.spend("ended", 1)
+        if self.env.node is not None:
+            self.host.spend("ended", 1)
 
 
 class _Doing(Suspension):

@@ -10,16 +10,22 @@ those that are limited by their other end; a transfer gets the lower of its two 
 Jain, ICC 1995).  When a link changes its offer, the links at the other ends of its transfers update theirs.
 So the cost of a change depends on the number of affected transfers, not on the size of the network.  Offers
 can chase each other around a cycle of equally fast links for ever; then all rates are computed anew.
+
+Messages on one connection are sent one after another, so a large one delays those behind it.  As on a live
+runtime, a process has one connection for its requests and one-way messages to another, which answers on it.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable
 from math import ceil, inf
 from typing import Any
 
 from polyarch.runtimes.sim.agenda import Agenda
 
+UNORDERED = ("http", "dns")
+"""Messages of these protocols have a connection each."""
 _ALIKE = 1e-3
 """Offers whose relative difference is smaller are considered equal."""
 _UPDATES = 20
@@ -62,11 +68,11 @@ UNLIMITED = Link(inf)
 
 
 class Transfer:
-    """A large message in transit."""
+    """A large message in transit, or a small one that waits behind it."""
 
     __slots__ = (
-        "arrival", "bucket", "due", "end", "left", "links", "rate", "since", "source", "target", "told",
-        "until",
+        "arrival", "bucket", "connection", "due", "end", "left", "links", "rate", "since", "small", "source",
+        "target", "told", "turn", "until",
     )  # fmt: skip
 
     def __init__(
@@ -89,8 +95,12 @@ class Transfer:
         self.bucket = bucket
         up, down = source.usage().uplink, target.usage().downlink
         self.links: tuple[Link, Link] = (up or UNLIMITED, down or UNLIMITED)
-        # It makes room for the small messages that have passed since the last one began.
-        self.left: float = size + max(link.small for link in self.links)
+        self.small = False
+        self.connection: Any = None
+        """Its key in ``Transfers.connections``."""
+        self.turn: tuple[Any, ...] = ()
+        """The event that sends it, while it waits behind others."""
+        self.left: float = size
         """Bytes that remained to be sent at the time ``since``."""
         self.since = self.rate = 0.0
         self.end = self.due = 0
@@ -103,10 +113,50 @@ class Transfers:
     def __init__(self, agenda: Agenda) -> None:
         self.agenda = agenda
         self.under_way: dict[Transfer, None] = {}
+        self.connections: dict[Any, deque[Transfer]] = {}
+        """The undelivered messages of each busy connection, in order; the first one is being sent."""
+
+    def send(self, transfer: Transfer, connection: Any) -> None:
+        """Send a message after the earlier ones of its connection."""
+        transfer.connection = connection
+        queue = self.connections.setdefault(connection, deque())
+        queue.append(transfer)
+        if len(queue) == 1:
+            self.begin(transfer)
+        else:
+            event, wrap = (on_turn, self, connection), self.agenda.wrap
+            transfer.turn = event if wrap is None else wrap(event)  # now, while its cause is known
+
+    def is_first(self, transfer: Transfer) -> bool:
+        """Whether it is the message that its connection is sending."""
+        queue = self.connections.get(transfer.connection)
+        return queue is not None and queue[0] is transfer
+
+    def proceed(self, transfer: Transfer) -> None:
+        """The first message of a connection has left or was given up: send the next one."""
+        queue = self.connections[transfer.connection]
+        queue.popleft()
+        if queue:
+            self.agenda.hasten(queue[0].turn)
+        else:
+            del self.connections[transfer.connection]
+
+    def cut(self, host: Any) -> list[Transfer]:
+        """Close the connections of a host; returns their undelivered messages."""
+        closed = [
+            key for key, queue in self.connections.items() if host in (queue[0].source, queue[0].target)
+        ]
+        lost = [transfer for key in closed for transfer in self.connections.pop(key)]
+        for transfer in lost:
+            if transfer in self.under_way:
+                self.end(transfer)
+        return lost
 
     def begin(self, transfer: Transfer) -> None:
-        """Send a message; ``Links.transferred`` is called at the end."""
+        """Start to send a large message; ``Nodes.transferred`` is called at the end."""
         self.under_way[transfer] = None
+        # It makes room for the small messages that have passed since the last one began.
+        transfer.left += max(link.small for link in transfer.links)
         up, down = transfer.links
         transfer.since = self.agenda.now
         for link, other in ((up, down), (down, up)):
@@ -167,6 +217,18 @@ class Transfers:
             shares.update({other: other.fair() for other in link.transfers.values() if other in shares})
 
 
+def on_turn(event: tuple[Any, ...]) -> None:
+    """A message has become the first of its connection."""
+    transfers = event[1]
+    queue = transfers.connections.get(event[2])
+    if queue is None:
+        return
+    if queue[0].small or transfers.agenda.now >= queue[0].until:
+        transfers.agenda.transferred(queue[0])
+    else:
+        transfers.begin(queue[0])
+
+
 def on_sent(event: tuple[Any, ...]) -> None:
     """The last byte of a message may have been sent."""
     transfers, transfer = event[1], event[2]
@@ -178,5 +240,4 @@ def on_sent(event: tuple[Any, ...]) -> None:
         agenda.schedule(transfer.end, event)
         return
     transfers.end(transfer)
-    if agenda.now < transfer.until:
-        agenda.transferred(transfer)
+    agenda.transferred(transfer)
