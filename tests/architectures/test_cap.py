@@ -9,6 +9,7 @@ import pytest
 from polyarch.architectures.agreement.quorum import Quorum
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.architectures.client_server.single_server import SingleServer
+from polyarch.architectures.shared_work.map_reduce import MapReduce
 from polyarch.core import Done, Random
 from polyarch.core.system import Architecture, System
 from polyarch.experiment.load.partition_clients import Sides, sides_of
@@ -18,6 +19,7 @@ from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault, over, parse
 from polyarch.jobs.kv import LINEARIZABLE, Kv
+from polyarch.jobs.words import WordsJob
 from polyarch.report.verdict import sentence, sentences
 
 CUT = "partition:server-0,server-1|server-2,server-3,server-4@1-4"
@@ -66,8 +68,20 @@ def test_consistency_costs_latency_even_without_a_partition() -> None:
     assert consistent["get"] >= fast["get"]
 
 
-def test_the_figures_of_the_whole_load_are_those_of_its_own_clients() -> None:
-    assert 500 < recorded("raft").operations.attempted < 700
+def test_the_sides_share_the_stated_load() -> None:
+    record = recorded("raft")
+    assert record.operations.attempted == 600
+    assert record.latency_ms.p50 < 10 < 1000 < record.latency_ms.p90, "a quarter waits on the minority's side"
+
+
+def test_a_partition_adds_no_load() -> None:
+    def record(*faults: str) -> RunRecord:
+        return run(Question(architecture=MapReduce(), job=WordsJob(), duration=3.0, faults=faults))
+
+    both = record("partition:worker-0|worker-1@1-2")
+    each = record("partition:worker-0>worker-1@1-2", "partition:worker-1>worker-0@1-2")
+    assert both.operations.ok == both.operations.attempted
+    assert (both.operations, both.latency_ms) == (each.operations, each.latency_ms)
 
 
 def test_the_comparison_says_what_each_side_got() -> None:

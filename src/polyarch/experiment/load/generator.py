@@ -146,16 +146,6 @@ class LoadClient(Node):
             self.planned[load.name] = list(self._arriving(load))
 
     @rpc
-    async def hand_over(self, name: str) -> list[tuple[float, Visit]]:
-        """Return a planned load, for another load client."""
-        return self.planned.pop(name)
-
-    @rpc
-    async def take_over(self, name: str, planned: list[tuple[float, Visit]]) -> None:
-        """Accept a load that another load client has planned."""
-        self.planned[name] = planned
-
-    @rpc
     async def finish(self) -> None:
         """End the current open loop: no further visit starts."""
         self.tally.close()

@@ -6,7 +6,7 @@ on each side, behind the same partition, to determine which property is lost.  W
 consistency costs latency (Abadi, "Consistency tradeoffs in modern distributed database system design", 2012:
 PACELC): the same clients measure it before the partition.
 
-The clients of the load itself are outside the partition, and reach both sides.
+These two clients make the visits of the stated load in turn; they add none.
 """
 
 from __future__ import annotations
@@ -23,9 +23,13 @@ from polyarch.experiment.load.generator import Load, LoadClient
 from polyarch.faults.spec import CLIENT, Fault
 from polyarch.measure.histogram import BEYOND
 
-_RATE = 50.0  # operations per second of each side's client
 _PAGE = 2000
 _PATIENCE = 20.0  # seconds within which both sides must agree again
+
+
+def is_store(job: Job) -> bool:
+    """Whether a job reads and writes keys, so that the sides of a partition can disagree."""
+    return {"get", "put"} <= schema_of(job.port).methods.keys()
 
 
 def sides_of(faults: Sequence[Fault], runtime: str) -> Sides | None:
@@ -51,7 +55,7 @@ class Sides:
             fault, sources=(*fault.sources, one), targets=(*fault.targets, other)
         )
         self.histories: list[list[Done]] = [[], []]
-        self.cut = self.healed = 0.0
+        self.begin = self.cut = self.healed = 0.0
         self.agreed: float | None = None
         """When both sides returned the same values again for all keys that both had written."""
 
@@ -59,43 +63,22 @@ class Sides:
         """The faults, with the sides' clients added to the partition."""
         return [self.fault if fault is self.original else fault for fault in faults]
 
-    @property
-    def history(self) -> list[Done]:
-        """The operations of both clients."""
-        return [done for history in self.histories for done in history]
+    def take(self, history: Sequence[Done]) -> None:
+        """Divide the operations of the load between the sides, whose clients make the visits in turn."""
+        own = [done for done in history if done.intended >= self.begin]
+        self.histories = [[done for done in own if done.client % 2 == side] for side in (0, 1)]
 
     async def watch(self, x: Any, load: Load, job: Job) -> None:
-        """Run operations on both sides during the load, and then until the sides agree."""
-        begin = x.now
-        self.cut = begin + self.fault.start
-        self.healed = begin + min(load.duration, self.fault.end or load.duration)
-        sides = [x.at(f"loadclient-{i}", LoadClient) for i in (1, 2)]
-        loads = [
-            Load(duration=load.duration, rate=_RATE, account=0, name=f"side {name}") for name in self.clients
-        ]
-        main = x.at("loadclient", LoadClient)
-        await main.plan(loads)  # from the same stream, so that no two write the same value
-        for side, its in zip(sides, loads):
-            await side.take_over(its.name, await main.hand_over(its.name))
-        asking = [x.spawn(side.run(its)) for side, its in zip(sides, loads)]
+        """Wait until the partition is healed, and then until the sides agree."""
+        self.begin = x.now
+        self.cut = self.begin + self.fault.start
+        self.healed = self.begin + min(load.duration, self.fault.end or load.duration)
         await x.sleep(self.healed - x.now)
-        await self._collect(sides)
+        history: list[Done] = []
+        while page := await x.at("loadclient", LoadClient).past(len(history), _PAGE):
+            history += page
+        self.take(history)
         await self._agree(x, job)
-        for task in asking:
-            await task
-        await self._collect(sides)
-
-    async def stop(self, x: Any) -> None:
-        """The load ends early: end the operations on both sides."""
-        sides = [x.at(f"loadclient-{i}", LoadClient) for i in (1, 2)]
-        for side in sides:
-            await side.stop()
-        await self._collect(sides)
-
-    async def _collect(self, sides: Sequence[LoadClient]) -> None:
-        for history, side in zip(self.histories, sides):
-            while page := await side.past(len(history), _PAGE):
-                history += page
 
     def written_on_both(self) -> list[str]:
         """Keys for which both sides accepted a write during the partition."""
@@ -112,10 +95,7 @@ class Sides:
     async def _agree(self, x: Any, job: Job) -> None:
         """Repeatedly read all keys that both have written.  (If other clients write too, the two answers may
         belong to different moments; sooner or later they match.)"""
-        schema = schema_of(job.port)
-        if "get" not in schema.methods:
-            return
-        one, other = (x.at(f"client-{i}", job.port, timeout=1.0) for i in (1, 2))
+        one, other = (x.at(client, job.port, timeout=1.0) for client in self.clients)
         differ, until = self.written_on_both(), x.now + _PATIENCE
         if not differ:
             return
@@ -163,7 +143,7 @@ class Sides:
                 for kind, times in before.items()
                 if len(times) >= 2 * BEYOND
             }
-        if any(d.name == "put" for d in self.history):
+        if any(d.name == "put" for history in self.histories for d in history):
             both = len(self.written_on_both())
             figures["keys_written_on_both_sides"] = both
             if both and self.agreed is not None:

@@ -19,7 +19,7 @@ from polyarch.core.control import Caused, Experimenter
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
 from polyarch.experiment.load.churn import Churning
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult, advance
-from polyarch.experiment.load.partition_clients import sides_of
+from polyarch.experiment.load.partition_clients import is_store, sides_of
 from polyarch.experiment.recording.live import LiveRecorder, recorder_of, recording_of
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
@@ -76,10 +76,13 @@ class Trial:
         """Start of the load with the faults, by the clock of histories."""
         self.aimed: dict[str, str] = {}
         """The processes that faults have selected when they began (``leader``, ``best``)."""
+        self.cut_short: dict[str, None] = {}
+        """The faults that would have outlasted the load, and were healed at its end."""
         self.recorder: Recorder | LiveRecorder | None = None
         self.elsewhere = Elsewhere()
         """Processor time of other programs under load."""
-        self.sides = None if q.job.one_client else sides_of(self.faults, q.runtime)
+        through = clients_of(q.options.get("network"), q.placement)
+        self.sides = sides_of(self.faults, q.runtime) if is_store(q.job) and len(through) < 2 else None
         """The sides of a partition, each with its own client."""
         own: dict[str, Any] = {}
         options = dict(q.options)
@@ -93,9 +96,8 @@ class Trial:
             own["restarts"] = self.restarts
         if self.sides is not None:
             self.faults = self.sides.put_behind(self.faults)
-            own["clients"] = 1 + len(self.sides.clients)
-        through = clients_of(q.options.get("network"), q.placement)
-        if through:
+            own["more_clients"] = through = self.sides.clients
+        elif through:
             own["dispersed"] = True
         on_links = [fault for fault in self.faults if fault.kind not in ("crash", "pause", "skew", "load")]
         if q.runtime != "sim" and (on_links or q.placement.places or q.steering is not None):
@@ -179,6 +181,8 @@ class Trial:
 
             async def do(fault: Fault) -> None:
                 hit = await inject(x, fault, begin, end, self.system, look)
+                if hit and (fault.end is None or fault.end > load.duration):
+                    self.cut_short[fault.text] = None
                 if fault.aims:
                     own = [process.name for process in self.system.processes() if process.name in hit]
                     self.aimed[fault.text] = ", ".join(own) or "no process"
@@ -235,8 +239,6 @@ class Trial:
         await heal(x.control, self._paused(), self._skewed())
         for churning in self.churn:
             await churning.quiet()
-        if self.sides is not None:
-            await self.sides.stop(x)
         return await x.at("loadclient", LoadClient).stop()
 
     def _paused(self) -> list[str]:
@@ -294,7 +296,7 @@ class Trial:
         self.phase("checking")
         q = self.question
         if self.sides is not None:
-            history = sorted([*history, *self.sides.history], key=lambda done: done.end)
+            self.sides.take(history)
 
         async def look(x: Experimenter) -> Findings:
             async def all_back() -> None:
@@ -316,6 +318,8 @@ class Trial:
         if deaths:
             verdicts.append(Verdict("no process ended by itself", False, deaths[0]))
         metrics = {**found.metrics, **self.under_faults, **q.job.figures(history, found.audit)}
+        if self.cut_short:
+            metrics["healed_with_the_load"] = tuple(self.cut_short)
         if self.aimed:
             metrics["aimed_at"] = self.aimed
         if self.sides is not None:

@@ -115,7 +115,9 @@ class SimControl(Control):
         if names is None:
             return None
         wanted = frozenset(names)
-        return frozenset([n for n, p in self.kernel.processes.items() if (p.spec.site or n) in wanted])
+        return frozenset(
+            [n for n, p in self.kernel.processes.items() if n in wanted or p.spec.site in wanted]
+        )
 
     async def heal(self, rule: int | None = None) -> None:
         if rule is None:
@@ -179,6 +181,7 @@ class SimSession(Session):
         beside_clients: Sequence[Node] = (),
         restarts: Mapping[str, float] = {},
         dispersed: bool = False,
+        more_clients: Sequence[str] = (),
         placement: Placement = Placement(),
         machine: Machine | None = None,
     ) -> None:
@@ -188,7 +191,8 @@ class SimSession(Session):
         be disturbed.  ``handler_cost``: core seconds for handling each message; ``disk_sync``: seconds for a
         flush; ``restarts``: seconds for a restart, by role (see ``restarts.py``). ``dispersed``: with
         regions, there are clients in each region that ``placement`` specifies (``clients_of``). ``machine``:
-        measurements that replace ``handler_cost`` and ``disk_sync``."""
+        measurements that replace ``handler_cost`` and ``disk_sync``.  ``more_clients``: addresses of clients
+        beside the first, each in a process of that name, so that faults can separate them."""
         if isinstance(architecture, System):
             system = architecture
             system.check()
@@ -250,6 +254,13 @@ class SimSession(Session):
                     f"client in {place.region}", [(address, system.client)], role="client", cost=0.0,
                     region=regions.index(place.region), zone=place.zone,
                 ).change(site=home.name)  # fmt: skip
+        for address in more_clients:
+            home = kernel.processes["client"]
+            home.change(site=home.name)
+            kernel.add_process(
+                address, [(address, system.client)], role="client", cost=0.0, region=home.spec.region,
+                zone=home.spec.zone,
+            ).change(site=home.name)  # fmt: skip
         self.regions: dict[str, tuple[str, ...]] = {}
         """By role, the regions of its processes; empty without regions."""
         for there in kernel.processes.values() if regions else ():
