@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import abc
+import functools
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from polyarch.core.node import Node
 from polyarch.core.records import Record
@@ -115,6 +116,21 @@ class Control(abc.ABC):
         return {}
 
 
+class Strike(NamedTuple):
+    """A fault that makes nodes unreachable."""
+
+    at: float
+    nodes: frozenset[str]
+    apart_from: frozenset[str] | None
+    """The nodes that they are cut off from; None: all."""
+
+    def separates(self, one: str, other: str) -> bool:
+        """Whether it keeps ``one`` from getting answers from ``other``."""
+        if self.apart_from is None:
+            return other in self.nodes
+        return any(a in self.nodes and b in self.apart_from for a, b in ((one, other), (other, one)))
+
+
 class Experimenter(Node):
     """The node that runs an experiment."""
 
@@ -123,3 +139,14 @@ class Experimenter(Node):
     """The first client, accessed through its job's port."""
     lacking: str = ""
     """What the architecture still waits for before the system is ready."""
+
+    @functools.cached_property
+    def struck(self) -> list[Strike]:
+        """When nodes were stopped or cut off, so that their absence can be counted from that moment."""
+        return []
+
+    def strike(self, nodes: Sequence[str], apart_from: Sequence[str] | None = None) -> None:
+        """Record that nodes stop now, or are cut off from some others."""
+        self.struck.append(
+            Strike(self.now, frozenset(nodes), None if apart_from is None else frozenset(apart_from))
+        )

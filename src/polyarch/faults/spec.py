@@ -8,7 +8,7 @@
     crash:20%:peer@5                 kill a fifth of the role at once (3:peer: three of them)
     crash:best:20%:peer@5            kill the best-connected ones, as an attacker would
     crash:leader@2-4                 kill the current leader
-    power:broker@2-4                 cut the power: unsynced data is lost (simulations only)
+    power:broker@2-4                 lose the machine: callers time out, unsynced data is lost (sim only)
     partition:leader|others@1-3      disconnect the current leader from all other processes
     pause:server-0@1-2               SIGSTOP, SIGCONT
     partition:server-0,server-1|server-2@1-3      disconnect both ways
@@ -21,7 +21,8 @@
 
 WHAT is a process or a role (all its processes), ``*`` (everything) or, for links, ``client``.  For ``best:``
 nodes report how many others they know: in the field ``links`` of the answer to ``standing()``, or as the
-answer to ``links()``.  Faults that last to the end of the load are healed then.
+answer to ``links()``.  Faults that would outlast the load are healed at its end, and the result names
+them.
 """
 
 from __future__ import annotations
@@ -348,6 +349,9 @@ async def inject(
         if leader is None:
             return ()
         fault = _aimed(fault, leader, system)
+    if system is not None and fault.kind in ("crash", "power", "pause", "partition"):
+        apart = _nodes_in(fault.targets, system) if fault.kind == "partition" else None
+        x.strike(_nodes_in(fault.sources, system), apart)
     rules: list[int] = []
     if fault.kind == "crash":
         await together(control.crash, fault.sources, len(fault.sources))
@@ -424,6 +428,18 @@ def _sources(fault: Fault, system: System) -> list[Process]:
     """The processes that a fault affects."""
     names = frozenset(fault.sources)
     return [process for process in system.processes() if process.name in names]
+
+
+def _nodes_in(names: Sequence[str], system: System) -> list[str]:
+    """The addresses of the nodes in some processes."""
+    found: list[str] = []
+    for name in names:
+        stem, _, index = name.rpartition("-")
+        if (role := system.roles.get(stem)) and index.isdigit():
+            first = int(index) * role.per_process
+            for node in role.nodes:
+                found += system.addresses(node)[first : first + role.per_process]
+    return found
 
 
 def _telling(nodes: Sequence[tuple[str, Node]]) -> list[tuple[str, type[Node], str]]:

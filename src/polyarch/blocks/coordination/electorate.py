@@ -7,19 +7,32 @@ follows, because after a partition there may be two leaders."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from polyarch.core import Node, Record, Timeout, answers, rpc, settle
+from polyarch.core import Node, Record, Timeout, rpc, settle
+from polyarch.core.control import Strike
 from polyarch.jobs.election import Electorate, Views
 
 ELECTIONS = {
     "changes": "times that a participant changed its leader",
     "messages_per_change": "messages of the algorithm for each time that a participant became the leader",
-    "mean_time_without_s": "mean time that a participant had no leader, for each change",
-    "longest_time_without_s": "seconds",
+    "mean_time_without_s": "mean time that a participant had no leader, from the failure of the old one",
+    "longest_time_without_s": "the longest such time, which includes the time to notice the failure",
 }
 """The metrics that ``figures`` returns."""
+
+
+class Change(Record, array_like=True):
+    """A participant has accepted a leader.  Times are by its clock."""
+
+    former: str
+    """Its previous leader; empty if it had none."""
+    confirmed: float
+    """When the previous one was last known to lead."""
+    noticed: float | None
+    """When it found that it had no leader; None if it was told of the new one first."""
+    at: float
 
 
 class ElectionStats(Record):
@@ -30,9 +43,10 @@ class ElectionStats(Record):
     followed: int
     """Times that it accepted a leader."""
     without: tuple[float, ...]
-    """Total seconds without a leader."""
+    """For each election that it began, the seconds until it had a leader."""
     sent: int
     """Messages of the algorithm that it counted itself."""
+    changes: tuple[Change, ...] = ()
 
 
 class Participant(Node):
@@ -67,7 +81,8 @@ class Participant(Node):
     @rpc
     async def gaps(self) -> ElectionStats:
         """Its counts so far."""
-        return ElectionStats(self.leader.led, self.leader.followed, tuple(self.leader.without), self.sent)
+        its = self.leader
+        return ElectionStats(its.led, its.followed, tuple(its.without), self.sent, tuple(its.changes))
 
 
 class Leader:
@@ -80,6 +95,9 @@ class Leader:
         self.led = self.followed = 0
         self.without: list[float] = []
         self.lost_at: float | None = None
+        self.changes: list[Change] = []
+        self.confirmed = "", 0.0
+        """The last leader, and when it was last known to lead."""
         self.turn = participant.participants.index(
             participant.address
         )  # the participant that a leader asks next
@@ -102,6 +120,10 @@ class Leader:
             self.led += leader == self.participant.address
             if self.lost_at is not None:
                 self.without.append(self.participant.now - self.lost_at)
+            self.changes.append(Change(*self.confirmed, self.lost_at, self.participant.now))
+        elif leader != self.participant.address:  # it may have restarted before its death was noticed
+            self.changes.append(Change(*self.confirmed, None, self.participant.now))
+        self.confirmed = leader, self.participant.now
         self.lost_at = None
 
     async def check(self) -> None:
@@ -117,9 +139,12 @@ class Leader:
             if isinstance(view, str) and view not in ("", leader) and self.address == leader:
                 self.lost()
         else:
+            asked = me.now
             (leads,) = await settle(me.at(leader, Participant, timeout=me.patience).leads())
             if leads is not True and self.address == leader:
                 self.lost()
+            elif self.address == leader:
+                self.confirmed = leader, max(asked, self.confirmed[1])
 
 
 class ElectionClient(Electorate):
@@ -159,10 +184,30 @@ async def agreed(x: Any, doubt: float) -> None:
     raise Timeout(f"no agreement: {views}")
 
 
+def _leaderless_since(address: str, change: Change, struck: Sequence[Strike]) -> float | None:
+    """When a participant lost its leader: at the fault, or else when it noticed.  None if it had one all the
+    time."""
+    times = [
+        strike.at
+        for strike in struck
+        if change.former != address
+        and change.confirmed <= strike.at <= change.at
+        and strike.separates(address, change.former)
+    ]
+    return min(times if change.noticed is None else [*times, change.noticed], default=None)
+
+
 async def figures(x: Any, participants: tuple[str, ...], messages: tuple[str, ...] = ()) -> dict[str, Any]:
     """``ELECTIONS``, since the start. ``messages``: the algorithm's, except those that participants count."""
-    gaps = await answers(*(x.at(a, Participant).gaps() for a in participants))
-    waits = [seconds for g in gaps for seconds in g.without]
+    told = await settle(*(x.at(a, Participant).gaps() for a in participants))
+    stats = {address: one for address, one in zip(participants, told) if isinstance(one, ElectionStats)}
+    gaps = list(stats.values())
+    waits = [
+        change.at - since
+        for address, one in stats.items()
+        for change in one.changes
+        if (since := _leaderless_since(address, change, x.struck)) is not None
+    ]
     led = sum(g.led for g in gaps)
     found: dict[str, Any] = {"changes": sum(g.followed for g in gaps) - len(gaps)}
     if led:

@@ -6,6 +6,7 @@
                                      pareto:1.5 of exponent 1.5; lognormal:1 of sigma 1
     ...:peer                         the role; by default ``peer``, or the only one
     ...:crash                        they crash; otherwise they are asked to ``leave()`` first
+    ...:power                        their machines vanish, so that calls time out (simulations only)
 
 A peer that leaves is stopped; one that returns is restarted from its disk, and joins according to its
 protocol.
@@ -122,6 +123,8 @@ class Churn(Record):
     sessions: Sessions | None
     crash: bool
     text: str
+    power: bool = False
+    """Whether the peers that crash are silent, instead of refusing connections."""
 
 
 def parse(text: str, roles: Mapping[str, Role]) -> Churn:
@@ -148,11 +151,12 @@ def _read(text: str, roles: Mapping[str, Role]) -> Churn:
         sessions, words = Sessions(law, shape, present, away), words[2:]
     else:
         raise BadChurn(f"churn is poisson or sessions, not {kind!r} ({_EXAMPLE})")
-    crash = words[-1:] == ["crash"]
+    power = words[-1:] == ["power"]
+    crash = power or words[-1:] == ["crash"]
     words = words[:-1] if crash else words
     if len(words) > 1:
         raise BadChurn(f"what is {words[1]!r} for?  ({_EXAMPLE})")
-    return Churn(_role(words, roles).name, rate, sessions, crash, text)
+    return Churn(_role(words, roles).name, rate, sessions, crash, text, power)
 
 
 def _role(words: Sequence[str], roles: Mapping[str, Role]) -> Role:
@@ -340,7 +344,8 @@ class Churning:
             able = [(address, type(node)) for address, node in process.nodes if _can_leave(type(node))]
             answers = await settle(*(x.at(address, of, timeout=_PATIENCE).leave() for address, of in able))
             good = bool(able) and not any(isinstance(answer, Failure) for answer in answers)
-        await x.control.crash(process.name)
+        x.strike([address for address, _ in process.nodes])
+        await x.control.crash(process.name, power=self.churn.power)
         if good:
             self.left += 1
         else:

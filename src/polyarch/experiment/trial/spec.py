@@ -124,6 +124,8 @@ def churn_of(q: Question, system: System) -> list[Churn]:
     """The churn of a run; ``BadChurn`` if it does not fit the system."""
     churn = [parse_churn(text, system.roles) for text in q.churn]
     for i, one in enumerate(churn):
+        if one.power and q.runtime != "sim":
+            raise BadChurn(f"--churn {one.text!r}: only a simulation can cut the power: use --on sim")
         if one.role in [other.role for other in churn[:i]]:
             raise BadChurn(f"--churn {one.text!r}: {one.role} has a churn already")
     return churn
