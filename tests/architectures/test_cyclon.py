@@ -39,7 +39,7 @@ async def accounts(x: Experimenter, members: list[str]) -> list[Account]:
 def with_views(views: dict[int, dict[int, int]], *, length: int, oldest: bool = True) -> SimSession:
     """Peers with views of two links at most: neighbour -> age."""
     architecture = CyclonOverlay(
-        nodes=8, view=3, shuffle=length, cycle=0, oldest=oldest, formation="converged"
+        nodes=8, view_size=3, shuffle=length, cycle=0, oldest=oldest, formation="converged"
     )
     session = SimSession(architecture, seed=3)
     for i in range(8):
@@ -98,7 +98,7 @@ def test_a_neighbour_that_does_not_answer_is_forgotten() -> None:
 
 def shape(formation: str, seed: int) -> dict[str, float]:
     """What 400 peers' views look like after 40 cycles."""
-    overlay = CyclonOverlay(nodes=400, view=10, shuffle=5, formation=formation, arrival=0.01)
+    overlay = CyclonOverlay(nodes=400, view_size=10, shuffle=5, formation=formation, arrival=0.01)
     session = SimSession(overlay, seed=seed, detailed=False)
 
     async def form(x: Experimenter) -> dict[str, tuple[str, ...]]:
@@ -123,7 +123,7 @@ def test_joining_and_starting_at_random_lead_to_the_same_kind_of_graph() -> None
 
 
 def test_a_newcomer_becomes_known_before_any_cycle_and_nobody_else_loses_or_gains() -> None:
-    overlay = CyclonOverlay(nodes=100, view=8, shuffle=4, cycle=0)
+    overlay = CyclonOverlay(nodes=100, view_size=8, shuffle=4, cycle=0)
     session = SimSession(overlay, seed=4)
 
     async def join(x: Experimenter) -> tuple[Any, Any]:
@@ -150,7 +150,7 @@ def test_a_newcomer_becomes_known_before_any_cycle_and_nobody_else_loses_or_gain
 
 def dead_links(oldest: bool) -> int:
     """Links to dead peers, 25 cycles after half of 200 have crashed."""
-    overlay = CyclonOverlay(nodes=200, view=10, shuffle=5, oldest=oldest, formation="converged")
+    overlay = CyclonOverlay(nodes=200, view_size=10, shuffle=5, oldest=oldest, formation="converged")
     session = SimSession(overlay, seed=5, detailed=False)
 
     async def experiment(x: Experimenter) -> int:
@@ -173,7 +173,7 @@ def test_the_dead_are_forgotten_because_the_oldest_link_is_tried_first() -> None
 def coverage(acknowledged: bool) -> float:
     """Share of 150 living peers reached with half of 300 just crashed."""
     overlay = CyclonOverlay(
-        nodes=300, view=20, fanout=4, cycle=0, acknowledged=acknowledged, formation="converged"
+        nodes=300, view_size=20, fanout=4, cycle=0, acknowledged=acknowledged, formation="converged"
     )
     session = SimSession(overlay, seed=6, detailed=False)
 
@@ -195,7 +195,7 @@ def test_acknowledgements_find_the_dead_and_tell_others_instead() -> None:
 
 
 def test_who_has_lost_all_neighbours_joins_again() -> None:
-    session = SimSession(CyclonOverlay(nodes=12, view=4, shuffle=2), seed=7)
+    session = SimSession(CyclonOverlay(nodes=12, view_size=4, shuffle=2), seed=7)
 
     async def experiment(x: Experimenter) -> set[str]:
         await x.sleep(10)
@@ -209,7 +209,7 @@ def test_who_has_lost_all_neighbours_joins_again() -> None:
 
 
 def test_who_has_left_is_no_member_and_is_forgotten() -> None:
-    session = SimSession(CyclonOverlay(nodes=30, view=6, shuffle=3), seed=8)
+    session = SimSession(CyclonOverlay(nodes=30, view_size=6, shuffle=3), seed=8)
 
     async def experiment(x: Experimenter) -> dict[str, tuple[str, ...]]:
         await x.sleep(10)
@@ -246,9 +246,14 @@ def test_in_a_small_overlay_everybody_knows_everybody_and_hears_everything(
     assert [len(account.deliveries) for account in told] == [1] * nodes
 
 
+def test_the_size_of_the_view_keeps_its_former_name() -> None:
+    overlay = CyclonOverlay(view=10)
+    assert overlay.view == overlay.view_size == overlay.values["view_size"] == 10
+
+
 def test_what_does_not_fit_is_refused_and_changes_nothing() -> None:
-    with pytest.raises(ValueError, match="--shuffle 9: a peer has --view 4 links"):
-        SimSession(CyclonOverlay(shuffle=9, view=4))
+    with pytest.raises(ValueError, match="--shuffle 9 must not exceed --view-size 4"):
+        SimSession(CyclonOverlay(shuffle=9, view_size=4))
     session = SimSession(CyclonOverlay(nodes=6, cycle=0, formation="converged"))
     before = dict(nodes_of(session)["peer-0"].made)
 
@@ -262,7 +267,7 @@ def test_what_does_not_fit_is_refused_and_changes_nothing() -> None:
 
 
 def test_who_comes_back_joins_whatever_the_formation_was() -> None:
-    session = SimSession(CyclonOverlay(nodes=10, view=4, shuffle=2, cycle=0, formation="converged"))
+    session = SimSession(CyclonOverlay(nodes=10, view_size=4, shuffle=2, cycle=0, formation="converged"))
 
     async def experiment(x: Experimenter) -> tuple[int, int]:
         await x.control.crash("peer-3")
@@ -278,7 +283,7 @@ def test_who_comes_back_joins_whatever_the_formation_was() -> None:
 
 @pytest.mark.local
 def test_live_peers_know_each_other_again_after_a_quarter_is_killed() -> None:
-    overlay = CyclonOverlay(nodes=8, view=7, shuffle=4, cycle=0.3, fanout=7)
+    overlay = CyclonOverlay(nodes=8, view_size=7, shuffle=4, cycle=0.3, fanout=7)
     with open_session("local", overlay, seed=1) as session:
 
         async def experiment(x: Experimenter) -> tuple[dict[str, Any], list[Account]]:

@@ -89,6 +89,8 @@ class Parameter:
     unit: str = ""
     name: str = ""
     type: Any = None
+    formerly: str = ""
+    """An earlier name, which is still accepted."""
 
     def parse(self, value: Any) -> Any:
         """Convert a command-line word or a Python value and check its type and range; ``ValueError`` says
@@ -130,10 +132,16 @@ def field_of(option: str) -> str:
 
 
 def parameter(
-    default: Any, doc: str, *, least: float | None = None, most: float | None = None, unit: str = ""
+    default: Any,
+    doc: str,
+    *,
+    least: float | None = None,
+    most: float | None = None,
+    unit: str = "",
+    formerly: str = "",
 ) -> Any:
     """A parameter of an architecture or a job: ``servers: int = parameter(3, "logic servers", least=1)``."""
-    return Parameter(default, doc, least, most, unit)
+    return Parameter(default, doc, least, most, unit, formerly=formerly)
 
 
 class Parameterised:
@@ -152,8 +160,15 @@ class Parameterised:
             setattr(cls, name, p.default)
         cls.parameters = {**cls.parameters, **own}
 
+    @classmethod
+    def parameter_called(cls, name: str) -> str:
+        """The current name of a parameter that may have been renamed."""
+        renamed = (p.name for p in cls.parameters.values() if p.formerly == name)
+        return name if name in cls.parameters else next(renamed, name)
+
     def __init__(self, **values: Any) -> None:
-        for name, value in values.items():
+        for given, value in values.items():
+            name = self.parameter_called(given)
             if name not in self.parameters:
                 known = ", ".join(self.parameters) or "none"
                 raise ValueError(f"{type(self).__name__} has no parameter {name!r}; it has: {known}")
@@ -473,7 +488,9 @@ class Architecture(Parameterised, abc.ABC):
         if verdict in self.not_guaranteed(faults):
             return False
         always = verdict == NO_EXCEPTION or verdict.endswith("when all is healed")
-        return always or all(text.partition(":")[0] not in self.faults_not_tolerated for text in faults)
+        kinds = {text.partition(":")[0] for text in faults}
+        kinds |= {"crash"} if "power" in kinds else set()  # a lost machine is a crash too
+        return always or kinds.isdisjoint(self.faults_not_tolerated)
 
     @property
     def takeover(self) -> float:

@@ -82,7 +82,7 @@ async def cyclon(x: Experimenter, n: int, c: int) -> dict[str, Any]:
     }
 
 
-VIEWS = simulated(lambda n, c: overlay("Cyclon", n, view=c, shuffle=8), cyclon)
+VIEWS = simulated(lambda n, c: overlay("Cyclon", n, view_size=c, shuffle=8), cyclon)
 
 
 async def traffic(x: Experimenter, session: Any, n: int) -> dict[str, float]:
@@ -245,7 +245,7 @@ LAWS = (
             "messages received": exactly(2.0),
             "bytes": exactly(40.0 * links),
         },
-        simulated(lambda n, links: overlay("Cyclon", n, view=20, shuffle=links), traffic, links=True),
+        simulated(lambda n, links: overlay("Cyclon", n, view_size=20, shuffle=links), traffic, links=True),
         at=({"n": 500, "links": 8}, {"n": 500, "links": 3}),
         free={"n": ("peers", 50, 5000), "links": ("links exchanged", 1, 19)},
         note="counted on the wire in whole cycles; bytes are links that crossed, at the paper's 10 bytes "

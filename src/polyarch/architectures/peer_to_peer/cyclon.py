@@ -226,7 +226,7 @@ class CyclonOverlay(ViewsOverlay):
     source = "Voulgaris, Gavidia, van Steen, CYCLON, Journal of Network and Systems Management 13(2), 2005"
     claims = ("no single point of failure", "views of a fixed size whose graph is like a random one")
 
-    view: int = parameter(20, "c: links of a peer", least=1)
+    view_size: int = parameter(20, "c: links of a peer", least=1, formerly="view")
     shuffle: int = parameter(8, "l: links exchanged at a time", least=1)
     cycle: float = parameter(1.0, "time between two exchanges of a peer; 0: none", least=0, unit="s")
     oldest: bool = parameter(True, "exchange with the oldest neighbour (enhanced), or a random one (basic)")
@@ -236,17 +236,22 @@ class CyclonOverlay(ViewsOverlay):
     formation: Literal["joined", "converged"] = parameter("joined", "join one by one, or start at random")
     arrival: float = parameter(0.02, "time between two joins", least=0, unit="s")
 
+    @property
+    def view(self) -> int:
+        """The former name of ``view_size``."""
+        return self.view_size
+
     def not_guaranteed(self, faults: Sequence[str] = ()) -> tuple[str, ...]:
         """Coverage is probabilistic."""
         return COVERAGE
 
     def build(self, system: System) -> None:
-        if self.shuffle > self.view:
-            raise ValueError(f"--shuffle {self.shuffle}: a peer has --view {self.view} links to exchange")
+        if self.shuffle > self.view_size:
+            raise ValueError(f"--shuffle {self.shuffle} must not exceed --view-size {self.view_size}")
         addresses = system.addresses("peer", self.nodes)
         peer = Cyclon(
             addresses=addresses,
-            capacity=self.view,
+            capacity=self.view_size,
             length=self.shuffle,
             cycle=self.cycle,
             oldest=self.oldest,
