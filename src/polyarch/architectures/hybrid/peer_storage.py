@@ -19,7 +19,8 @@ often, repairs need more bandwidth than the files themselves.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import re
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, TypeVar
 
 from polyarch.architectures.peer_to_peer.chord import ChordClient, ChordPeer, ChordRing
@@ -33,7 +34,7 @@ from polyarch.blocks.stores.erasure import MOST, decode, encode
 from polyarch.core import Architecture, Failure, Record, Refused, System, Verdict, parameter, rpc, settle
 from polyarch.core.bulk import content, digest
 from polyarch.core.retry import backoff, retry
-from polyarch.jobs.archive import NO_FILE_LOST, Archive, ArchiveJob
+from polyarch.jobs.archive import INTACT, NO_FILE_LOST, Archive, ArchiveJob
 from polyarch.jobs.lookup import identifier
 
 T = TypeVar("T")
@@ -275,6 +276,27 @@ NODES = {
 }
 
 
+_LOSING = ("crash", "power", "torn")
+"""The kinds of faults in which a peer loses its pieces."""
+
+
+def _lost(faults: Sequence[str], nodes: int) -> int:
+    """The most peers that lose their pieces in some faults and churn, written as on the command line."""
+    named, others = set[str](), 0
+    for fault in faults:
+        kind, _, what = fault.partition("@")[0].partition(":")
+        if kind in ("poisson", "sessions"):
+            return nodes
+        for part in what.split(",") if what and kind in _LOSING else ():
+            if re.fullmatch(r"peer-\d+", part):
+                named.add(part)
+            elif share := re.fullmatch(r"(?:best:)?([\d.]+)(%?):peer", part):
+                others += round(float(share[1]) / 100 * nodes if share[2] else float(share[1]))
+            else:
+                others += nodes if part in ("peer", "*", "others") else 1
+    return len(named) + others
+
+
 class PeerStorage(Architecture):
     """Files are stored in pieces on the peers of an overlay, as copies or with erasure codes."""
 
@@ -312,7 +334,15 @@ class PeerStorage(Architecture):
         return KademliaNetwork(**common, k=max(20, near))
 
     def not_guaranteed(self, faults: Any = ()) -> tuple[str, ...]:
-        return (NO_FILE_LOST,) if faults else ()
+        """A file survives the loss of as many peers as it has redundant pieces.  Repairs usually save it from
+        more, but need time."""
+        return (NO_FILE_LOST,) if _lost(faults, self.nodes) > self.pieces - self.needed else ()
+
+    def promises(self, verdict: str, faults: Sequence[str]) -> bool:
+        """The overlay makes no promises under crashes, but the redundancy does."""
+        if verdict == NO_FILE_LOST and verdict not in self.not_guaranteed(faults):
+            faults = [fault for fault in faults if fault.partition(":")[0] not in _LOSING]
+        return verdict == INTACT or super().promises(verdict, faults)
 
     def build(self, system: System) -> None:
         if not self.needed <= self.pieces <= self.nodes:

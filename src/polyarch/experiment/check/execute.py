@@ -36,6 +36,7 @@ _HEALING = 60.0  # seconds within which a healed system must be ready again
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
 )
+_LOSING = ("crash", "power")  # faults for which it matters how many processes they strike
 _STEP = 0.1  # seconds between two checks of the invariants
 _GLANCE = ns(0.002)  # between two checks of the condition that a fault waits for
 _WAIT = 1.0  # maximum seconds that a fault waits for its condition
@@ -81,6 +82,9 @@ class Result:
     trace_hash: str
     numbered: list[int]
     """The number of each operation in the history, as contained in messages."""
+    waived: dict[str, bool] = dataclasses.field(default_factory=dict)
+    """The properties that the architecture does not promise under these faults, and whether they were
+    violated."""
 
 
 class _Plan:
@@ -199,6 +203,7 @@ class _Performance:
         self.plan = plan
         self.seen: dict[Any, Any] = {}
         self.violations: list[Violation] = []
+        self.waived: dict[str, bool] = {}
         self.faults = list(schedule.faults)
         kind = type(architecture)
         self.has_invariants = kind.invariants is not Architecture.invariants
@@ -241,6 +246,8 @@ class _Performance:
         for verdict in found.verdicts:
             if verdict.holds is False:
                 self._violated(verdict.name, verdict.detail)
+            else:
+                self._promises(verdict.name)
         return found.audit
 
     def limit(self, seconds: float) -> None:
@@ -376,15 +383,24 @@ class _Performance:
             for text in self.architecture.invariants(self.control.nodes(), self.seen):
                 kind, _, detail = text.partition(": ")
                 self._violated(kind, detail)
-                return
+                if self.violations:  # one that was waived must not hide the next
+                    return
 
     def _violated(self, kind: str, detail: str) -> None:
         """Record a violation, if the property was promised."""
         if self._promises(kind):
             self.violations.append(Violation(kind, detail, self.x.now - self.plan.begin))
+        else:
+            self.waived[kind] = True
 
     def _promises(self, kind: str) -> bool:
-        return self.architecture.promises(kind, [fault.kind for fault in self.schedule.faults])
+        """Whether a property is promised under the schedule's faults; if not, it is recorded as waived."""
+        faults = [fault.kind for fault in self.faults]
+        faults += [f"{f.kind}:{','.join(f.sources)}@{f.start}" for f in self.faults if f.kind in _LOSING]
+        promised = self.architecture.promises(kind, faults)
+        if not promised:
+            self.waived.setdefault(kind, False)
+        return promised
 
     def result(self, audit: Any) -> Result:
         """Judge the history, if there was no violation before."""
@@ -406,15 +422,14 @@ class _Performance:
         if not self.violations:
             for verdict in self.job.judge(history, audit):
                 tested[verdict.name] = verdict.holds is not None or verdict.undecided
-                if verdict.undecided:
-                    if self._promises(verdict.name):
-                        undecided.append(verdict.name)
+                if self._promises(verdict.name) and verdict.undecided:
+                    undecided.append(verdict.name)
                 elif verdict.holds is False:
                     self._violated(verdict.name, verdict.detail)
         schedule = msgspec.structs.replace(self.schedule, faults=tuple(self.faults))
         return Result(
             schedule, history, self.violations, undecided, tested, audit, self.schedule, plan.begin,
-            kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)],
+            kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)], self.waived,
         )  # fmt: skip
 
 

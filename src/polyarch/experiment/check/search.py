@@ -22,6 +22,7 @@ import msgspec
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perform
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting, draw, typed
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.interrupts import Interrupted
@@ -54,6 +55,14 @@ class FoundViolation(Record):
     """The content of the file."""
 
 
+class Waived(Record):
+    """How often a property was not promised, because of the parameters or the faults of a schedule."""
+
+    schedules: int
+    violated: int
+    """The number of those schedules in which it did not hold."""
+
+
 class CheckRecord(ResultRecord):
     """The result of ``polyarch check``."""
 
@@ -79,6 +88,10 @@ class CheckRecord(ResultRecord):
     interrupted: bool = False
     """Whether Ctrl-C ended it, before all schedules were tried or the failing one was shrunk."""
     kind: Literal["check"] = "check"
+    waived: dict[str, Waived] = {}
+    """The properties whose violation would not have been reported in some schedules."""
+    faults_left_out: tuple[str, ...] = ()
+    """Kinds of faults that were not injected, because the architecture does not tolerate them."""
 
     @property
     def exit_code(self) -> int:
@@ -138,6 +151,7 @@ class _Tried(Record, array_like=True):
     undecided: bool
     tested: dict[str, bool]
     """The job's promises, and whether there was evidence for them."""
+    waived: dict[str, bool]
 
 
 @dataclasses.dataclass
@@ -153,6 +167,7 @@ class Tally:
     seconds: float = 0.0
     failing: int | None = None
     """The first failing seed."""
+    waived: dict[str, Waived] = dataclasses.field(default_factory=dict)
 
     def count(self, told: _Tried) -> None:
         self.seeds += 1
@@ -160,6 +175,9 @@ class Tally:
             self.operations[kind] = done + self.operations[kind] if kind in self.operations else done
         for promise, tested in told.tested.items():
             self.tested[promise] = tested or self.tested.get(promise, False)
+        for promise, violated in told.waived.items():
+            before = self.waived.get(promise, Waived(0, 0))
+            self.waived[promise] = Waived(before.schedules + 1, before.violated + violated)
         self.undecided += told.undecided
         if told.kind is not None:
             self.failing = told.seed
@@ -217,6 +235,7 @@ def _tried(setting: Setting, seed: int) -> _Tried:
         by_kind(result.history, setting.job.expected_refusals),
         bool(result.undecided),
         result.tested,
+        result.waived,
     )
 
 
@@ -299,10 +318,21 @@ def check(
         cores=tally.workers,
         wall_s=round(time.monotonic() - began, 3),
         interrupted=interrupted,
+        waived=tally.waived,
+        faults_left_out=_left_out(setting),
     )
     if interrupted:
         raise Interrupted(record)
     return record, example
+
+
+def _left_out(setting: Setting) -> tuple[str, ...]:
+    """The kinds of faults that a check of all kinds has spared the architecture."""
+    spared = setting.architecture.faults_not_tolerated
+    everything = set(RANDOM_FAULTS) <= {*setting.kinds, *spared, "operate"}
+    return tuple(
+        kind for kind in RANDOM_FAULTS if everything and kind in spared and kind not in setting.kinds
+    )
 
 
 def _events(schedule: Schedule) -> int:
