@@ -71,8 +71,9 @@ def answer_(
     other values.
     Questions about machines (isolation, live_migration) are answered by measuring on this one.
     """
-    if architecture in topics():
-        return answer_topic(architecture, parameters, json)
+    if (topic := catalogue.TOPIC_WORDS.get(catalogue.as_word(architecture), architecture)) in topics():
+        return answer_topic(topic, parameters, json)
+    architecture = catalogue.WORDS.get(catalogue.as_word(architecture), architecture)
     if architecture not in catalogue.architectures() and (meant := catalogue.near(architecture, topics())):
         raise BadUse(f"nothing is called {architecture!r}; did you mean {meant!r}?")
     kind = catalogue.architecture(architecture)

@@ -31,6 +31,33 @@ from polyarch.runtimes.loading import load_file
 T = TypeVar("T")
 
 
+WORDS = {
+    "bittorrent": "swarm", "torrent": "swarm", "cdn": "edges", "content_delivery_network": "edges",
+    "serverless": "functions", "faas": "functions", "lambda": "functions", "dht": "chord",
+    "distributed_hash_table": "chord", "cap": "quorum", "dynamo": "quorum", "eventual_consistency": "quorum",
+    "consensus": "raft", "2pc": "two_phase_commit", "saga": "sagas", "blockchain": "proof_of_work",
+    "bitcoin": "proof_of_work", "gnutella": "flooding", "napster": "central_index", "kazaa": "superpeers",
+    "soa": "service_oriented", "monolith": "client_server", "mapreduce": "map_reduce", "hadoop": "map_reduce",
+    "boinc": "volunteers", "gfs": "chunk_store", "hdfs": "chunk_store", "sharding": "sharded",
+    "load_balancer": "application_switch", "pubsub": "message_broker", "message_queue": "message_broker",
+    "leader_election": "bully", "mutual_exclusion": "central_mutex", "vector_clocks": "logical_clocks",
+    "lamport_clocks": "logical_clocks", "epidemic": "gossip", "failure_detector": "swim",
+    "erasure_coding": "peer_storage", "mobile_agents": "mobile_code", "code_migration": "mobile_code",
+}  # fmt: skip
+"""Words of textbooks, and the architectures that they lead to."""
+TOPIC_WORDS = {
+    "containers": "isolation", "container": "isolation", "docker": "isolation", "virtualization": "isolation",
+    "virtualisation": "isolation", "virtual_machines": "isolation", "vm": "isolation",
+    "vm_migration": "live_migration",
+}  # fmt: skip
+"""Words of textbooks, and the questions about machines that they lead to."""
+
+
+def as_word(name: str) -> str:
+    """``Load balancer`` -> ``load_balancer``"""
+    return name.lower().replace("-", "_").replace(" ", "_")
+
+
 class UnknownName(ValueError):
     """There is nothing with this name; the message may suggest another one."""
 
@@ -191,6 +218,10 @@ def _find(name: str, what: str, known: dict[str, type[T]], base: type[T]) -> typ
     if what == "job" and name in architectures():
         names = ", ".join(its.name for its in offered(architectures()[name]))
         raise UnknownName(f"{name} is an architecture; jobs that it offers: {names or 'none'}")
+    if what == "architecture" and (word := as_word(name)) in WORDS:
+        return known[WORDS[word]]
+    if what == "architecture" and (topic := TOPIC_WORDS.get(word, word)) in TOPIC_WORDS.values():
+        raise UnknownName(f"{name} is a question about machines; run: polyarch answer {topic}")
     meant = near(name, known)
     hint = f"did you mean {meant!r}?" if meant else f"there are: {', '.join(known) or 'none'}"
     raise UnknownName(f"no such {what}: {name!r}; {hint}")
