@@ -114,6 +114,21 @@ def test_with_stale_while_revalidate_nobody_waits_for_the_origin():
     assert age == 0
 
 
+def test_readers_do_not_wait_for_a_silent_origin_if_a_stale_copy_may_be_used():
+    async def experiment(x: Experimenter) -> list[float]:
+        await get(x)
+        await x.control.pause("origin-0")
+        await x.sleep(5.0)
+        took = []
+        for _ in range(2):
+            begin = x.now
+            assert (await get(x)).status == 200
+            took.append(round(x.now - begin, 1))
+        return took
+
+    assert tried(experiment, max_age=4, if_error=60) == [1.0, 0.0]
+
+
 def test_without_the_origin_edges_answer_for_as_long_as_it_has_allowed():
     async def experiment(x: Experimenter) -> list[Any]:
         await get(x)

@@ -10,7 +10,8 @@ client answered, when it has enough *confirmations*, counting its own block.
 
 Here the computation is a timer, in simulations and live: finding a block takes a random, exponentially
 distributed time, like the search for a hash.  There is no proof that the work was done, and a block's id is
-random instead of a hash.  Attackers can hide blocks and spend twice, but not forge.
+random instead of a hash.  Attackers can hide blocks and spend twice, but not forge.  The miners are a fixed
+group, and each sends its blocks directly to all others.
 
 What is the problem with this?  It is slow on purpose: if blocks are found as fast as they spread, most of the
 work is lost in forks.  Confirmations are never certain: an attacker with part of the computing power can
@@ -457,7 +458,7 @@ class ProofOfWork(Architecture):
     jobs = (BankJob,)
     gaps = {"kv": "what confirmed payments have left is known late, and differs from miner to miner"}
     claims = (
-        "no single point of failure, and miners need no list of participants",
+        "no single point of failure",
         "a payment is the less likely to be taken back the more blocks follow it",
     )
     metrics = {

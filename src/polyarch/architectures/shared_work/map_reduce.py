@@ -1,4 +1,4 @@
-"""MapReduce: the program moves to the data, and backup tasks compensate for slow workers.
+"""MapReduce: workers map pieces and reduce the results, and backup tasks compensate for slow workers.
 
 Dean and Ghemawat, "MapReduce: simplified data processing on large clusters", OSDI 2004.
 
@@ -8,6 +8,7 @@ Dean and Ghemawat, "MapReduce: simplified data processing on large clusters", OS
 Workers ask the master for work, as in Hadoop.  The results of their map tasks exist only on the workers
 themselves: if one dies, its pieces are mapped again.  When no other tasks are left, a task that takes
 unusually long is also given to a second worker (*backup tasks*, section 3.6), and the first result counts.
+Unlike in the paper, pieces have no location: any worker generates any piece, so locality is not modelled.
 
 What is the problem with this? The reduce phase begins only when all pieces are mapped, so the slowest task
 determines the duration: with ten tasks of exponentially distributed length it is 2.9 times the mean (law
@@ -202,7 +203,7 @@ class Worker(Node):
 
 
 class MapReduce(Architecture):
-    """A master assigns map and reduce tasks to workers near the data, with backup tasks for slow ones."""
+    """A master assigns map and reduce tasks to idle workers, with backup tasks for slow ones."""
 
     source = "Dean and Ghemawat, MapReduce, OSDI 2004"
     jobs = (WordsJob,)

@@ -27,7 +27,7 @@ R = TypeVar("R", bound=Hashable)
 class Unit(Generic[T, R]):
     """One piece of work."""
 
-    __slots__ = ("accept", "backed", "number", "queued", "results", "running", "task")
+    __slots__ = ("accept", "backed", "given", "number", "queued", "results", "running", "task")
 
     def __init__(self, number: int, task: T, accept: Callable[[R], None]) -> None:
         self.number = number
@@ -36,6 +36,8 @@ class Unit(Generic[T, R]):
         """Called with the result when enough workers agree on it."""
         self.results: dict[str, R] = {}
         """By worker."""
+        self.given: set[str] = set()
+        """Workers that have got it; only they may vote."""
         self.running: set[str] = set()
         """Workers that are processing it."""
         self.queued = 0
@@ -97,19 +99,22 @@ class Units(Generic[T, R]):
         unit = self._next(worker) or self._backup(worker, now)
         if unit is not None:
             self.given += 1
+            unit.given.add(worker)
             unit.running.add(worker)
             self.started[worker] = unit, now
         return unit
 
     def finish(self, worker: str, number: int, result: R, now: float) -> None:
-        """A worker returns a result.  It counts even if the worker was given up, unless the unit is done."""
+        """A worker returns a result.  It counts if the worker has got the unit, even if it was given up."""
         if worker in self.started and self.started[worker][0].number == number:
             unit, since = self.started.pop(worker)
             mean = self.means.setdefault(type(unit.task), now - since)
             self.means[type(unit.task)] += (now - since - mean) / 8
-        if number not in self.open or worker in self.banned or worker in self.open[number].results:
+        if number not in self.open or worker in self.banned:
             return
         unit = self.open[number]
+        if worker not in unit.given or worker in unit.results:
+            return
         unit.running.discard(worker)
         unit.results[worker] = result
         if sum(other == result for other in unit.results.values()) >= self.quorum:

@@ -10,7 +10,8 @@ sections 2.4.2 and 7.6.2. The rules are those of HTTP: RFC 9111 (caching), 5861 
 
 An edge caches what it fetches for as long as the origin allows (``max-age``). Then it revalidates its copy.
 If several requests need the same missing object, one of them fetches it and the others wait (*coalescing*).
-With *stale-while-revalidate* no request waits: the old copy is used once more.
+With *stale-while-revalidate* no request waits: the old copy is used once more.  With *stale-if-error* the old
+copy is used when the origin fails, or has been silent for a second.
 
 What are the challenges? Staleness against origin load: with four edges, readers in ten regions and the
 requests of a real day (200/s, 1 % of them new versions) the origin got 99, 62, 44 and 32 % of the requests
@@ -104,6 +105,10 @@ class Copy:
         """Seconds since the origin validated it (RFC 9111, 4.2.3)."""
         return self.older + now - self.asked
 
+    def replaces_errors(self, now: float) -> bool:
+        """Whether it may be used if no new copy can be had."""
+        return self.age(now) < self.control.fresh + self.control.if_error
+
     def serves(self, key: Hashable, arrived: float, now: float) -> bool:
         """Whether it may answer a request that arrived at time ``arrived``."""
         return (
@@ -148,7 +153,7 @@ class Edge(Http):
     inactive: float = 0.0
     """Seconds without a request after which an object is evicted; 0: never."""
     patience: float = 5.0
-    """Timeout for the origin in seconds; for other caches a fifth of it."""
+    """Timeout for the origin in seconds; for other caches, and if a stale copy may be used, a fifth of it."""
 
     async def start(self) -> None:
         self.copies: Store[Copy] = Store(self.memory, self.policy)
@@ -159,6 +164,8 @@ class Edge(Http):
         """The number of current fetches of each object."""
         self.purged: dict[str, float] = {}
         """When the origin announced the latest version of each path."""
+        self.silent = False
+        """Whether a request has given up waiting for a fetch, and none has succeeded since."""
         self.known = SecondRequest() if self.second else None
         self.owners = Rendezvous(self.random)
         self.owners.members(self.peers)
@@ -184,15 +191,15 @@ class Edge(Http):
                     return self.answer(request, copy, "hit")
                 if control.while_revalidate and age < control.fresh + control.while_revalidate:
                     if key not in self.fetching:
-                        self.spawn(self.fetch(request, key, copy))
+                        self.spawn(self.fetch(request, key, copy, self.future()))
                     return self.outdated(request, copy)
                 how = "stale"
             joins = self.coalesce and not alone and key in self.fetching
             self.joined += joins
             try:
-                fetched = await (self.fetching[key] if joins else self.fetch(request, key, copy))
+                fetched = await self.fetched(request, key, copy, joins)
             except Failure:
-                if copy is None or copy.age(self.now) >= copy.control.fresh + copy.control.if_error:
+                if copy is None or not copy.replaces_errors(self.now):
                     raise
                 return self.outdated(request, copy)
             if not joins:
@@ -235,9 +242,23 @@ class Edge(Http):
 
     # -- fetching -------------------------------------------------------------------------------------------
 
-    async def fetch(self, request: Request, key: Hashable, old: Copy | None) -> Copy:
-        """Fetch an object, or revalidate the old copy.  Other requests may wait for the same fetch."""
-        mine: Future[Copy] = self.future()
+    async def fetched(self, request: Request, key: Hashable, old: Copy | None, joins: bool) -> Copy:
+        """The result of a new or a current fetch.  If the old copy may be used instead, it waits only
+        briefly, and the fetch continues in the background."""
+        wait = 0.0 if self.silent else self.patience / 5
+        if old is None or not (old.control.if_error and old.replaces_errors(self.now + wait)):
+            return await (self.fetching[key] if joins else self.fetch(request, key, old, self.future()))
+        outcome: Future[Copy] = self.fetching[key] if joins else self.future()
+        if not joins:
+            self.spawn(self.fetch(request, key, old, outcome))
+        try:
+            return await outcome.within(wait)
+        except Timeout:
+            self.silent = True
+            raise
+
+    async def fetch(self, request: Request, key: Hashable, old: Copy | None, mine: Future[Copy]) -> Copy:
+        """Fetch an object, or revalidate the old copy.  Other requests may wait for ``mine``."""
         self.fetching.setdefault(key, mine)
         flights = self.flights[key] = self.flights.get(key, 0) + 1
         self.stampede = max(self.stampede, flights)
@@ -247,6 +268,7 @@ class Edge(Http):
             mine.fail(failure)
             raise
         else:
+            self.silent = False
             mine.set(copy)
             return copy
         finally:

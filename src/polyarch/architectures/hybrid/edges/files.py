@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.blocks.stores.files import ORIGIN, PEER, FilesClient, Holder, NoSource
+from polyarch.blocks.stores.files import ORIGIN, PEER, FilesClient, Holder, Missing, NoSource, Pieces
 from polyarch.blocks.web.store import Store
 from polyarch.core import Architecture, Bulk, Failure, Future, Node, System, gather, parameter, rpc
 from polyarch.core.regions import nearest
@@ -61,23 +61,25 @@ class FileReader(Holder):
         return [*self.edges[first:], *self.edges[:first]]
 
     async def download(self) -> None:
-        assert self.pieces is not None
-        while not self.pieces.complete:
-            missing = [i for i in range(self.pieces.file.pieces) if i not in self.pieces.data]
-            await gather(*(self.load(missing) for _ in range(AT_ONCE)))
+        pieces = self.pieces
+        assert pieces is not None
+        while not pieces.complete:
+            missing = [i for i in range(pieces.file.pieces) if i not in pieces.data]
+            await gather(*(self.load(pieces, missing) for _ in range(AT_ONCE)))
 
-    async def load(self, missing: list[int]) -> None:
-        """Download the first of the missing pieces, until there are none."""
-        assert self.pieces is not None
+    async def load(self, pieces: Pieces, missing: list[int]) -> None:
+        """Download the first of the missing pieces, until there are none.  Give up if the origin or this
+        client has moved on to another file."""
         edges, at, last = self.near(), 0, self.now
         while missing:
             number = missing.pop(0)
             try:
                 edge = self.at(edges[at % len(edges)], FileEdge, timeout=self.patience)
-                self.pieces.add(number, await edge.piece(self.pieces.file.number, number))
+                pieces.add(number, await edge.piece(pieces.file.number, number))
                 last = self.now
             except Failure as failure:
-                if self.now - last > 2 * self.patience:
+                replaced = isinstance(failure, Missing) or self.pieces is not pieces
+                if replaced or self.now - last > 2 * self.patience:
                     raise NoSource(str(failure)) from None
                 missing.insert(0, number)
                 at += 1

@@ -17,7 +17,8 @@ still win some votes (law VC-01).  Of 20 volunteers 4 were dishonest (`sim`, tex
 quorum of 1, 2 and 3, 89, 60 and 36 % of the counts were wrong, for 1.0, 2.4 and 3.7 times the work.  Spot
 checks cost less, but need time: with a twentieth and a fifth of the results checked, 23 and 4 % of the
 counts were wrong with a quorum of 1.  And without backup tasks the slowest volunteer determines the total
-duration (law VC-02).
+duration (law VC-02).  Names are not authenticated: a volunteer that asks for work under several names has as
+many votes.
 """
 
 from __future__ import annotations
