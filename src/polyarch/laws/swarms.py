@@ -63,7 +63,8 @@ async def last_client(x: Experimenter) -> dict[str, float]:
 
 
 def distributed(seed: int, who: str, n: int, u: float) -> dict[str, float]:
-    kind: Any = FileServer if who == "client_server" else partial(Swarm, incoming=ceil(3 * 2 / min(u, 2)))
+    tuned = partial(Swarm, incoming=ceil(3 * 2 / min(u, 2)))
+    kind: Any = {"client_server": FileServer, "swarm": Swarm, "tuned swarm": tuned}[who]
     links = {"origin": Rates(30 * MBIT), "peer": Rates(u * MBIT, 2 * MBIT)}
     measure = simulated(
         lambda: kind(nodes=n), last_client, detailed=True, ready=False, bandwidth=lambda: links
@@ -234,11 +235,12 @@ LAWS = (
         "Kumar and Ross, Peer-assisted file distribution, 2006; Kurose and Ross, section 2.5", COMPUTED,
         lambda who, n, u: {"seconds": bound(who, n, u)}, distributed,
         at=({"who": "client_server", "n": 10, "u": 0.7}, {"who": "swarm", "n": 10, "u": 0.7}),
-        long=[{"who": who, "n": 100, "u": u} for who in ("client_server", "swarm") for u in (0.3, 0.7, 2.0)],
+        long=[{"who": who, "n": 100, "u": u}
+              for who in ("client_server", "tuned swarm") for u in (0.3, 0.7, 2.0)],
         free={"n": ("clients", 2, 1000), "u": ("upload of each in Mbit/s", 0.1, 100.0)}, seeds=1,
-        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. Peers are set up for their "
-             "links: they receive at most 3 d/u pieces at a time (--incoming). Otherwise 100 clients "
-             "with u = d take 1.7 times the bound"),
+        note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. The default swarm misses this "
+             "law with 100 clients: it takes 1.3 to 1.5 times the bound. In the tuned swarm, peers receive "
+             "at most 3 d/u pieces at a time (--incoming)"),
     Law("BT-03", "swarm",
         "In the steady state of the fluid model a download takes T = max(1/c, 1/mu - 1/gamma), and lambda T "
         "clients are downloading",

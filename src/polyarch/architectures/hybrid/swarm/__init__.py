@@ -112,10 +112,9 @@ class SwarmPeer(Holder, Framed):
     slots: int = 4
     """Number of neighbours that are served because they send most, in addition to one random one."""
     at_once: int = 2
-    """Pieces that it sends concurrently.  BitTorrent sends small blocks to all served neighbours, and a peer
-    gets the blocks of a piece from several of them; whole pieces, one after another, arrive as early with
-    fewer messages.  A peer with a much faster link than the others needs more concurrent pieces to saturate
-    it."""
+    """Pieces that it sends concurrently.  ``Swarm`` sends to all served neighbours at once, as BitTorrent
+    does: with fewer, a peer's link idles while its receivers' links are full.  If receivers limit their
+    ``incoming`` pieces, two are enough."""
     incoming: int = 0
     """Pieces that it receives concurrently; 0: any number.  If its downlink is hardly faster than the uplinks
     of others, further senders would only share it, while other peers get nothing."""
@@ -545,8 +544,9 @@ class Swarm(Architecture):
         system.role("tracker", tracker)
         system.role("origin", SwarmPeer(at_once=16, **common), **ORIGIN)
         peer = SwarmPeer(
-            selfish=self.selfish, strategic=self.strategic, deficit=self.deficit, stay=self.stay, **common
-        )
+            selfish=self.selfish, strategic=self.strategic, deficit=self.deficit, stay=self.stay,
+            at_once=2 if self.incoming else max(2, self.slots + 1), **common,
+        )  # fmt: skip
         system.role("peer", peer, count=self.nodes, **PEER)
         peers = system.addresses("peer", self.nodes)
         if self.stock:
