@@ -103,7 +103,7 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     clients = sorted(n for n in used if n == "client" or n.startswith("client-"))
     columns = clients + [n for n in used if n not in clients]
     columns[len(clients) :] = sorted(columns[len(clients) :], key=_natural)
-    title = f"{example.architecture} · {example.job}: {example.violation.kind}"
+    title = f"{example.architecture} · {example.job}: {(*result.violations, example.violation)[0].kind}"
     return Story(title, _summary(example, result, conflict), columns, events, result, example.is_run(result))
 
 
@@ -123,8 +123,7 @@ def _summary(example: Example, result: Result, conflict: Sequence[Done]) -> list
         f"seed {example.found_with_seed}; network latency {s.latency}; disk flush {s.disk_sync:g} s",
     ]
     lines += [f"fault: {words(fault)}" for fault in result.schedule.faults] or ["no faults"]
-    violation = example.violation
-    lines.append(f"violated: {violation.kind}: {violation.detail}")
+    lines += [f"violated: {v.kind}: {v.detail}" for v in result.violations[:1]] or ["nothing is violated now"]
     if conflict:
         lines.append("these contradict each other:")
         lines += [f"  {_line(done)}" for done in sorted(conflict, key=lambda d: d.start)]
