@@ -35,8 +35,7 @@ def answer(name: str) -> Iterator[str]:
     """The answer to the question of an architecture, in Markdown."""
     kind = catalogue.architecture(name)
     seen = [answered(one, compared(one, seed=0)) for one in answers_of(kind)]
-    if len(seen) > 1:
-        yield f"**{' '.join(one.sentences[0] for one in seen[:2])}**\n"
+    yield f"**{seen[0].sentences[0]}**\n"
     for one in seen:
         yield from section(one)
     machine = f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}"

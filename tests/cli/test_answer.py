@@ -12,13 +12,15 @@ from polyarch.cli.answer import Seen, _print, question_of
 from polyarch.evidence import answers
 from polyarch.evidence.answers import answers_of
 from polyarch.evidence.answers.spec import Shown
+from polyarch.evidence.sentences import FIELD, Row, Table, filled
 from polyarch.experiment import catalogue
+from polyarch.experiment.results.run import Spread
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.report.figures import CHURN, FIGURES
 
-COMMON = {figure.name for figure in (*CHURN, *FIGURES)}
+COMMON = {figure.name for figure in (*CHURN, *FIGURES)} | {"side_1_answered put"}
 
 
 @pytest.mark.parametrize("name", catalogue.architectures())
@@ -48,6 +50,38 @@ def test_every_architecture_has_a_question_and_comparisons_that_can_be_asked_for
         measured = COMMON | own | {m.name for m in catalogue.job(shown.job).measures}
         assert shown.figures
         assert set(shown.figures) <= measured
+
+
+@pytest.mark.parametrize("name", answers.ANSWERS)
+def test_each_question_has_a_sentence_with_at_most_three_of_its_figures(name: str) -> None:
+    assert answers.ANSWERS[name][0].says
+    for shown in answers.ANSWERS[name]:
+        fields = [field for field in FIELD.finditer(shown.says) if field["name"] not in ("pro", "con")]
+        assert not {"{", "}"} & set(FIELD.sub("", shown.says))
+        assert sum({"ri": 2, "be": 0}.get((field["how"] or "")[:2], 1) for field in fields) <= 3
+        assert bool(fields) or not shown.vary
+        for field in fields if shown.vary else ():
+            assert field["name"] in shown.figures
+            assert int(field["who"] or 0) <= shown.who.count(",")
+            assert int(field["at"] or 0) <= shown.vary.count(",")
+
+
+@pytest.mark.parametrize(
+    ("template", "sentence"),
+    [
+        ("{wait@0}, {1.wait}", "2 ms, 2.5 s"),
+        ("{wait:rises}; {1.wait:rise}", "falls from 2 ms to 1 ms; rise from 1 ms to 2.5 s"),
+        ("{wait@0:best}, then {wait:best}", "b, then a"),
+        ("{lost:rises%}", "stays at 25 %"),
+        ("{1.lost}", ""),
+    ],
+)
+def test_numbers_directions_and_winners_come_from_the_figures(template: str, sentence: str) -> None:
+    def row(unit: str, *each: list[float | None]) -> Row:
+        return Row(unit, False, [[value and Spread.of([value] * 3) for value in one] for one in each])
+
+    rows = {"wait": row("ms", [2, 1], [1, 2500]), "lost": row("", [0.25, 0.25], [None, None])}
+    assert filled(template, Table(["a", "b"], ["1", "2"], rows, {})) == sentence
 
 
 @pytest.fixture

@@ -17,6 +17,7 @@ from polyarch.core import Architecture
 from polyarch.core.records import Record
 from polyarch.evidence.answers import QUESTIONS, answers_of
 from polyarch.evidence.answers.spec import Shown
+from polyarch.evidence.sentences import filled, table_of
 from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
@@ -93,7 +94,7 @@ def answer_(
         seen.append(answered(shown, result, seed))
         if not quiet:
             _print(seen[-1], out)
-    sentences = tuple(one.sentences[0] for one in seen[:2])
+    sentences = seen[0].sentences[:1]
     if not quiet:
         out.print(f"[bold]In short[/]  {escape(' '.join(sentences))}")
     if json:
@@ -116,12 +117,14 @@ def answered(shown: Shown, result: Sweep | Comparison, seed: int = 0) -> Seen:
     """The answer that a comparison gives."""
     command = shown.command + f" --seed {seed}" * bool(seed)
     about: dict[str, Any] = {"asks": shown.asks, "command": command, "figures": shown.figures}
+    own = tuple(filter(None, [filled(shown.says, table_of(result))]))
     if isinstance(result, Comparison):
         found = balance(result)
+        sentences = own or in_short(result, found)
         for_, against = tuple(found.pros), tuple(found.cons)
-        return Seen(**about, sentences=in_short(result, found), pros=for_, cons=against, comparison=result)
+        return Seen(**about, sentences=sentences, pros=for_, cons=against, comparison=result)
     points = tuple(msgspec.structs.replace(point, runs=()) for point in result.points)
-    sentences = effects(result, shown.figures, shown.case)
+    sentences = own or effects(result, shown.figures, shown.case)
     return Seen(**about, sentences=sentences, sweep=msgspec.structs.replace(result, points=points))
 
 

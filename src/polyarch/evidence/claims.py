@@ -370,9 +370,9 @@ _CLAIMS = (
     Claim("mapping", "Caching handles more.", f"{_BOOK} 7", _mapped("cache"), more("saturation throughput")),
     Claim(
         "mapping", "With replicas, operations go on while one server is down.", f"{_BOOK} 7",
-        _sweep("kv", "service_mapping:mapping=replicate", "reads=0.5,0.9,1", "failed", "unknown", case=_READS,
-               fault="crash:server-0@1-3", duration="12"),
-        at_most("failed", 0),
+        _sweep("kv", "raft", "fault=crash:leader@1-3,power:leader@1-3", "failed", "unknown", "latency max",
+               case="a {} failure of the leader", duration="12"),
+        never("failed", "unknown"),
     ),
     # -- functions and mobile code
     Claim(
@@ -382,8 +382,8 @@ _CLAIMS = (
     ),
     Claim(
         "functions", "Only use is paid for: that is less than a server costs.", _CLOUD,
-        _sweep("compute", "functions", "rate=1,10,100", "gb_seconds_of_a_server", "gb_seconds", duration="9"),
-        exceeds("gb_seconds_of_a_server", "gb_seconds"),
+        _sweep("compute", "functions", "rate=1,10,100,300", "cost_ratio", duration="60"),
+        at_most("cost_ratio", 1),
     ),
     Claim(
         "mobile code", "It balances load better.", _MOBILE,
@@ -413,9 +413,9 @@ _CLAIMS = (
     ),
     Claim(
         "CAP", "A store that answers on both sides loses consistency.", _CAP,
-        _sweep("kv", "quorum:sloppy=true", "reads=0.1,0.5", "keys_written_on_both_sides",
-               "agreed_again_after_s", case=_READS, keys="20", **_CUT),
-        at_least("keys_written_on_both_sides", 1),
+        _sweep("kv", "quorum:sloppy=true", "reads=0.1,0.5", "stale_reads", "side_1_answered put",
+               case=_READS, keys="20", **_CUT),
+        at_least("stale_reads", 1),
     ),
     # -- further claims go here, so that numbers do not change
     Claim(
@@ -445,8 +445,8 @@ _CLAIMS = (
     ),
     Claim(
         "functions", "There are no servers to maintain: processes that crash are replaced unnoticed.", _CLOUD,
-        _sweep("compute", "functions", "rate=10,100", "failed", "unknown", "cold_share",
-               fault="crash:function-0@1-2", duration="9"),
+        _sweep("compute", "functions", "work=0.002,0.3", "failed", "unknown",
+               case="{} s of work in a request", rate="10", fault="crash:function@1-1.1", duration="9"),
         never("failed", "unknown"),
     ),
 )  # fmt: skip

@@ -25,6 +25,7 @@ _PLAIN = {
     "warm_p99_ms": "p99 latency without one",
     "gb_seconds": "paid GB-seconds",
     "gb_seconds_of_a_server": "GB-seconds of a server",
+    "cost_ratio": "cost relative to a server",
     "break_even_rate": "rate above which a server is cheaper",
     "waiting_paid_share": "share paid for waiting",
     "failed": "failed operations",
@@ -85,7 +86,7 @@ def plain(name: str) -> str:
     return _PLAIN.get(name) or re.sub(r"_[mu]?s$", "", name).replace("_", " ")
 
 
-def _unit(figure: Figure) -> str:
+def unit_of(figure: Figure) -> str:
     """The unit of an architecture's own metric, which is part of its name."""
     ending = re.search(r"_[mu]?s$", figure.name)
     return figure.unit or (_UNITS[ending[0]] if ending else "")
@@ -151,7 +152,7 @@ def effects(sweep: Sweep, names: Sequence[str], case: str = "") -> tuple[str, ..
         value, *others = {spread.median for column in columns for spread in column.spreads.values()} or [0, 1]
         if not others:
             name, verb = plain(figure.name).capitalize(), "are" if _many(figure.name) else "is"
-            same.append(f"{name} {verb} {_amount(value, _unit(figure))} in each case.")
+            same.append(f"{name} {verb} {_amount(value, unit_of(figure))} in each case.")
     return tuple(said[:2] or open_[:1] or same[:1]) or ("The rounds show no difference.",)
 
 
@@ -173,7 +174,7 @@ def _changes(sweep: Sweep, figures: Sequence[Figure], short: Sequence[str], case
         first, last = row[0], row[-1]
         if first is None or last is None:
             continue
-        name, unit = plain(figure.name), _unit(figure)
+        name, unit = plain(figure.name), unit_of(figure)
         apart = first.differs(last)
         if extreme := _extreme(row, short):
             moved.append(f"{name} {'are' if _many(figure.name) else 'is'} {extreme} {unit}".rstrip(" ") + ")")
@@ -236,7 +237,7 @@ def _leading(figure: Figure, columns: Sequence[_Column], case: str) -> list[str]
         ahead = (max if most else min)(there[-1].spreads[name].median for name in who)
         behind = sorted(s.median for name, s in there[-1].spreads.items() if name not in who)
         others = " to ".join(dict.fromkeys(map(number, (behind[0], behind[-1]))))
-        values = f"({number(ahead)} instead of {_amount_of(others, _unit(figure))})"
+        values = f"({number(ahead)} instead of {_amount_of(others, unit_of(figure))})"
         has = "have" if len(who) > 1 else "has"
         what = f" {has} the {word} {plain(figure.name)}" if not parts else ""
         ends = " to ".join(dict.fromkeys((there[0].case, there[-1].case)))
@@ -252,7 +253,9 @@ def _undecided(figure: Figure, columns: Sequence[_Column], case: str) -> list[st
     medians = {name: number(spread.median) for name, spread in column.spreads.items()}
     if len(set(medians.values())) < 2:
         return []
-    each = several([f"{value} {_unit(figure)}".rstrip() + f" for {name}" for name, value in medians.items()])
+    each = several(
+        [f"{value} {unit_of(figure)}".rstrip() + f" for {name}" for name, value in medians.items()]
+    )
     where = f" with {in_case(case, column.case)}" if column.case else ""
     return [f"The rounds scatter too much to be sure of {plain(figure.name)}{where}: {each}."]
 
@@ -310,7 +313,7 @@ def balance(comparison: Comparison) -> Balance:
 def written(figure: Figure, run: RunRecord) -> str:
     """``8,527/s``, ``3.08 ms``"""
     value = figure.value(run)
-    return "unknown" if value is None else _amount(value, _unit(figure))
+    return "unknown" if value is None else _amount(value, unit_of(figure))
 
 
 def weighed(comparison: Comparison) -> list[Figure]:
@@ -325,7 +328,7 @@ def _weighed(figure: Figure, run: RunRecord, other: RunRecord) -> tuple[str, boo
     spreads = figure.spread(run), figure.spread(other)
     if one is None or two is None or one == two or (all(spreads) and not differ(figure, run, other)):
         return "", False
-    more, name, unit = one > two, plain(figure.name), _unit(figure)
+    more, name, unit = one > two, plain(figure.name), unit_of(figure)
     good = more == (figure.better == "high")
     if min(one, two) <= 0 or unit == "%" or figure.name == "processes":
         name = name.removesuffix("es") if one == 1 and figure.name == "processes" else name

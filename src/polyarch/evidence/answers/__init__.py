@@ -1,7 +1,7 @@
 """The comparisons that answer each architecture's question (*What is the problem with this?*).
 
-``polyarch answer NAME`` runs them on ``sim`` and summarises the results in a sentence or two, by the rules of
-``report/effects.py``.  Each is a ``polyarch compare`` that can be repeated with other values.  This package
+``polyarch answer NAME`` runs them on ``sim`` and fills the sentence of each with its results; the first
+is the short answer.  Each is a ``polyarch compare`` that can be repeated with other values.  This package
 contains only the questions: which architectures, what is varied, which figures.  The sizes are chosen so that
 an answer takes seconds; the laws (``polyarch laws``) compare the same figures with theory at the sizes of the
 papers.
@@ -25,7 +25,7 @@ QUESTIONS = {
     "clusters": "Where does it stop scaling, and why?",
     "data": "What does spreading the data cost, and what does it give?",
     "services": "What does splitting cost, and what does isolation give?",
-    "tiers": "Which split is best?",
+    "tiers": "What does each tier cost, and what does it give?",
 }
 """By family: the question of architectures whose file asks none."""
 

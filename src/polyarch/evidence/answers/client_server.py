@@ -11,11 +11,15 @@ _SERVERS = (
         "At which load do users have to wait?  Every tenth request waits 10 ms for a disk",
         "compute", "single_threaded,thread_per_connection,thread_pool,event_loop", "rate=100,400,800",
         ("latency p90", "refused_share"), {"duration": "3"},
+        says="At 800 requests a second, p90 latency is {latency p90} with one thread, {2.latency p90} with "
+        "a pool, and {3.latency p90} with an event loop.",
     ),
     Shown(
         "What if requests wait longer?",
         "compute", "single_threaded,thread_per_connection,thread_pool,event_loop", "blocking=0.002,0.01,0.05",
         ("latency p50",), {"duration": "6"}, "waits of {} s",
+        says="With waits of 50 ms, median latency is {latency p50} with one thread, {2.latency p50} with a "
+        "pool, and {3.latency p50} with an event loop.",
     ),
 )  # fmt: skip
 
@@ -24,36 +28,113 @@ _SESSIONS = (
         "One of three servers is killed: how many sessions are lost, by number of users?",
         "session", "stateful_servers,soft_state,signed_cookies,session_store", "users=20,80",
         ("sessions_lost", "messages per operation"), {"fault": "crash:server-0@0.5-1", "duration": "6"},
+        says="With 80 users, stateful servers lose {sessions_lost} sessions, signed cookies "
+        "{2.sessions_lost}, and a session store {3.sessions_lost}.",
     ),
     Shown(
         "How many bytes does an operation send, by length of the session?",
         "session", "stateful_servers,soft_state,signed_cookies,session_store", "length=5,50",
         ("bytes per operation",), {"duration": "3.6"}, "{} operations in a session",
+        says="An operation sends {bytes per operation} bytes with stateful servers, {2.bytes per "
+        "operation} with signed cookies, and {3.bytes per operation} with a session store.",
     ),
 )  # fmt: skip
 
+_SESSIONS_SAY = {
+    "stateful_servers": (
+        "A crash takes the server's sessions with it: with 80 users, {sessions_lost} sessions are "
+        "lost, against {2.sessions_lost} with signed cookies."
+    ),
+    "session_store": (
+        "Every request must ask the store: an operation takes {3.messages per operation} messages, "
+        "against {messages per operation} with stateful servers; a server's crash loses "
+        "{3.sessions_lost} sessions."
+    ),
+}
+_BYTES_SAY = {
+    "soft_state": (
+        "Clients must be able to restore a session that a server lacks: an operation sends {1.bytes "
+        "per operation} bytes, against {bytes per operation} with stateful servers."
+    ),
+    "signed_cookies": (
+        "Every request carries the whole session: an operation sends {2.bytes per operation} bytes, "
+        "against {bytes per operation} with stateful servers."
+    ),
+}
+
 ANSWERS: dict[str, Sequence[Shown]] = {
-    **dict.fromkeys(("single_threaded", "thread_per_connection", "thread_pool", "event_loop"), _SERVERS),
-    **dict.fromkeys(("stateful_servers", "soft_state", "signed_cookies", "session_store"), _SESSIONS),
+    "single_threaded": (
+        _SERVERS[0].saying(
+            "While one request waits for a disk, all others wait too: at 800 requests a second, p90 "
+            "latency is {latency p90}, against {3.latency p90} for an event loop, and {refused_share} "
+            "are refused."
+        ),
+        _SERVERS[1],
+    ),
+    "event_loop": (
+        Shown(
+            "What if the machine has more cores?",
+            "compute", "event_loop,thread_pool", "cores=1,4", ("saturation throughput",),
+            {"duration": "1.8", "blocks": "0"},
+            says="An event loop uses one core: on a machine with four it handles {saturation throughput}, "
+            "where a pool of threads handles {1.saturation throughput}.",
+        ),
+        *_SERVERS,
+    ),
+    "thread_per_connection": (
+        Shown(
+            "What if more requests arrive than the core can handle?",
+            "compute", "thread_per_connection:threads=10000,thread_pool", "rate=500,1500",
+            ("latency p50", "refused_share"), {"duration": "6", "blocks": "0"},
+            says="Without a queue or a limit on threads, an overload slows down all requests: median "
+            "latency reaches {latency p50}, against {1.latency p50} for a pool, which refuses "
+            "{1.refused_share} of them.",
+        ),
+        *_SERVERS,
+    ),
+    "thread_pool": (
+        Shown(
+            "What if all threads of the pool wait for a disk?",
+            "compute", "thread_pool,event_loop", "blocking=0.01,0.5", ("latency p50",),
+            {"rate": "300", "duration": "12"}, "waits of {} s",
+            says="A pool runs out of threads when they block: as the waits grow from 10 to 500 ms, its "
+            "median latency {latency p50:rises}, where an event loop has {1.latency p50}.",
+        ),
+        *_SERVERS,
+    ),
+    **{name: (_SESSIONS[0].saying(says), _SESSIONS[1]) for name, says in _SESSIONS_SAY.items()},
+    **{name: (_SESSIONS[1].saying(says), _SESSIONS[0]) for name, says in _BYTES_SAY.items()},
     "io_module": (
         Shown(
             "What does a call take, if the module is a function, a thread, a process or a socket away?",
             "compute", "io_module", "boundary=function,thread,process,socket", ("call_us",),
             {"on": "local", "work": "0", "blocks": "0", "clients": "1", "duration": "1", "rounds": "3"},
+            says="On this machine a call takes {call_us@0} to a function, {call_us@1} to a thread, and "
+            "{call_us@3} through a socket.",
         ),
     ),
-    "client_server": (beside("shop", "client_server", "microservices"), *FILES),
+    "client_server": (
+        beside("shop", "client_server", "microservices").saying(
+            "One machine is the limit: the server handles {saturation throughput}, where "
+            "microservices on {1.processes} machines handle {1.saturation throughput}; and {con}."
+        ),
+        *FILES,
+    ),
     "single_server": (
         Shown(
             "How scalable is this?",
             "kv", "single_server", "cores=1,2,4", ("saturation throughput", "latency p50"),
             {"handler-cost": "100us"},
+            says="It scales only with its machine: with one to four cores, throughput {saturation "
+            "throughput:rises}; and while it is down, nothing is answered.",
         ),
         Shown(
             "What does a crash of the server cost?",
             "kv", "single_server", "fault=crash:server@0-0.5,crash:server@0-2",
             ("latency max", "failed", "unknown"),
             {"duration": "9"}, "the server down for {} s",
+            says="Clients wait until it is back: the slowest operation takes {latency max@0} after an "
+            "outage of half a second, and {latency max} after one of two.",
         ),
     ),
 }  # fmt: skip

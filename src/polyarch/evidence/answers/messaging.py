@@ -14,16 +14,23 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "queue", "message_broker", "sync_interval=0,1,120",
             ("lost_events", "latency p50"), {"fault": "power:broker@6-7", "work": "0.04"},
             "{} s between syncs",
+            says="An acknowledged event is safe only on disk: a power failure loses {lost_events} of them "
+            "if the broker syncs every two minutes, {lost_events@1} if every second, and "
+            "{lost_events@0} if always.",
         ),
         Shown(
             "Links lose a tenth of all messages: which events are missing, and which repeated?",
             "queue", "message_broker", "delivery=at-most-once,at-least-once,effectively-once",
             ("missing", "repeated", "latency p90"), {"fault": "loss:10%@0-9"},
+            says="At-most-once delivery loses {missing@0} events, at-least-once repeats {repeated@1}, and "
+            "effectively-once repeats {repeated@2}.",
         ),
         Shown(
             "What does order cost?",
             "queue", "message_broker", "order=none,key,total",
             ("drain_s", "reordered", "reordered_in_key", "backlog"), {"rate": "400"},
+            says="The last event is processed {drain_s@0} after it was published without order, "
+            "{drain_s@1} with order by key, and {drain_s@2} with total order.",
         ),
     ),
 }  # fmt: skip

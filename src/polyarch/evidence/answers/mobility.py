@@ -18,22 +18,31 @@ ANSWERS = {
             "When is moving the code cheaper, by number of records at each site?",
             "survey", ",".join(_WAYS[:2]), "records=1,9,10,100", ("payload", "latency max"),
             _SHORT, "{} records",
+            says="It pays when the data is larger than the code: a survey that moves the code sends "
+            "{1.payload} bytes, and one that fetches the records {payload@0} with one record at each "
+            "site, but {payload} with a hundred.",
         ),
         Shown(
             "Which way to move it is cheapest, by number of sites?",
             "survey", ",".join(_WAYS[1:]), "sites=2,10,40", ("home_payload", "latency max"),
             _SHORT,
+            says="With 40 sites, the home's link carries {home_payload} bytes for remote evaluation, "
+            "{1.home_payload} for code on demand, and {2.home_payload} for a mobile agent.",
         ),
         Shown(
             "What does it cost to move a running program, compared with restarting it at each site?",
             "survey",
             "mobile_code:paradigm=mobile-agent:mobility=weak,mobile_code:paradigm=mobile-agent:mobility=strong",
             "sites=2,5,20", ("payload", "latency max"), {**_SHORT, "code": "2000"},
+            says="Over 20 sites, an agent that moves with its stack sends {1.payload} bytes, and one that "
+            "restarts {payload}.",
         ),
         Shown(
             "Hostile programs arrive: how long do other requests wait, by instruction limit?",
             "survey", "mobile_code", "instructions=10,100,1000", ("latency max", "intruders_done", "failed"),
             {**_SHORT, "hostile": "20", "sites": "5", "duration": "3"}, "{} million instructions",
+            says="The sandbox lets {intruders_done} hostile programs finish, but they use the processor: "
+            "with a limit of 10 to 1,000 million instructions, the longest wait {latency max:rises}.",
         ),
     ),
     "work_migration": (
@@ -41,16 +50,23 @@ ANSWERS = {
             "Which side should start, at which load?  Ten computers do 1,000 requests a second",
             "compute", _SIDES.partition(",")[2], "rate=300,600,900", ("questions", "latency p90"),
             {"work": "0.01", "blocks": "0", "duration": "2"}, "{} requests/s",
+            says="At 30 % load, {questions@0:best}-initiated migration asks less, and at 90 % "
+            "{questions:best}-initiated does; p90 latency is then {latency p90} if senders start, and "
+            "{1.latency p90} if receivers do.",
         ),
         Shown(
             "What if some users ask for much more than others?",
             "compute", _SIDES, "skew=0,0.5,1", ("latency p90", "questions"),
             {"work": "0.01", "blocks": "0", "duration": "2", "rate": "300"}, "a skew of {}",
+            says="With the strongest skew, p90 latency is {latency p90} without migration, {1.latency p90} "
+            "if senders start, and {2.latency p90} if receivers do.",
         ),
         Shown(
             "What if messages take longer?  A request takes 10 ms",
             "compute", _SIDES, "latency=0.1ms,5ms,20ms", ("latency p90", "latency p50"),
             {"work": "0.01", "blocks": "0", "duration": "2", "rate": "600"}, "links of {}",
+            says="Over links of 20 ms, p90 latency is {latency p90} without migration, {1.latency p90} if "
+            "senders start, and {2.latency p90} if receivers do.",
         ),
     ),
 }  # fmt: skip

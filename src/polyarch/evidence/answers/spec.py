@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 
@@ -26,6 +26,12 @@ class Shown:
     """Other options, without their dashes."""
     case: str = ""
     """How a sentence refers to a varied value: ``{} of the peers dead``."""
+    says: str = ""
+    """The answer, with fields for the figures (``evidence/sentences.py``); if empty, rules write it."""
+
+    def saying(self, says: str) -> Shown:
+        """The same comparison with another answer."""
+        return replace(self, says=says)
 
     @property
     def command(self) -> str:
@@ -66,6 +72,8 @@ def beside(job: str, name: str, other: str, **given: str) -> Shown:
 STABLE = {"formation": "converged"}
 CRASHES = "fault=crash:10%:peer@0.1,crash:30%:peer@0.1,crash:50%:peer@0.1"
 DEAD = "{} of the peers dead"
+SILENT = "fault=crash:30%:peer@0.1,power:30%:peer@0.1"
+"""The same peers die in two ways: their machines refuse connections, or vanish."""
 SIZES = "nodes=16,64,256"
 CRASHING = "{} crashes a second"
 FILES = (
@@ -73,5 +81,7 @@ FILES = (
         "How do the download time and the origin's traffic grow with the number of clients?",
         "files", "client_server,tree,swarm", "nodes=4,16,32", ("last_client_s", "origin_share"),
         {"size": "8", "pieces": "32"},
+        says="With 32 clients, the last one has the file after {last_client_s} from a server, "
+        "{1.last_client_s} in a tree, and {2.last_client_s} in a swarm.",
     ),
 )  # fmt: skip

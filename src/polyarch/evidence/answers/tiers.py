@@ -7,12 +7,20 @@ from collections.abc import Sequence
 from polyarch.evidence.answers.spec import Shown, beside
 
 ANSWERS: dict[str, Sequence[Shown]] = {
-    "three_tier": (beside("shop", "three_tier", "client_server"),),
+    "three_tier": (
+        beside("shop", "three_tier", "client_server").saying(
+            "Three tiers on three machines handle {saturation throughput}, against {1.saturation "
+            "throughput} for one server on one; each tier adds a round trip, and {con}."
+        ),
+    ),
     "two_tier": (
         Shown(
-            "Which split is best, by distance of the server?",
+            "Which split is best, by distance of the server?  The client has (a) only the screen, (b) the "
+            "user interface, (c) also the checks, (d) all logic, or (e) also a cache",
             "kv", ",".join(f"two_tier:split={split}" for split in "abcde"), "latency=0.1ms,100ms",
             ("latency p50", "messages per operation"), {"duration": "1.8"}, "links of {}",
+            says="Both extremes suffer from distance: over links of 100 ms, an operation takes {latency "
+            "p50} on a terminal, {1.latency p50} with forms, and {3.latency p50} on a fat client.",
         ),
     ),
 }  # fmt: skip

@@ -21,6 +21,7 @@ class OnDemand(Architecture):
         "refused_share": "share of the requests that were refused because the queue was full",
         "gb_seconds": "billed memory: limit times the time in which functions start or have requests",
         "gb_seconds_of_a_server": "the same for a server with this memory that always runs",
+        "cost_ratio": "the cost of the functions at their --price, relative to one running server",
         "waiting_paid_share": "share of the cost for functions that wait for others",
     }
 
@@ -82,6 +83,7 @@ class OnDemand(Architecture):
             "refused_share": front.refused / front.requests,
             "gb_seconds": paid * gigabytes,
             "gb_seconds_of_a_server": front.seconds * gigabytes,
+            "cost_ratio": paid * self.price / front.seconds,
         }
         if paid:
             found["waiting_paid_share"] = waited / paid
