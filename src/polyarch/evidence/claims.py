@@ -68,9 +68,11 @@ _CLOUD = "Baldini et al., Serverless computing, 2017"
 _MOBILE = "Fuggetta, Picco and Vigna, Understanding code mobility, 1998"
 
 
-def _sweep(job: str, who: str, vary: str, *figures: str, case: str = "", **given: str) -> Shown:
+def _sweep(
+    job: str, who: str, vary: str, *figures: str, case: str = "", says: str = "", **given: str
+) -> Shown:
     """A comparison at several values."""
-    return Shown("", job, who, vary, figures, {k.replace("_", "-"): v for k, v in given.items()}, case)
+    return Shown("", job, who, vary, figures, {k.replace("_", "-"): v for k, v in given.items()}, case, says)
 
 
 def _mapped(how: str, figure: str = "saturation throughput", **given: str) -> Shown:
@@ -371,7 +373,9 @@ _CLAIMS = (
     Claim(
         "mapping", "With replicas, operations go on while one server is down.", f"{_BOOK} 7",
         _sweep("kv", "raft", "fault=crash:leader@1-3,power:leader@1-3", "failed", "unknown", "latency max",
-               case="a {} failure of the leader", duration="12"),
+               case="a {} failure of the leader", duration="12",
+               says="This needs failover, which Raft has: {failed} operations fail, and the slowest takes "
+               "{latency max@0} if the leader crashes and {latency max@1} if its machine vanishes."),
         never("failed", "unknown"),
     ),
     # -- functions and mobile code
@@ -382,7 +386,9 @@ _CLAIMS = (
     ),
     Claim(
         "functions", "Only use is paid for: that is less than a server costs.", _CLOUD,
-        _sweep("compute", "functions", "rate=1,10,100,300", "cost_ratio", duration="60"),
+        _sweep("compute", "functions", "rate=1,10,100,300", "cost_ratio", duration="60",
+               says="At their higher price per second, functions cost {cost_ratio@0} times as much as a "
+               "server at one request a second, {cost_ratio@2} times at 100, and {cost_ratio} times at 300."),
         at_most("cost_ratio", 1),
     ),
     Claim(
@@ -414,7 +420,9 @@ _CLAIMS = (
     Claim(
         "CAP", "A store that answers on both sides loses consistency.", _CAP,
         _sweep("kv", "quorum:sloppy=true", "reads=0.1,0.5", "stale_reads", "side_1_answered put",
-               case=_READS, keys="20", **_CUT),
+               case=_READS, keys="20", **_CUT,
+               says="The minority's side answers {side_1_answered put:%} of its writes, and {stale_reads} "
+               "reads return a value that was already overwritten."),
         at_least("stale_reads", 1),
     ),
     # -- further claims go here, so that numbers do not change
@@ -446,7 +454,7 @@ _CLAIMS = (
     Claim(
         "functions", "There are no servers to maintain: processes that crash are replaced unnoticed.", _CLOUD,
         _sweep("compute", "functions", "work=0.002,0.3", "failed", "unknown",
-               case="{} s of work in a request", rate="10", fault="crash:function@1-1.1", duration="9"),
+               case="{} s of work in a request", rate="10", fault="crash:function@1-1.001", duration="9"),
         never("failed", "unknown"),
     ),
 )  # fmt: skip
