@@ -488,9 +488,9 @@ class Architecture(Parameterised, abc.ABC):
         if verdict in self.not_guaranteed(faults):
             return False
         always = verdict == NO_EXCEPTION or verdict.endswith("when all is healed")
-        kinds = {text.partition(":")[0] for text in faults}
-        kinds |= {"crash"} if "power" in kinds else set()  # a lost machine is a crash too
-        return always or kinds.isdisjoint(self.faults_not_tolerated)
+        struck = {text.partition(":")[0] for text in faults}
+        struck |= {"crash"} if "power" in struck else set()  # a lost machine is a crash too
+        return always or struck.isdisjoint(self.faults_not_tolerated)
 
     @property
     def takeover(self) -> float:

@@ -309,7 +309,7 @@ class Nodes(Links):
         transfer = Transfer(source, target, size, arrival, told, until, bucket)
         transfer.small = size <= PACKET and not (method.bulk and unsent(value))
         answer = kind in ("answer", "failure")
-        self.transfers.send(transfer, id(transfer) if method.name in UNORDERED else (source, target, answer))
+        self.transfers.send(transfer, object() if method.name in UNORDERED else (source, target, answer))
 
     def transferred(self, transfer: Transfer) -> None:
         """The last byte of a large message was sent.  Lost parts are retransmitted, as on any connection,
