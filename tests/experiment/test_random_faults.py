@@ -64,7 +64,8 @@ def test_a_slow_machine_is_as_fast_as_before_when_all_is_healed() -> None:
         session.kernel.observer = lambda *_: speeds.append((machine.spec.flush_ns, machine.spec.cost_ns))
 
     assert perform(draw(setting, 0), watch=watch).violations == []
-    assert speeds[0] == speeds[-1] != (100_000_000, 100_000_000) in speeds
+    assert (100_000_000, 100_000_000) in speeds
+    assert speeds[-1] == (speeds[0][0], 1), "1 ns keeps messages behind those that still wait for the core"
 
 
 def test_it_finds_a_server_that_forgets_what_others_have_heard() -> None:

@@ -345,7 +345,10 @@ class Churning:
             answers = await settle(*(x.at(address, of, timeout=_PATIENCE).leave() for address, of in able))
             good = bool(able) and not any(isinstance(answer, Failure) for answer in answers)
         x.strike([address for address, _ in process.nodes])
-        await x.control.crash(process.name, power=self.churn.power)
+        if self.churn.power:
+            await x.control.crash(process.name, power=True)
+        else:
+            await x.control.crash(process.name)
         if good:
             self.left += 1
         else:
