@@ -248,4 +248,4 @@ def test_an_error_in_a_hook_is_one_line_with_its_place(polyarch, store):
 def test_no_parameter_of_the_catalogue_has_the_name_of_a_common_option():
     for kind in (*catalogue.architectures().values(), *catalogue.jobs().values()):
         shared = {p.option for p in kind.parameters.values()} & set(RESERVED)
-        assert shared == ({"view"} if kind.name == "cyclon" else set()), kind.name
+        assert not shared, kind.name

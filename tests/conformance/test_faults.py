@@ -346,6 +346,17 @@ def test_a_delay_is_added_in_its_direction_only_and_keeps_the_order(run: Run) ->
     run(experiment)
 
 
+def test_messages_do_not_overtake_delayed_ones_when_the_delay_ends(run: Run) -> None:
+    async def experiment(x: Experimenter) -> None:
+        await x.control.disturb(["client"], ["server-0"], delay=0.3)
+        await x.client.note(("first",))
+        await x.control.heal()
+        await x.client.note(("second",))
+        assert await heard(x, 2) == ["first", "second"]
+
+    run(experiment)
+
+
 def test_what_a_muted_process_is_asked_for_is_done_and_its_answers_are_lost(run: Run) -> None:
     async def experiment(x: Experimenter) -> None:
         rule = await x.control.disturb(["server-0"], None, mute=1.0)

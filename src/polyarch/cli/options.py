@@ -138,7 +138,7 @@ class Load(Place):
         Option(
             help="Peers join and leave: poisson:RATE, or sessions:exponential:ONLINE:OFFLINE (also "
             "weibull:SHAPE, pareto:EXPONENT, lognormal:SIGMA), in seconds.  Append :ROLE to choose a role, "
-            "and :crash to leave without notice.  Repeatable.",
+            "and :crash (or :power) to leave without notice.  Repeatable.",
             negative=(),
             show_default=False,
         ),

@@ -68,9 +68,11 @@ _CLOUD = "Baldini et al., Serverless computing, 2017"
 _MOBILE = "Fuggetta, Picco and Vigna, Understanding code mobility, 1998"
 
 
-def _sweep(job: str, who: str, vary: str, *figures: str, case: str = "", **given: str) -> Shown:
+def _sweep(
+    job: str, who: str, vary: str, *figures: str, case: str = "", says: str = "", **given: str
+) -> Shown:
     """A comparison at several values."""
-    return Shown("", job, who, vary, figures, {k.replace("_", "-"): v for k, v in given.items()}, case)
+    return Shown("", job, who, vary, figures, {k.replace("_", "-"): v for k, v in given.items()}, case, says)
 
 
 def _mapped(how: str, figure: str = "saturation throughput", **given: str) -> Shown:
@@ -370,9 +372,11 @@ _CLAIMS = (
     Claim("mapping", "Caching handles more.", f"{_BOOK} 7", _mapped("cache"), more("saturation throughput")),
     Claim(
         "mapping", "With replicas, operations go on while one server is down.", f"{_BOOK} 7",
-        _sweep("kv", "service_mapping:mapping=replicate", "reads=0.5,0.9,1", "failed", "unknown", case=_READS,
-               fault="crash:server-0@1-3", duration="12"),
-        at_most("failed", 0),
+        _sweep("kv", "raft", "fault=crash:leader@1-3,power:leader@1-3", "failed", "unknown", "latency max",
+               case="a {} failure of the leader", duration="12",
+               says="This needs failover, which Raft has: {failed} operations fail, and the slowest takes "
+               "{latency max@0} if the leader crashes and {latency max@1} if its machine vanishes."),
+        never("failed", "unknown"),
     ),
     # -- functions and mobile code
     Claim(
@@ -382,8 +386,10 @@ _CLAIMS = (
     ),
     Claim(
         "functions", "Only use is paid for: that is less than a server costs.", _CLOUD,
-        _sweep("compute", "functions", "rate=1,10,100", "gb_seconds_of_a_server", "gb_seconds", duration="9"),
-        exceeds("gb_seconds_of_a_server", "gb_seconds"),
+        _sweep("compute", "functions", "rate=1,10,100,300", "cost_ratio", duration="60",
+               says="At their higher price per second, functions cost {cost_ratio@0} times as much as a "
+               "server at one request a second, {cost_ratio@2} times at 100, and {cost_ratio} times at 300."),
+        at_most("cost_ratio", 1),
     ),
     Claim(
         "mobile code", "It balances load better.", _MOBILE,
@@ -413,9 +419,11 @@ _CLAIMS = (
     ),
     Claim(
         "CAP", "A store that answers on both sides loses consistency.", _CAP,
-        _sweep("kv", "quorum:sloppy=true", "reads=0.1,0.5", "keys_written_on_both_sides",
-               "agreed_again_after_s", case=_READS, keys="20", **_CUT),
-        at_least("keys_written_on_both_sides", 1),
+        _sweep("kv", "quorum:sloppy=true", "reads=0.1,0.5", "stale_reads", "side_1_answered put",
+               case=_READS, keys="20", **_CUT,
+               says="The minority's side answers {side_1_answered put:%} of its writes, and {stale_reads} "
+               "reads return a value that was already overwritten."),
+        at_least("stale_reads", 1),
     ),
     # -- further claims go here, so that numbers do not change
     Claim(
@@ -445,8 +453,8 @@ _CLAIMS = (
     ),
     Claim(
         "functions", "There are no servers to maintain: processes that crash are replaced unnoticed.", _CLOUD,
-        _sweep("compute", "functions", "rate=10,100", "failed", "unknown", "cold_share",
-               fault="crash:function-0@1-2", duration="9"),
+        _sweep("compute", "functions", "work=0.002,0.3", "failed", "unknown",
+               case="{} s of work in a request", rate="10", fault="crash:function@1-1.001", duration="9"),
         never("failed", "unknown"),
     ),
 )  # fmt: skip

@@ -112,6 +112,13 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield f"[yellow]Undecided[/]: {counted(record.undecided, 'schedule')} took the checker too long"
     if record.untested:
         yield f"[yellow]Not tested[/]: {escape('; '.join(record.untested))}"
+    for promise, how in record.waived.items():
+        often = (
+            f"in {how.schedules:,} of {counted(record.seeds_tried, 'schedule')}, violated in {how.violated:,}"
+        )
+        yield f"[yellow]Not promised[/]: {escape(promise)} (waived {often})"
+    if record.faults_left_out:
+        yield f"[yellow]Not injected[/] (not tolerated): {', '.join(record.faults_left_out)}"
     if failing:
         yield f"This was found in {tried}."
     elif record.seeds_tried:

@@ -315,6 +315,8 @@ def warnings(runs: Sequence[RunRecord]) -> list[str]:
     full = [run.architecture for run in runs if _asking(run) > _FULL]
     if full:
         found.append(f"the load generator was the limit: {several(full)} may handle more")
+    for fault in dict.fromkeys(text for run in runs for text in run.metrics.get("healed_with_the_load", ())):
+        found.append(f"{fault} was healed when the load ended; the final checks saw a repaired system")
     return found
 
 

@@ -115,7 +115,7 @@ def architecture(given: Any, job: Any = None) -> Chosen[Architecture]:
     settings = {"file": name} if own else {}
     for pair in pairs:
         option, _, value = pair.partition("=")
-        parameter = field_of(option)
+        parameter = kind.parameter_called(field_of(option))
         if parameter not in kind.parameters:
             raise BadUse(f"{given}: {unknown_option(parameter, [kind])}")
         if parameter in settings:

@@ -40,6 +40,8 @@ class Calls(Member):
         self.http_ports: dict[str, int | str] = {}
         """The address of each node that answers HTTP or DNS: a port, or the path of a socket."""
         self.rules: list[Rule] = []
+        self.held_until: dict[Any, int] = {}
+        """For each connection with messages that are held back, when the last one leaves."""
         self.uplink: float | None = None
         """Outgoing bandwidth of this process in bytes per second; None: unlimited."""
         self._link_free = 0.0
@@ -72,7 +74,7 @@ class Calls(Member):
         self.expect(task, token, method, timeout_ns, link)
         self.count(len(data) + HEADER, method.name, place, task.operation)
         send = self.paced(link.send, len(data), place)
-        if self.rules:
+        if self.rules or self.held_until:
             self.carry(self.name, place, send, data, self.calls)
         else:
             send(data, self.calls)
@@ -87,7 +89,7 @@ class Calls(Member):
         if link is None:
             link = self._links[place] = Link(self, place)
         send = self.paced(link.send, len(data), place)
-        if self.rules:
+        if self.rules or self.held_until:
             self.carry(self.name, place, send, data)
         else:
             send(data)
@@ -104,11 +106,27 @@ class Calls(Member):
 
     def paced(self, send: Callable[..., None], size: int, peer: str) -> Callable[..., None]:
         """How to send a message: immediately or, if it is large, when the link has capacity."""
-        if self.uplink is None or size <= PACKET or peer == EXPERIMENTER:
+        if self.uplink is None or peer == EXPERIMENTER:
             return send
+        if size <= PACKET:
+            return partial(self.in_order, send, 0.0, send)
         now = time.monotonic()
         self._link_free = max(now, self._link_free) + size / self.uplink
-        return partial(self.later, self._link_free - now, send)
+        return partial(self.in_order, send, self._link_free - now, send)
+
+    def in_order(self, connection: Any, seconds: float, send: Callable[..., None], *what: Any) -> None:
+        """Send a message after some time, but not before earlier ones of its connection."""
+        if not seconds and connection not in self.held_until:
+            send(*what)
+            return
+        due = time.monotonic_ns() + round(seconds * 1e9 / self.drift)
+        self.held_until[connection] = due = max(due, self.held_until.get(connection, 0) + 1)
+        self.timers.at(due, self._send_held, connection, due, send, what)
+
+    def _send_held(self, connection: Any, due: int, send: Callable[..., None], what: tuple[Any, ...]) -> None:
+        if self.held_until[connection] == due:
+            del self.held_until[connection]
+        send(*what)
 
     def carry(
         self, source: str, target: str, send: Callable[..., None], *what: Any, answer: bool = False
@@ -117,7 +135,7 @@ class Calls(Member):
         observer = self.observer if what and type(what[0]) is bytes else None  # it follows frames only
         if observer is not None:
             observer.frame_held(what[0])
-        delay, copies = 0.0, 1
+        delay, copies, reordered = 0.0, 1, False
         for rule in self.rules:
             if EXPERIMENTER not in (source, target) and rule.applies(source, target):
                 lost = rule.loss and self.random.chance(rule.loss)
@@ -130,11 +148,12 @@ class Calls(Member):
                     copies = 2
                 if rule.reorder and self.random.chance(rule.reorder):
                     delay += 0.005 * self.random.random()
+                    reordered = True
         for _ in range(copies):
-            if delay:
+            if reordered:
                 self.later(delay, send, *what)
             else:
-                send(*what)
+                self.in_order((source, target, answer), delay, send, *what)
         return True
 
     def give(
@@ -159,7 +178,7 @@ class Calls(Member):
             data = encode((FAILURE, call, broken.code, broken.detail, broken.definite, depth))
         self.count(len(data) + HEADER, method, back.peer, operation)
         send = self.paced(back.send, len(data), back.peer)
-        if self.rules and back.peer:
+        if (self.rules or self.held_until) and back.peer:
             self.carry(self.name, back.peer, send, data, answer=True)
         else:
             send(data)

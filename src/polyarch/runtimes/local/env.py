@@ -191,7 +191,14 @@ class LocalEnv(Env):
         if target is not None:
             process.calls += 1
             process.expect(task, token, method, patience, None)
-            request = (None, process.calls, method.name, arguments, task.operation, task.depth)
+            request = (
+                None,
+                process.calls,
+                method.name,
+                method.as_sent(arguments),
+                task.operation,
+                task.depth,
+            )
             process.ready.append((target.request, request))
             return
         if method.name == "http":
@@ -219,7 +226,7 @@ class LocalEnv(Env):
         current = self.current
         operation, depth = (0, 0) if current is None else (current.operation, current.depth)
         if target is not None:
-            process.ready.append((target.oneway, (method.name, arguments, operation, depth)))
+            process.ready.append((target.oneway, (method.name, method.as_sent(arguments), operation, depth)))
             return
         if self.frames is not None and method.name == "frame":
             self.frames.send(reference._to, arguments[0])

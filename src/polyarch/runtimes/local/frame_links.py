@@ -58,10 +58,10 @@ class FrameLinks:
         process, data = self.env.process, self.codec.encode(frame)
         process.count(len(data), "frame", stream.place, 0)
         leave = process.paced(stream.write, len(data), stream.place)
-        if process.rules and not process.carry(process.name, stream.place, leave, data):
-            stream.abort()  # TCP delivers all data or fails
-        elif not process.rules:
+        if not process.rules and not process.held_until:
             leave(data)
+        elif not process.carry(process.name, stream.place, leave, data):
+            stream.abort()  # TCP delivers all data or fails
 
     async def _connect(self, stream: _Stream, where: str) -> None:
         host, _, port = where.partition(":")
@@ -84,7 +84,7 @@ class FrameLinks:
     def came(self, stream: _Stream, frame: Any) -> None:
         """A frame has arrived, or a connection has ended."""
         process, handle = self.env.process, (self.env.oneway, "frame", (frame, stream.name), 0, 0)
-        if not process.rules or frame is None:
+        if not (process.rules or process.held_until) or frame is None:
             process.event(*handle)
         elif not process.carry(stream.place, process.name, process.event, *handle):
             stream.abort()
