@@ -2,6 +2,9 @@
 
 A live system shares the processors with all other programs.  Figures from a busy machine look normal, but may
 be five times too low; therefore the processor time of other programs is measured too.
+
+A system's own disk and network traffic also takes processor time outside its processes: in interrupts, in the
+kernel's threads and, on a virtual machine, in the host (*steal time*).  That is not blamed on other programs.
 """
 
 from __future__ import annotations
@@ -11,11 +14,14 @@ import os
 import sys
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import psutil
 
 BUSY = 10.0
 """Per cent of the processors' time: if other programs use more, the figures are unreliable."""
+_OWN_STEAL = 0.25
+"""Steal time up to this share of our own processor time is attributed to our own traffic."""
 
 
 class Elsewhere:
@@ -27,19 +33,25 @@ class Elsewhere:
     @contextlib.contextmanager
     def watch(self) -> Iterator[None]:
         """One span."""
-        began, all_before, own_before = time.monotonic(), _all(), _own()
+        threads = _kernel_threads()
+        began, all_before, own_before, stolen = time.monotonic(), _all(), _own(), _busy("steal")
         try:
             yield
         finally:
-            seconds = time.monotonic() - began
-            self._taken += max(0.0, _all() - all_before - (_own() - own_before))
+            seconds, everything, own = time.monotonic() - began, _all() - all_before, _own() - own_before
+            kernel = sum(now - threads.get(pid, now) for pid, now in _kernel_threads().items())
+            # These clocks advance in ticks, so a short period may come out negative; the errors cancel.
+            self._taken += everything - own - kernel
+            self._taken += max(0.0, _busy("steal") - stolen - _OWN_STEAL * own)
             self._available += seconds * len(processors())
 
     @property
     def percent(self) -> float | None:
         """Share of the processors available to this process, in per cent; None before the first
         measurement."""
-        return round(min(100.0, 100 * self._taken / self._available), 1) if self._available else None
+        if not self._available:
+            return None
+        return round(min(100.0, max(0.0, 100 * self._taken / self._available)), 1)
 
 
 def spent(pid: int) -> float:
@@ -59,10 +71,24 @@ def processors() -> list[int]:
 
 
 def _all() -> float:
-    """Seconds for which the processors have been busy, for this machine or for others that share them."""
+    """Seconds for which the processors have been running programs, or the kernel's threads."""
+    return _busy("user", "nice", "system")
+
+
+def _busy(*kinds: str) -> float:
     times = psutil.cpu_times(percpu=True)
-    busy = ("user", "nice", "system", "irq", "softirq", "steal")
-    return sum(getattr(times[at], name, 0.0) for at in processors() if at < len(times) for name in busy)
+    return sum(getattr(times[at], name, 0.0) for at in processors() if at < len(times) for name in kinds)
+
+
+def _kernel_threads() -> dict[int, float]:
+    """Core seconds of the threads of Linux, by id; empty if they are hidden, as in a container."""
+    found = {}
+    with contextlib.suppress(OSError):
+        if Path("/proc/2/comm").read_text() == "kthreadd\n":
+            for pid in map(int, Path("/proc/2/task/2/children").read_text().split()):
+                with contextlib.suppress(psutil.Error):
+                    found[pid] = spent(pid)
+    return found
 
 
 def _own() -> float:
