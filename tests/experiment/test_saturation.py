@@ -17,7 +17,9 @@ def test_a_system_that_too_many_clients_overload_is_not_measured_for_longer_than
     def load(load: Load, phase: str) -> Any:
         asked.append(load.duration)
         seconds = load.duration - load.settle
-        return Simple(in_time=round(2 * seconds), seconds=seconds)  # 2 operations/s, and 100 before
+        return Simple(
+            in_time=round(2 * seconds), seconds=seconds, latency={}
+        )  # 2 operations/s, and 100 before
 
     trial: Any = Simple(question=Simple(runtime="sim", job=Simple(mean_visit=1.0)), load=load)
     closed_loop(trial, 256, Effort(operations=1000), 800.0, probe=True, before=100.0)

@@ -15,7 +15,7 @@ from polyarch.experiment.results.run import Comparison, Measure, loads
 from polyarch.report import display  # noqa: F401  (so that records can be reported)
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.comparison import pictures
-from polyarch.report.verdict import answer, sentences
+from polyarch.report.verdict import answer
 
 from .conftest import make_card, make_run
 
@@ -66,8 +66,8 @@ def test_the_answer_comes_before_every_figure(page: Path, comparison: Comparison
     text = page.read_text(encoding="utf-8")
     first = text.index(answer(comparison)[0])
     assert first < text.index("<table") < text.index("<svg") < text.index("<details")
-    for words in sentences(comparison):
-        assert words.split(": ", 1)[1][1:] in text
+    for cell in ("1,880 ± 54", "71.4", "12.1"):
+        assert re.search(f'<td class="number[^>]*>{cell}</td>', text), "figures stand in columns"
 
 
 def test_there_is_a_picture_for_each_question(comparison: Comparison) -> None:

@@ -50,7 +50,7 @@ def test_a_figure_whose_rounds_scatter_has_its_spread() -> None:
 
 
 def test_what_the_rounds_cannot_tell_apart_is_not_ranked() -> None:
-    runs = load("a", 50, 51, 52), load("b", 260, 300, 340), load("c", 270, 310, 350)
+    runs = load("a", 50, 51, 52), load("b", 260, 300, 340), load("c", 350, 310, 270)
     assert answer(compared(*runs)) == (
         "b and c handle the most load (300/s ± 13 % and 310/s ± 13 %); 3 rounds cannot rank them.",
     )

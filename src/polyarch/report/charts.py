@@ -1,8 +1,8 @@
 """Charts as SVG: bars and lines that scale from a telephone to a projector.
 
-Text has the colour of its surroundings.  The colours of the series are those of Okabe and Ito, which can be
-distinguished with any kind of colour vision; a page may replace them through ``--c0`` to ``--c7``.  Each line
-is named at its end, and each bar has its value beside it, so no legend is needed.
+Text has the colour of its surroundings.  The colours of the series are far apart in hue or lightness; a page
+may replace them through ``--c0`` to ``--c7``.  Each line has its own marker and is named at its end, and each
+bar has its value beside it, so no legend is needed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,11 @@ from html import escape
 from polyarch.report.document import Picture
 from polyarch.report.figures import number
 
-_COLOURS = ("#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#8c6bd1", "#7f7f7f")
+_COLOURS = ("#2070d0", "#d94a10", "#009460", "#d040a8", "#a89000", "#7040a0", "#00a5c0", "#7f7f7f")
+_MARKERS = (
+    "m-3,0a3,3 0 1 0 6,0a3,3 0 1 0 -6,0", "m-3,-3h6v6h-6z", "m0,-4l4,7h-8z", "m0,-4l4,4l-4,4l-4,-4z",
+    "m0,4l4,-7h-8z", "m-1,-4h2v3h3v2h-3v3h-2v-3h-3v-2h3z", "m4,0l-7,4v-8z", "m-4,0l7,4v-8z",
+)  # fmt: skip
 _WIDTH = 400
 _LETTER = 6.6
 """Approximate width of a letter in pixels."""
@@ -61,10 +65,11 @@ class Bar:
     """Whether the measurement ended before the value was reached."""
 
 
-def bars(title: str, note: str, given: Sequence[Bar], most: float = 0.0) -> Picture:
-    """Horizontal bars, each under its name, so that names of any length fit.  The scale reaches ``most``."""
+def bars(title: str, note: str, given: Sequence[Bar], most: float = 0.0, label: int = 0) -> Picture:
+    """Horizontal bars, each under its name, so that names of any length fit.  The scale reaches ``most``, and
+    leaves room for ``label`` letters: charts that agree in both share it."""
     most = max([most, *(b.value for b in given), *(b.high or 0.0 for b in given)]) or 1.0
-    room = max(len(b.label) for b in given) * _LETTER * 1.12 + 12
+    room = max(label, *(len(b.label) for b in given)) * _LETTER * 1.12 + 12
     scale = (_WIDTH - room) / most
     marks = []
     for row, bar in enumerate(given):
@@ -165,7 +170,7 @@ def lines(
         marks.append(f'<path d="{path}" fill="none" stroke="{colour(line.at)}" stroke-width="2"{dash}/>')
         if not line.dash:
             marks += [
-                f'<circle cx="{p[0]:.1f}" cy="{p[1]:.1f}" r="3" fill="{colour(line.at)}"/>'
+                f'<path d="M{p[0]:.1f},{p[1]:.1f}{_MARKERS[line.at % 8]}" fill="{colour(line.at)}"/>'
                 for p in points
                 if p
             ]

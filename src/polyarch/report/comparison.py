@@ -10,14 +10,19 @@ from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import (
+    CLIENTS,
     FIGURES,
+    PER_CORE,
+    PERCENTILES,
     SATURATION,
     Figure,
     best,
     churn,
     counted,
     figures_of,
+    latency_of_kind,
     machine,
+    main_kinds,
     measured,
     number,
     outcome,
@@ -30,7 +35,7 @@ from polyarch.report.figures import (
     write,
 )
 from polyarch.report.predicting import predictions
-from polyarch.report.verdict import answer, in_own_words, run_answer, sentences, stop, stops
+from polyarch.report.verdict import answer, in_own_words, run_answer, stop, stops, weaknesses
 
 
 def run_document(run: RunRecord) -> Document:
@@ -95,17 +100,17 @@ def _about(run: RunRecord) -> Grid:
 def comparison_document(c: Comparison) -> Document:
     """The document for several architectures with the same job."""
     runs = c.runs
-    lines = c.sentences or sentences(c)
-    rows = [line.removeprefix(f"{run.architecture}: ") for run, line in zip(runs, lines)]
     missing: list[Row] = [[name, Cell(f"not measured: {reason}", "quiet")] for name, reason in c.gaps.items()]
-    each: list[Row] = [(run.architecture, f"{row[:1].upper()}{row[1:]}") for run, row in zip(runs, rows)]
+    each: list[Row] = [(run.architecture, said) for run in runs if (said := weaknesses(run, c.blast_radius))]
+    limits = Grid("", ["architecture", "limits"], [*each, *missing], words=True)
     return Document(
         title=f"{c.job} on {c.runtime}: {counted(len(runs), 'architecture')} compared",
         about="; ".join(filter(None, (_conditions(c), c.placement))),
         answer=[*(c.answer or answer(c)), *predictions(runs)],
         warnings=warnings(runs),
         brief=[
-            Grid("", ["architecture", "in short"], [*each, *missing], words=True),
+            *_columns(c),
+            *([limits] if limits.rows else []),
             *_checks(runs, all_=False),
         ],
         pictures=pictures(c),
@@ -114,6 +119,7 @@ def comparison_document(c: Comparison) -> Document:
                 "All figures", ["", *(run.architecture for run in runs)], _figures(c),
                 note="* best, or not distinguishable from the best",
             ),
+            *([_rematches(c)] if c.rematches else []),
             *([_failures(c.blast_radius)] if c.blast_radius else []),
             *_checks(runs),
             Grid("Parameters and metrics", ["", *(r.architecture for r in runs)], _parameters(c)),
@@ -122,23 +128,87 @@ def comparison_document(c: Comparison) -> Document:
     )  # fmt: skip
 
 
+_MACHINES = Figure("machines", "", None, lambda run: run.machine_count)
+_CORES = Figure("cores", "", None, lambda run: run.cores)
+
+
+def _columns(c: Comparison) -> list[Grid]:
+    """A row for each architecture: what it has and what it handles, then how fast it answers."""
+    runs, named = c.runs, {figure.name: figure for figure in FIGURES}
+
+    def grid(columns: Mapping[str, Figure], note: str) -> Grid:
+        known = {name: f for name, f in columns.items() if any(f.value(run) is not None for run in runs)}
+        rows: list[Row] = [
+            [
+                run.architecture,
+                *(Cell(_short(f, run), "best" * (at in best(f, runs))) for f in known.values()),
+            ]
+            for at, run in enumerate(runs)
+        ]
+        return Grid("", ["architecture", *known], rows if known else [], note=note, folds=True)
+
+    size = {"machines": _MACHINES, "cores": _CORES}
+    if c.runtime != "sim":  # if they share a machine, the conditions say so
+        size = {} if _shared(runs) else size
+        size |= {"processes": named["processes"], "MB": named["memory"]}
+    load = {"handles /s": SATURATION, "per core": PER_CORE, "carried /s": CLIENTS}
+    tail = next((f for f in PERCENTILES[:2] if all(f.value(run) is not None for run in runs)), None)
+    speed = {f"{kind} ms": latency_of_kind(kind) for kind in main_kinds(runs)}
+    note = "Mean latency by kind of operation." if speed else ""
+    speed |= {f"{tail.name.removeprefix('latency ')} ms": tail} if tail else {}
+    own = [f for f in map(measured, c.measures) if any(f.value(run) for run in runs)]
+    speed |= {f"{plain_name(f)} {f.unit}".rstrip(): f for f in own}
+    if not any(SATURATION.value(run) for run in runs):
+        grids = [grid(size | load | speed, note)]
+    else:
+        busy = "" if c.runtime == "sim" else " that it kept busy"
+        grids = [
+            grid(size | load, f"Operations/s at saturation, in all and per core{busy}."),
+            grid(speed, note),
+        ]
+    return [grid for grid in grids if grid.rows]
+
+
+def _short(figure: Figure, run: RunRecord) -> str:
+    """Only the maximum throughput has its variation here; all figures have it in the details."""
+    value = figure.value(run)
+    return write(figure, run) if value is None or figure is SATURATION else number(value)
+
+
+def _shared(runs: Sequence[RunRecord]) -> bool:
+    """Whether all ran on the same live machine."""
+    return bool(runs) and all(r.runtime != "sim" and r.machine_count == 1 and r.cores for r in runs)
+
+
+def _rematches(c: Comparison) -> Grid:
+    rows: list[Row] = [
+        [one.change, one.leader, one.rival, number(one.leader_per_s), number(one.rival_per_s)]
+        for one in c.rematches
+    ]
+    return Grid("Under other conditions", ["with", "leader", "rival", "leader /s", "rival /s"], rows, texts=3)
+
+
 def _conditions(comparison: Comparison) -> str:
     """The common settings of all runs: ``seed 1, 3 rounds, latency at 100 operations/s``."""
     runs, words = comparison.runs, list[str]()
     if len(seeds := {run.seed for run in runs}) == 1:
         words.append(f"seed {seeds.pop()}")
     rounds = {len(spread.runs) for run in runs if (spread := run.saturation_throughput_per_s)}
-    if len(rounds) == 1:
-        words.append(counted(rounds.pop(), "round"))
+    if rounds:
+        words.append(f"{min(rounds)} to " * (len(rounds) > 1) + counted(max(rounds), "round"))
     rates = {run.rate_per_s for run in runs if run.rate_per_s is not None}
     if len(rates) == 1:
         words.append(f"latency at {number(rates.pop())} operations/s")
+    if _shared(runs):
+        words.append(f"all on one machine with {counted(runs[0].cores or 0, 'core')}")
     return ", ".join(words)
 
 
 def _figures(c: Comparison) -> list[Row]:
     rows: list[Row] = []
-    for figure in figures_of(c):
+    kinds = dict.fromkeys(kind for run in c.runs for kind in run.latency_by_operation_ms or {})
+    by_kind = [latency_of_kind(kind) for kind in kinds] if len(kinds) > 1 else []
+    for figure in (*figures_of(c), _MACHINES, _CORES, PER_CORE, *by_kind):
         cells, winners = [write(figure, run) for run in c.runs], best(figure, c.runs)
         if any(cells):
             name = f"{figure.name} ({figure.unit})" if figure.unit else figure.name
@@ -219,6 +289,8 @@ _HEADINGS = {
     "message delays per operation": ("Message delays per operation", "Less is better."),
     "memory": ("Memory under load (MB)", "Of the architecture's processes, without the clients."),
 }  # fmt: skip
+_LABEL = 6
+"""Letters beside the bars of charts that share a scale."""
 
 
 def pictures(comparison: Comparison) -> list[Picture]:
@@ -229,7 +301,10 @@ def pictures(comparison: Comparison) -> list[Picture]:
         drawn = [
             *(_own(measure, runs) for measure in comparison.measures),
             *(_bars(f, runs, *_HEADINGS[f.name]) for f in FIGURES if f is SATURATION),
+            _bars(PER_CORE, runs, "Load per core (operations/s)", "More is better."),
+            _under_load(runs),
             *drawn,
+            *_by_kind(runs),
             *(_bars(f, runs, *_HEADINGS[f.name]) for f in FIGURES if f.name in _HEADINGS if f != SATURATION),
         ]  # fmt: skip
     return [picture for picture in [*drawn, *_regions(runs), *_outages(comparison)] if picture is not None]
@@ -251,11 +326,45 @@ def _regions(runs: Sequence[RunRecord]) -> list[Picture]:
     return [
         bars(
             f"{run.architecture}: median latency by region (ms)", "",
-            [Bar(region, ms, number(ms), at) for region, ms in one.items()], most,
+            [Bar(region, ms, number(ms), at) for region, ms in one.items()], most, _LABEL,
         )
         for at, (run, one) in enumerate(zip(runs, medians))
         if one
     ]  # fmt: skip
+
+
+def _by_kind(runs: Sequence[RunRecord]) -> list[Picture]:
+    """What reads and writes take, on one scale."""
+    figures = {kind: latency_of_kind(kind) for kind in main_kinds(runs)}
+    most = max((f.value(run) or 0.0 for f in figures.values() for run in runs), default=0.0)
+    return [
+        bars(
+            f"Mean latency of {kind} (ms)", "Less is better.",
+            [Bar(r.architecture, ms, number(ms), at) for at, r in enumerate(runs) if (ms := figure.value(r))],
+            most, _LABEL,
+        )
+        for kind, figure in figures.items()
+        if len(figures) > 1 and most
+    ]  # fmt: skip
+
+
+def _under_load(runs: Sequence[RunRecord]) -> Picture | None:
+    """The latency at the stated rate, and under more and more clients."""
+    given = []
+    for at, run in enumerate(runs):
+        points = [(point.throughput_per_s, point.mean_ms) for point in run.under_load]
+        if points and run.latency_ms and run.throughput_per_s:
+            points = [
+                (run.throughput_per_s, run.latency_ms.mean),
+                *(p for p in points if p[0] > run.throughput_per_s),
+            ]
+        if len(points) > 1 and all(ms > 0 for _, ms in points):
+            given.append(Line(run.architecture, [x for x, _ in points], [ms for _, ms in points], at))
+    if not given:
+        return None
+    note = "Each line ends where more clients only wait longer.  Both axes are logarithmic."
+    x = Axis("operations/s", log=True)
+    return lines("Mean latency against load (ms)", note, x, Axis("ms", log=True), given)
 
 
 def _bars(figure: Figure, runs: Sequence[RunRecord], title: str, note: str) -> Picture | None:
@@ -293,8 +402,13 @@ def _outages(comparison: Comparison) -> list[Picture]:
     """Duration of failures or stalls when one process is killed."""
     places = {run.architecture: at for at, run in enumerate(comparison.runs)}
     drawn: list[Picture] = []
+    crashes = [card for card in comparison.blast_radius if card.way == "crash"]
+    most = max(
+        (c.recovery_s if c.recovery_s is not None else c.window_s or 0.0 for c in crashes), default=0.0
+    )
+    label = max((len(recovery(card)) for card in crashes), default=0)
     for name, at in places.items():
-        cards = [c for c in comparison.blast_radius if c.architecture == name and c.way == "crash"]
+        cards = [card for card in crashes if card.architecture == name]
         given = [
             Bar(
                 f"{card.role}: {stop(what)}" if (what := stops(card)) else card.role,
@@ -305,5 +419,7 @@ def _outages(comparison: Comparison) -> list[Picture]:
         ]  # fmt: skip
         if given:
             note = "Seconds until all operations work as before.  One process is killed and restarted."
-            drawn.append(bars(f"{name}: outage after a crash of", note if not drawn else "", given))
+            drawn.append(
+                bars(f"{name}: outage after a crash of", note if not drawn else "", given, most, label)
+            )
     return drawn

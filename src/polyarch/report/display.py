@@ -9,9 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from rich.console import Console, ConsoleOptions, RenderableType
+from rich.console import RenderableType
 from rich.markup import escape
-from rich.segment import Segment
 from rich.text import Text
 
 from polyarch.deploy.plan import Exported
@@ -20,6 +19,7 @@ from polyarch.experiment.check.history import Verified
 from polyarch.experiment.check.search import CheckRecord, Example, Replay, command, load, recorded, remake
 from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import ResultRecord, as_text, page, parts, write
+from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord, never
 from polyarch.experiment.studies.placement import Placed
@@ -27,6 +27,7 @@ from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.experiment.studies.transparency import Transparency
 from polyarch.report import story
+from polyarch.report.choosing import choice_document
 from polyarch.report.comparison import comparison_document, environment, run_document
 from polyarch.report.diagnosis import costs_document, diagnosis_document
 from polyarch.report.document import Document
@@ -37,7 +38,7 @@ from polyarch.report.placing import placed_document
 from polyarch.report.predicting import profile_document
 from polyarch.report.scale import scale_document
 from polyarch.report.sweep import sweep_document
-from polyarch.report.table import shown
+from polyarch.report.table import Command, shown
 from polyarch.report.transparency import transparency_document
 from polyarch.report.view.page import write_recording
 from polyarch.report.view.telling import tell
@@ -56,6 +57,7 @@ def document(record: Any) -> Document:
 
 document.register(RunRecord, run_document)
 document.register(Comparison, comparison_document)
+document.register(Choice, choice_document)
 document.register(Costs, costs_document)
 document.register(Diagnosis, diagnosis_document)
 document.register(Sweep, sweep_document)
@@ -100,7 +102,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         if found.unsaved:
             yield Text(f"It could not be saved: {found.unsaved}")
         else:
-            yield _Command(f"To see it again: {command(found.file or 'FILE', found.example)}")
+            yield Command(f"To see it again: {command(found.file or 'FILE', found.example)}")
         yield f"\nFound with seed {found.seed}, after {tried}."
         headline = tell(recorded(found.example, remake(found.example))).headline
         yield Text(headline, style="bold red")
@@ -151,16 +153,6 @@ def _(record: Verified, width: int, full: bool = False) -> Iterator[RenderableTy
         f"linearizable as {record.model}: [bold {colour}]{record.verdict}[/]  "
         f"({record.operations} operations, {record.keys} keys, {record.steps} steps, {record.seconds:.3g} s)"
     )
-
-
-class _Command:
-    """A line that can be copied, however long it is."""
-
-    def __init__(self, line: str) -> None:
-        self.line = line
-
-    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
-        yield Segment(f"{self.line}\n")
 
 
 def _told(told: story.Story, width: int) -> Iterator[RenderableType]:

@@ -60,3 +60,5 @@ class Document:
     details: Sequence[Grid] = ()
     """Details, which are folded on a page, and shown in a terminal only on demand."""
     notes: Sequence[str] = ()
+    commands: Sequence[str] = ()
+    """What to run next: lines that can be copied."""

@@ -55,6 +55,34 @@ def _latency(percentile: str) -> Figure:
     return Figure(f"latency {percentile}", "ms", better, value, spread, sampled=True)
 
 
+def latency_of_kind(kind: str) -> Figure:
+    """The latency of one kind of operation: the mean, which even a short round has."""
+
+    def value(run: RunRecord) -> float | None:
+        return getattr((run.latency_by_operation_ms or {}).get(kind), "mean", None)
+
+    def spread(run: RunRecord) -> Spread | None:
+        return run.latency_rounds_by_operation_ms.get(kind)
+
+    return Figure(f"mean latency of {kind}", "ms", "low", value, spread, sampled=True)
+
+
+def main_kinds(runs: Sequence[RunRecord]) -> list[str]:
+    """The most frequent kind of operation, and the slowest that is not rare: usually a read and a write.  A
+    median of all operations shows only the first."""
+    each = [run.latency_by_operation_ms for run in runs if run.latency_by_operation_ms]
+    common = [kind for kind in (each[0] if each else ()) if all(kind in kinds for kinds in each)]
+    counts = {kind: sum(kinds[kind].count for kinds in each) for kind in common}
+    if not counts:
+        return []
+    usual = max(counts, key=counts.__getitem__)
+    others = [kind for kind in counts if kind != usual and counts[kind] >= _RARE * sum(counts.values())]
+    return [usual, *sorted(others, key=lambda kind: -sum(kinds[kind].mean for kinds in each))[:1]]
+
+
+_RARE = 0.03
+
+
 def _cost(part: str, name: str = "") -> Figure:
     def value(run: RunRecord) -> float | None:
         cost: Cost | None = run.cost_per_operation
@@ -108,6 +136,11 @@ def _unsuccessful(run: RunRecord) -> float | None:
 SATURATION = Figure(
     "saturation throughput", "/s", "high", _saturation, lambda run: run.saturation_throughput_per_s
 )
+PER_CORE = Figure(
+    "throughput per core", "/s", "high",
+    lambda run: run.saturation_per_core_per_s.median if run.saturation_per_core_per_s else None,
+    lambda run: run.saturation_per_core_per_s,
+)  # fmt: skip
 CLIENTS = Figure(
     "throughput of the clients", "/s", "high",
     lambda run: run.throughput_per_s if run.clients is not None else None,
@@ -211,7 +244,7 @@ def differ(figure: Figure, one: RunRecord, other: RunRecord) -> bool | None:
     """Whether two measured figures differ; None if undecided."""
     spread, others = figure.spread(one), figure.spread(other)
     if spread is not None and others is not None:
-        return spread.differs(others)
+        return spread.differs_in_pairs(others)
     return None if figure.sampled else write(figure, one) != write(figure, other)
 
 

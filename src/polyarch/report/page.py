@@ -55,6 +55,7 @@ def elements(document: Document) -> str:
     if d.answer:
         parts.append(f'<p class="answer">{escape(" ".join(d.answer))}</p>')
     parts += [grid_element(grid) for grid in d.brief]
+    parts += [f"<pre><code>{escape(line)}</code></pre>" for line in d.commands]
     if d.pictures:
         parts.append(f'<section class="pictures">{"".join(map(_picture, d.pictures))}</section>')
     for grid in filter(lambda grid: grid.rows, d.details):

@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
+from polyarch.core.messages import schema_of
 from polyarch.experiment.catalogue import near
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.run import RunRecord, Spread
@@ -28,6 +29,8 @@ from polyarch.report.figures import (
     Figure,
     checks,
     counted,
+    latency_of_kind,
+    main_kinds,
     measured,
     number,
     percent,
@@ -49,7 +52,10 @@ def figures_of_sweep(sweep: Sweep) -> list[Figure]:
     """The job's own figures, the common ones, and the architectures' own metrics."""
     of_load = () if sweep.axis.parameter in ("rate", "clients") else _OF_NO_INTEREST
     common = (f for f in (*CHURN, *FIGURES) if f.name not in of_load)
-    known = [*map(measured, sweep.measures), *common]
+    runs = [run for point in sweep.points for run in point.runs]
+    kinds = dict.fromkeys(kind for run in runs for kind in run.latency_by_operation_ms or {})
+    by_kind = [latency_of_kind(kind) for kind in kinds] if len(kinds) > 1 else []
+    known = [*map(measured, sweep.measures), *common, *by_kind]
     own = {
         name: None
         for point in sweep.points
@@ -61,13 +67,17 @@ def figures_of_sweep(sweep: Sweep) -> list[Figure]:
 
 def _first(sweep: Sweep) -> list[str]:
     """The most important figures: the common ones, then the job's own, then the cost of an operation."""
-    return [*_FIRST, *(measure.name for measure in sweep.measures), "messages per operation"]
+    kinds = main_kinds([run for point in sweep.points for run in point.runs])
+    # The median of reads and writes hides the writes.
+    first = [*_FIRST[:-1], *(latency_of_kind(kind).name for kind in reversed(kinds))] if kinds[1:] else _FIRST
+    return [*first, *(measure.name for measure in sweep.measures), "messages per operation"]
 
 
 def figure_named(name: str, job: type[Job], kinds: Iterable[type[Architecture]]) -> str:
     """Check the name of a requested figure before the measurement; ``BadUse`` if it does not exist."""
     own = [*(m.name for m in job.measures), *(name for kind in kinds for name in kind.metrics)]
-    known = dict.fromkeys([*own, *(f.name for f in (*CHURN, *FIGURES))])
+    by_kind = map(latency_of_kind, schema_of(job.port).methods)
+    known = dict.fromkeys([*own, *(f.name for f in (*CHURN, *FIGURES, *by_kind))])
     if name not in known:
         close = near(name, known)
         hint = f"did you mean {close!r}?" if close else f"there are {', '.join(known)}"

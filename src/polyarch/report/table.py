@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from rich import box
-from rich.console import RenderableType
+from rich.console import Console, ConsoleOptions, RenderableType
 from rich.markup import escape
+from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
@@ -15,6 +16,16 @@ from polyarch.report.document import Cell, Document, Grid
 _STYLES = {"": "", "best": "bold green", "good": "green", "bad": "bold red", "quiet": "dim", "bar": ""}
 _PROSE = 22
 _MARK = " *"  # not by colour alone: log files have none, and not all readers can see it
+
+
+class Command:
+    """A line that can be copied, however long it is."""
+
+    def __init__(self, line: str) -> None:
+        self.line = line
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
+        yield Segment(f"{self.line}\n")
 
 
 def shown(document: Document, width: int, *, full: bool = False) -> Iterator[RenderableType]:
@@ -29,6 +40,8 @@ def shown(document: Document, width: int, *, full: bool = False) -> Iterator[Ren
         yield from grid_lines(grid, width)
     yield from (Text(note, style="dim") for note in document.notes if full)
     yield from (Text(f"warning: {text}", style="yellow") for text in document.warnings)
+    yield from [""] * bool(document.commands)
+    yield from map(Command, document.commands)
     if document.answer:
         yield ""
         yield Text(" ".join(document.answer), style="bold")
@@ -36,7 +49,10 @@ def shown(document: Document, width: int, *, full: bool = False) -> Iterator[Ren
 
 def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
     """A table with its title; split into several tables if its figures do not fit side by side."""
-    marked = any(isinstance(cell, Cell) and cell.tone == "best" for row in grid.rows for cell in row)
+    marked = [
+        any(isinstance(cell, Cell) and cell.tone == "best" for row in grid.rows for cell in row[at : at + 1])
+        for at in range(len(grid.names))
+    ]
     texts = [[cell if isinstance(cell, str) else cell.text for cell in row] for row in grid.rows]
     names = [name.replace(":", "\n") for name in grid.names]
     sizes = [  # words can be wrapped
@@ -44,12 +60,12 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
             _PROSE if 0 < at < grid.texts else 999,
             max(len(line) for row in [names, *texts] for line in row[at].split("\n")),
         )
-        + 2 * (1 + marked)
+        + 2 * (1 + marked[at])
         for at in range(len(grid.names))
     ]
     if tight := grid.folds and sum(sizes) + len(sizes) - 1 > width:
         words = [word for row in [grid.names, *texts] for word in row[0].replace(":", " ").split()]
-        sizes[0] = min(sizes[0], max(map(len, words), default=0) + 2 * (1 + marked))
+        sizes[0] = min(sizes[0], max(map(len, words), default=0) + 2)
     groups = [[*range(grid.texts)]]
     for at in range(grid.texts, len(grid.names)):
         if (
@@ -68,11 +84,11 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
         yield Text(grid.note, style="dim")
 
 
-def _table(grid: Grid, columns: Sequence[int], marked: bool, tight: bool) -> Table:
+def _table(grid: Grid, columns: Sequence[int], marked: Sequence[bool], tight: bool) -> Table:
     table = Table(show_header=any(grid.names), box=box.SIMPLE_HEAD, show_edge=False, header_style="bold")
     for at in columns:
         figures = at >= grid.texts and not grid.words
-        name = grid.names[at].replace(":", "\n") + " " * len(_MARK) * (marked and figures)
+        name = grid.names[at].replace(":", "\n") + " " * len(_MARK) * (marked[at] and figures)
         table.add_column(
             escape(name),
             justify="right" if figures else "left",
@@ -83,7 +99,7 @@ def _table(grid: Grid, columns: Sequence[int], marked: bool, tight: bool) -> Tab
     for row in grid.rows:
         if grouped and row[0]:
             table.add_section()  # related rows share one name
-        table.add_row(*(_cell(row[at], marked, at >= grid.texts and not grid.words) for at in columns))
+        table.add_row(*(_cell(row[at], marked[at], at >= grid.texts and not grid.words) for at in columns))
     return table
 
 

@@ -15,6 +15,7 @@ from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.results.utilisation import FULL, fullest, in_words
 from polyarch.report.figures import (
     CLIENTS,
+    PER_CORE,
     PERCENTILES,
     PROCESSOR,
     SATURATION,
@@ -22,6 +23,8 @@ from polyarch.report.figures import (
     best,
     counted,
     differ,
+    latency_of_kind,
+    main_kinds,
     measured,
     number,
     percent,
@@ -33,6 +36,8 @@ from polyarch.report.figures import (
 
 _SCATTERED = 0.1
 """Relative variation above which a figure is given with its range."""
+_CLEAR = 1.15
+"""Ratio from which two single measurements of the maximum throughput differ."""
 _MOST = 2
 """Maximum number of kinds of failure in one line."""
 
@@ -52,7 +57,8 @@ def answer(comparison: Comparison) -> tuple[str, ...]:
         ranking = [f"Only {right[0].architecture} violates nothing{speed}."]
     else:
         ranking = _ranking(right, comparison.measures)
-    return (*wrong, *met, *ranking, *_survival(comparison))
+    price = [*_cheapest(right), *_otherwise(comparison)]
+    return (*wrong, *met, *ranking, *price, *_survival(comparison))
 
 
 def _broken(run: RunRecord) -> list[str]:
@@ -93,21 +99,41 @@ def _ranking(runs: Sequence[RunRecord], measures: Sequence[Measure]) -> list[str
         return [f"{line[0].upper()}{line[1:]}." for run in runs if (line := "; ".join(_speed(run)))]
     load = next((f for f in (SATURATION, CLIENTS) if any(f.value(run) for run in runs)), None)
     own = next((f for f in map(measured, measures) if len(best(f, runs)) == 1), None)
-    known = [f for f in PERCENTILES if all(f.value(run) is not None for run in runs)]
+    kinds = main_kinds(runs)
+    # The median of several kinds of operation is that of the most frequent, or jumps between two.
+    known = [
+        f for f in PERCENTILES[: 2 if len(kinds) > 1 else 3] if all(f.value(run) is not None for run in runs)
+    ]
     quick = next(
         (f for f in known if all(f.spread(run) is not None for run in runs)), next(iter(known), None)
     )
-    said = []
-    if first := load or own or quick:
-        said.append(_ahead(first, runs) if first is own else _best(first, runs))
-    if (
-        quick
-        and quick is not first
-        and len(fast := best(quick, runs)) == 1
-        and fast != best(first or quick, runs)
-    ):
+    first = load or own
+    said = [_ahead(first, runs) if first is own else _best(first, runs)] if first else []
+    ahead = best(first, runs) if first else frozenset()
+    by_kind = {kind: best(latency_of_kind(kind), runs) for kind in kinds}
+    if fastest := _fastest(by_kind if len(kinds) > 1 or quick is None else {}, runs):
+        return said if set(by_kind.values()) == {ahead} else [*said, fastest]
+    if quick and (not first or (len(fast := best(quick, runs)) == 1 and fast != ahead)):
         said.append(_best(quick, runs))
+    elif not first and kinds:
+        said.append(_best(latency_of_kind(kinds[-1]), runs))
     return said
+
+
+def _fastest(by_kind: Mapping[str, frozenset[int]], runs: Sequence[RunRecord]) -> str:
+    """The fastest for reads and for writes, from the best for each kind; empty if there is none."""
+
+    def took(at: int, kind: str) -> str:
+        return f"{number(latency_of_kind(kind).value(runs[at]) or 0.0)} ms"
+
+    clear = {kind: min(those) for kind, those in by_kind.items() if len(those) == 1}
+    if len(clear) == len(by_kind) and len(set(clear.values())) == 1:
+        times = ", ".join(f"{kind} {took(at, kind)}" for kind, at in clear.items())
+        return f"{runs[min(clear.values())].architecture} answers fastest ({times})."
+    told = [
+        f"{runs[at].architecture} answers {kind} fastest ({took(at, kind)})" for kind, at in clear.items()
+    ]
+    return f"{'; '.join(told)}." if told else ""
 
 
 def _ahead(figure: Figure, runs: Sequence[RunRecord]) -> str:
@@ -129,15 +155,24 @@ def _best(figure: Figure, runs: Sequence[RunRecord]) -> str:
     else:
         does, do, same = "answers fastest", "answer fastest", "answer equally fast"
     if len(winners) == 1:
-        return f"{runs[winners[0]].architecture} {does} ({_amount(figure, runs[winners[0]])})."
+        winner = runs[winners[0]]
+        on = (
+            f" on {counted(winner.cores, 'core')}" if winner.cores and figure in (SATURATION, CLIENTS) else ""
+        )
+        return f"{winner.architecture} {does} ({_amount(figure, winner)}{on})."
     tied = [runs[at] for at in winners] or known
     names = several([run.architecture for run in tied])
     amounts = several([_amount(figure, run) for run in tied])
+    if len(tied) > 2:  # the table has each
+        values = sorted(figure.value(run) or 0.0 for run in tied)
+        amounts = f"{number(values[0])} to {number(values[-1])}{_unit(figure)}"
+    if figure in (SATURATION, CLIENTS) and (cores := sorted({run.cores for run in tied if run.cores})):
+        amounts += f", on {f'{cores[0]} to ' * (len(cores) > 1)}{counted(cores[-1], 'core')}"
     if len(known) < 2:
         return f"{names} {does} that was measured ({amounts})."
     if all(differ(figure, tied[0], other) is False for other in tied[1:]):
         return f"{names} {do if winners else same} ({_amount(figure, tied[0])})."
-    rounds = max(len(s.runs) if (s := figure.spread(run)) else 1 for run in tied)
+    rounds = min(len(s.runs) if (s := figure.spread(run)) else 1 for run in tied)
     many = f"{rounds} rounds" if rounds > 1 else "one round"
     if winners:
         return f"{names} {do} ({amounts}); {many} cannot rank them."
@@ -149,10 +184,57 @@ def _amount(figure: Figure, run: RunRecord) -> str:
     value, spread = figure.value(run), figure.spread(run)
     if value is None:
         return "not measured"
-    name = figure.name.removeprefix("latency ") + " " if figure in PERCENTILES else ""
-    unit = figure.unit if figure.unit.startswith("/") else f" {figure.unit}".rstrip()
+    name, unit = figure.name.rpartition(" ")[2] + " " if figure.sampled else "", _unit(figure)
     scatter = spread.plus_minus / value if spread is not None and value else 0.0
     return f"{name}{number(value)}{unit}" + (f" ± {percent(scatter)}" if scatter >= _SCATTERED else "")
+
+
+def _unit(figure: Figure) -> str:
+    return figure.unit if figure.unit.startswith("/") else f" {figure.unit}".rstrip()
+
+
+# -- the price ------------------------------------------------------------------------------------------
+
+
+def _cheapest(runs: Sequence[RunRecord]) -> list[str]:
+    """The one that does most with a core; if that was not measured, the one with the fewest cores."""
+    if winners := [runs[at] for at in sorted(best(PER_CORE, runs))]:
+        values = sorted(PER_CORE.value(run) or 0.0 for run in winners)
+        each = " to ".join(dict.fromkeys(map(number, (values[0], values[-1]))))
+        names = several([run.architecture for run in winners])
+        return [f"{names} {'are' if len(winners) > 1 else 'is'} cheapest ({each}/s per core)."]
+    cores = sorted({run.cores for run in runs if run.cores})
+    fewest = [run.architecture for run in runs if cores and run.cores == cores[0]]
+    if len(cores) < 2 or len(fewest) > 2:
+        return []
+    others = f"{cores[1]}{' or more' * (len(cores) > 2)}"
+    return [
+        f"{several(fewest)} need{'s' * (len(fewest) == 1)} {counted(cores[0], 'core')} instead of {others}."
+    ]
+
+
+def _otherwise(comparison: Comparison) -> list[str]:
+    """The conditions under which a rival catches up."""
+    ahead = [comparison.runs[at].architecture for at in best(SATURATION, comparison.runs)]
+    said = []
+    for one in comparison.rematches:
+        figures = f"({number(one.rival_per_s)}/s against {number(one.leader_per_s)}/s)"
+        if one.rival_per_s > _CLEAR * one.leader_per_s:
+            said.append(f"With {one.change}, {one.rival} handles more than {one.leader} {figures}.")
+        elif _CLEAR * one.rival_per_s > one.leader_per_s and ahead and one.rival not in ahead:
+            said.append(f"With {one.change}, {one.rival} catches up with {one.leader} {figures}.")
+    return said
+
+
+def _price_of(name: str, runs: Sequence[RunRecord]) -> str:
+    """What an operation costs there, relative to the cheapest; empty if that is unknown or similar."""
+    known = {run.architecture: value for run in runs if run.correct and (value := PER_CORE.value(run))}
+    cheapest = max(known, key=known.__getitem__, default=name)
+    if name not in known or known[cheapest] < _CLEAR * known[name]:
+        return ""
+    return (
+        f", at {float(f'{known[cheapest] / known[name]:.2g}'):g} times the cores per operation of {cheapest}"
+    )
 
 
 # -- failures -----------------------------------------------------------------------------------------
@@ -172,9 +254,10 @@ def _survival(comparison: Comparison) -> list[str]:
     if len(sturdy) == many:
         return [f"{all_[0].upper()}{all_[1:]} survive{'s' if many == 1 else ''} the loss of any one process."]
     if sturdy:
-        return [
-            f"Only {several(sturdy)} survive{'s' if len(sturdy) == 1 else ''} the loss of any one process."
-        ]
+        survive, price = (
+            ("survive", "") if sturdy[1:] else ("survives", _price_of(sturdy[0], comparison.runs))
+        )
+        return [f"Only {several(sturdy)} {survive} the loss of any one process{price}."]
     first, *others = weak.values()
     if common := [role for role in first if all(role in roles for roles in others)]:
         none = {1: f"{all_} does not survive", 2: "Neither survives"}.get(
@@ -211,11 +294,8 @@ def sentences(comparison: Comparison) -> tuple[str, ...]:
 def sentence(run: RunRecord, cards: Sequence[BlastRadius] = (), measures: Sequence[Measure] = ()) -> str:
     """The maximum load and its limit, the latency, the memory, and critical parts."""
     own = [card for card in cards if card.architecture == run.architecture]
-    lax = [verdict.name for verdict in run.verdicts if verdict.holds is False and not verdict.promised]
     parts = [
-        *(f"WRONG, {broken}" for broken in _broken(run)),
-        *(f"WRONG, {kind} never succeeded" for kind in never(run.operations_by_kind)),
-        *([f"violated, but not promised: {several(lax)}"] if lax else []),
+        *_wrong(run),
         *in_own_words(run, measures),
         *_speed(run),
         *(
@@ -229,6 +309,24 @@ def sentence(run: RunRecord, cards: Sequence[BlastRadius] = (), measures: Sequen
         *_weak(own),
     ]
     return f"{run.architecture}: {'; '.join(parts) or 'nothing was measured'}."
+
+
+def _wrong(run: RunRecord) -> list[str]:
+    lax = [verdict.name for verdict in run.verdicts if verdict.holds is False and not verdict.promised]
+    return [
+        *(f"WRONG, {broken}" for broken in _broken(run)),
+        *(f"WRONG, {kind} never succeeded" for kind in never(run.operations_by_kind)),
+        *([f"violated, but not promised: {several(lax)}"] if lax else []),
+    ]
+
+
+def weaknesses(run: RunRecord, cards: Sequence[BlastRadius]) -> str:
+    """What no column of figures shows: wrong results, the limit, and critical parts."""
+    full = fullest(run.saturation_utilisation)
+    limit = [f"limited by {in_words(full.role, full.part, run.nodes)}"] if full and full.share >= FULL else []
+    own = [card for card in cards if card.architecture == run.architecture]
+    said = "; ".join([*_wrong(run), *limit, *_unsuccessful(run), *_partition(run), *_weak(own)])
+    return f"{said[:1].upper()}{said[1:]}." if said else ""
 
 
 def in_own_words(run: RunRecord, measures: Sequence[Measure]) -> list[str]:

@@ -27,7 +27,7 @@ from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import Utilisation
 from polyarch.measure.machine import processors
-from polyarch.measure.rounds import differ
+from polyarch.measure.rounds import differ, differ_in_pairs
 from polyarch.runtimes.base import Host as Host
 
 
@@ -173,6 +173,18 @@ class Spread(Record, frozen=True, kw_only=True):
         """Whether the rounds show a difference; None if undecided.  See ``measure/rounds.py``."""
         return differ(self.runs, other.runs)
 
+    def differs_in_pairs(self, other: Spread) -> bool | None:
+        """The same for figures of one comparison, whose rounds alternated."""
+        return differ_in_pairs(self.runs, other.runs)
+
+
+class LoadPoint(Record, frozen=True, kw_only=True):
+    """The latency under one closed loop."""
+
+    clients: int
+    throughput_per_s: float
+    mean_ms: float
+
 
 def placement(runtime: str, together: bool = False) -> str:
     """The assumption of a simulated comparison about machines; ``together``: there is a single one."""
@@ -246,6 +258,10 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """The parameters of the architecture and the workload, including defaults: JSON values by name."""
     nodes: dict[str, int]
     """Number of nodes of each role."""
+    machine_count: int | None = None
+    """In comparisons: the number of machines that its processes had."""
+    cores: int | None = None
+    """The cores of all those machines.  On ``local`` they are shared with the load generator."""
 
     rate_per_s: float | None = None
     """Operations per second that an open-loop workload offered while latency was measured."""
@@ -283,6 +299,10 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     saturation_throughput_per_s: Spread | None = None
     """Maximum throughput in successful operations per second, by round; absent if the available clients
     evidently did not saturate the architecture."""
+    saturation_per_core_per_s: Spread | None = None
+    """That throughput for each core: on ``sim`` for each that it had, live for each that it kept busy."""
+    under_load: tuple[LoadPoint, ...] = ()
+    """The latency under increasing loads, up to saturation."""
     saturation_operations: Operations | None = None
     """The outcomes of that load's operations."""
     saturation_clients: int | None = None
@@ -293,6 +313,8 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     latency_rounds_ms: dict[str, Spread] | None = None
     """Differences between the percentiles of single rounds in milliseconds: ``{"p99": …}``.  The figure to
     quote is ``latency_ms``; this is its variation."""
+    latency_rounds_by_operation_ms: dict[str, Spread] = {}
+    """The mean latency of each kind of operation in each round, for the kinds that every round had."""
     processes: int | None = None
     """Number of processes of its roles, without clients: each can be killed individually.  A component such
     as PostgreSQL counts as one, however many operating system processes it has."""
@@ -422,6 +444,17 @@ class BlastRadius(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Further information: the operations that failed, with their failures."""
 
 
+class Rematch(Record, frozen=True, kw_only=True):
+    """The maximum throughput of a simulated comparison's leader and of a rival, under other conditions."""
+
+    change: str
+    """``12 cores each``, ``disks that flush in 0.1 ms``."""
+    leader: str
+    leader_per_s: float
+    rival: str
+    rival_per_s: float
+
+
 class Comparison(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """Several architectures with the same job, seed and load, measured alternately."""
 
@@ -441,6 +474,8 @@ class Comparison(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     measures: tuple[Measure, ...] = ()
     """The job's own figures, which are among the runs' ``metrics``: measured before any kill, except for
     those found in the history (``lost_keys``), which covers all rounds and kills."""
+    rematches: tuple[Rematch, ...] = ()
+    """Whether the lead depends on the number of cores, or on a constant that the simulator assumes."""
 
     @property
     def exit_code(self) -> int:

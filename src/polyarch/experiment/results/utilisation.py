@@ -13,6 +13,8 @@ Utilisation = dict[str, dict[str, float]]
 """For each role, the utilisation of its busiest process's parts (``cores``, ``thread``, ``threads``,
 ``writer``; see ``Control.used``).  ``client`` is the load generator's process."""
 
+Used = Mapping[str, Mapping[str, Use]]
+
 FULL = 0.9
 """Utilisation above which a part limits the system: further requests would only wait for it."""
 MACHINE = "machine"
@@ -33,7 +35,11 @@ async def watched(x: Any, system: System, begin: float, end: float, *, together:
     await x.sleep(begin)
     before, since = await x.control.used(), x.now
     await x.sleep(end - begin)
-    after, seconds = await x.control.used(), x.now - since
+    return between(before, await x.control.used(), x.now - since, system, together=together)
+
+
+def between(before: Used, after: Used, seconds: float, system: System, *, together: bool) -> Utilisation:
+    """The utilisation of all parts between two readings of ``Control.used``."""
     roles = {name: role.name for role in system.roles.values() for name in role.process_names()}
     found: Utilisation = {}
     machine = 0.0

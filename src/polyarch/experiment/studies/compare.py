@@ -1,9 +1,10 @@
 """Compares several architectures with the same job, seed and load, in alternating rounds.
 
-All systems are open at once and are measured alternately in short rounds (A B C D, B C D A, …), so that a
-temporarily slow machine affects all of them.  The visits for latency measurements are planned in advance:
-each architecture gets the same ones at the same times.  Then each role of each architecture is killed under
-load.
+All systems are open at once and are measured alternately in short rounds (A B C D, A D C B, C D A B, …), so
+that a temporarily slow machine affects all of them.  First comes the stated load: its visits are planned in
+advance, so each architecture gets the same ones at the same times, and its metrics are read before any other
+load.  Then each is saturated, with further rounds for those whose lead is open.  Then each role of each
+architecture is killed under load.
 """
 
 from __future__ import annotations
@@ -11,23 +12,44 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import msgspec
 
+from polyarch.core import Failure
+from polyarch.core.control import Experimenter
 from polyarch.experiment.interrupts import InEvent, Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
-from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, Spread, placement
-from polyarch.experiment.results.utilisation import averaged
+from polyarch.experiment.results.run import (
+    BlastRadius,
+    Comparison,
+    Rematch,
+    RunRecord,
+    Spread,
+    placement,
+)
+from polyarch.experiment.results.utilisation import MACHINE, averaged
+from polyarch.experiment.studies.demands import hardware
 from polyarch.experiment.studies.outage import broken, damage
-from polyarch.experiment.studies.saturation import Effort, Saturated, closed_loop, saturated
+from polyarch.experiment.studies.rematch import Entrant, rematches
+from polyarch.experiment.studies.saturation import (
+    Effort,
+    Saturated,
+    as_a_whole,
+    at_saturation,
+    point_of,
+    saturated,
+    spacing_of,
+    throughput,
+)
 from polyarch.experiment.studies.timing import LONGEST, Pace
 from polyarch.experiment.trial.aggregate import latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import STOPPING, Trial, record_of
 from polyarch.measure.machine import processors
+from polyarch.measure.rounds import contenders
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector
 
@@ -41,6 +63,27 @@ _AT_A_TIME = 2
 _CROWD = 256
 """Maximum number of clients to saturate a simulated system.  A system that needs more hardly does more in a
 simulation than pass messages on, so its maximum throughput would say nothing about a real one."""
+_WARM = 0.5
+"""Seconds of the stated load before a live system is measured."""
+_FURTHER = 4.0
+"""Maximum seconds of further live rounds, of all systems together, unless that is less than a round."""
+
+
+@dataclasses.dataclass
+class _Entry:
+    """A contestant, and its measurements so far."""
+
+    trial: Trial
+    steady: list[LoadResult] = dataclasses.field(default_factory=list)
+    saturation: list[LoadResult] = dataclasses.field(default_factory=list)
+    found: Saturated | None = None
+    crowded: Trial | None = None
+    """The deployment that is saturated.  On ``sim`` it is a separate one, because many concurrent clients
+    leave unfinished work behind, and a history that takes longer to check than to make."""
+    footprint: tuple[int | None, float | None] = (None, None)
+    metrics: dict[str, Any] = dataclasses.field(default_factory=dict)
+    """Those of the stated load."""
+    killed: list[BlastRadius] = dataclasses.field(default_factory=list)
 
 
 def compare(questions: Sequence[Question], pace: Pace) -> Comparison:
@@ -51,115 +94,221 @@ def compare(questions: Sequence[Question], pace: Pace) -> Comparison:
 
 
 def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
-    trials: list[Trial] = []
     job, runtime = questions[0].job, questions[0].runtime
     # With churn, measure only the stated load.
-    warms = job.saturates and not any(q.churn for q in questions)
-    steady_load = [load_of(dataclasses.replace(q, duration=pace.steady)) for q in questions]
-    closed = steady_load[0].clients is not None  # then everything is measured under that load
-    saturates = warms and pace.saturate and not closed
-    simulated = runtime == "sim"
-    traced = questions[0].trace is not None
-    rounds = [
-        msgspec.structs.replace(load, name=f"round {r + 1}", changes=() if r else load.changes)
-        for r, load in enumerate(steady_load[:1] * pace.rounds)
-    ]
-    # The orders of a trace can be placed only once.
-    rounds = rounds[:1] if traced else rounds
-    try:
-        absent: dict[str, str] = {}
-        for question in questions:
-            try:
-                trials.append(Trial(question, duration=steady_load[0].duration))
-            except SessionError as error:
-                if not question.optional:
-                    raise
-                absent[question.called] = str(error)
-        questions = [trial.question for trial in trials]
-        found: list[Saturated | None] = [Saturated(pace.clients or _USUAL, 0.0) for _ in trials]
-        saturation: list[list[LoadResult]] = [[] for _ in trials]
-        steady: list[list[LoadResult]] = [[] for _ in trials]
-        footprints: list[tuple[int | None, float | None]] = [(None, None)] * len(trials)
-        measured: list[dict[str, Any]] = [{}] * len(trials)
-        killed: dict[int, list[BlastRadius]] = {}
+    loadable = job.saturates and not any(q.churn for q in questions)
+    load = load_of(dataclasses.replace(questions[0], duration=pace.steady))
+    # If the stated load is a closed loop, everything is measured under that.
+    saturates = loadable and pace.saturate and load.clients is None
+    kills = pace.kills and job.kills
+    again: list[Rematch] = []
+    with _started(questions, load.duration) as (entries, absent):
+        trials = [entry.trial for entry in entries]
         try:
-            for trial in trials:
-                trial.plan([load for load in rounds if load.rate is not None])
-            # Warm up code paths, caches and connections before measuring.
-            saturating = [_warmed_up(trial, pace) if warms else 0.0 for trial in trials]
-            for round_ in range(pace.rounds):
-                # Each round begins with another system, so that none is always first after a change of phase.
-                order = [(i + round_) % len(trials) for i in range(len(trials))]
-                for i in order if saturates and not simulated else ():
-                    load = Load(duration=saturating[i], clients=pace.clients or _USUAL, account=0)
-                    saturation[i].append(trials[i].load(load, phase=f"saturation, round {round_ + 1}"))
-                for i in order if round_ < len(rounds) else ():
-                    faults = trials[i].faults if round_ == 0 else ()
-                    phase = f"latency, round {round_ + 1}"
-                    load = rounds[round_]
-                    if closed:
-                        load = msgspec.structs.replace(load, duration=max(load.duration, saturating[i]))
-                    result = trials[i].load(load, phase=phase, faults=faults, churn=True)
-                    steady[i].append(result)
-            for trial in trials:
-                trial.end_churn()
-            footprints = [trial.footprint() for trial in trials]
-            measured = [trial.measured() for trial in trials]
-            # With virtual time, systems do not disturb each other.
-            for i, question in enumerate(questions) if saturates and simulated else ():
-                saturation[i], found[i] = _saturated(question, pace)
-            if pace.kills and job.kills:
-
-                def kill(i: int) -> None:
-                    killed[i] = _killed(trials[i], pace, steady[i])
-
-                _side_by_side(kill, trials)
+            _stated(entries, load, pace, loadable)
+            for entry in entries:
+                entry.trial.end_churn()
+                entry.footprint = entry.trial.footprint()
+                entry.metrics = entry.trial.measured()
+                if kills or (saturates and runtime != "sim"):
+                    entry.metrics = _observed(entry.trial) | entry.metrics
+            if saturates:
+                _saturate(entries, pace)
+            if saturates and runtime == "sim" and pace.rounds > 1:
+                entrants = [
+                    Entrant.of(e.trial.question, e.found, e.saturation)
+                    for e in entries
+                    if e.found and e.saturation
+                ]
+                again.extend(rematches(entrants, _effort(pace)))
+            if kills:
+                _side_by_side(lambda i: _kill(entries[i], pace), trials)
         except KeyboardInterrupt as interrupt:  # report what was measured so far
-            if isinstance(interrupt, InEvent) or not any([*saturation, *steady]):
+            if isinstance(interrupt, InEvent) or not any(entry.steady for entry in entries):
                 raise
             until = time.process_time() + STOPPING
             for trial in trials:
                 trial.stop(until)
-        runs = [
-            _record(trial, rounds[0], saturation[i], found[i], steady[i], footprints[i], measured[i])
-            for i, trial in enumerate(trials)
-            if saturation[i] or steady[i]
-        ]
-        comparison = Comparison(
-            job=type(job).name,
-            runtime=runtime,
-            runs=tuple(runs),
-            blast_radius=tuple(card for i in sorted(killed) for card in killed[i]),
-            gaps=absent
-            | {
-                q.called: "interrupted before it was measured"
-                for q, *done in zip(questions, saturation, steady)
-                if not any(done)
-            },
-            placement=placement(runtime, questions[0].placement.together),
-            measures=type(job).measures,
-        )
-    finally:
-        for trial in trials:
-            trial.close()
+        runs = [_record(entry, load) for entry in entries if entry.steady]
+    late = {e.trial.question.called: "interrupted before it was measured" for e in entries if not e.steady}
+    right = {run.architecture for run in runs if run.correct}
+    comparison = Comparison(
+        job=type(job).name,
+        runtime=runtime,
+        runs=tuple(runs),
+        blast_radius=tuple(card for entry in entries for card in entry.killed),
+        gaps=absent | late,
+        placement=placement(runtime, questions[0].placement.together),
+        measures=type(job).measures,
+        rematches=tuple(one for one in again if {one.leader, one.rival} <= right),
+    )
     if any(run.interrupted for run in runs):
         raise Interrupted(comparison)
     return comparison
 
 
-def _killed(trial: Trial, pace: Pace, steady: Sequence[LoadResult]) -> list[BlastRadius]:
-    """The effect of killing each role; of several processes, the one with the greatest effect."""
-    usual = {name: latency.max * 1e-3 for name, latency in latency_of(steady)[1].items()}
+@contextlib.contextmanager
+def _started(questions: Sequence[Question], seconds: float) -> Iterator[tuple[list[_Entry], dict[str, str]]]:
+    """The running systems, and why optional ones did not start.  Polyarch's own local processes start and end
+    concurrently; real programs may compete for a port or a build."""
+    opened: dict[int, Trial] = {}
+    absent: dict[str, str] = {}
+    together = all(
+        q.runtime == "local" and not q.architecture.only_live and not q.optional for q in questions
+    )
+
+    def start(at: int) -> None:
+        try:
+            opened[at] = Trial(questions[at], duration=seconds)
+        except SessionError as error:
+            if not questions[at].optional:
+                raise
+            absent[questions[at].called] = str(error)
+
+    def each(do: Callable[[Any], None], those: Sequence[Any], most: int) -> None:
+        if not together or len(those) < 2:
+            for one in those:
+                do(one)
+            return
+        with ThreadPoolExecutor(most) as threads:
+            list(threads.map(do, those))  # after a failure, those that have begun are awaited
+
+    try:
+        each(start, range(len(questions)), len(processors()))
+        yield [_Entry(opened[at]) for at in sorted(opened)], absent
+    finally:
+        each(Trial.close, list(opened.values()), len(questions))
+
+
+def _turns(entries: Sequence[_Entry], round_: int) -> list[_Entry]:
+    """The order of a round.  None is always first, and none always follows the same one, whose unfinished
+    work may slow it down."""
+    order = [entries[(i + round_) % len(entries)] for i in range(len(entries))]
+    return order[::-1] if round_ % 2 else order
+
+
+def _stated(entries: Sequence[_Entry], load: Load, pace: Pace, loadable: bool) -> None:
+    """The rounds under the stated load, which is the only one that the systems have had until then."""
+    rounds = [  # the first is the load of a run
+        msgspec.structs.replace(load, name=f"round {r + 1}", changes=()) if r else load
+        for r in range(1 if load.trace else pace.rounds)  # the orders of a trace can be placed only once
+    ]
+    trials = [entry.trial for entry in entries]
+    for trial in trials:
+        trial.plan([one for one in rounds if one.rate is not None])
+    least = {id(trial): 0.0 for trial in trials}
+    if loadable and load.clients is not None:
+        least = {id(trial): _long_enough(trial.question, pace) for trial in trials}
+    if loadable and not load.trace and trials and trials[0].question.runtime != "sim":
+        # Code paths and connections are slow at first.
+        warm = msgspec.structs.replace(
+            load, duration=min(_WARM, load.duration), account=0, changes=(), name="warm"
+        )
+        _side_by_side(lambda i: trials[i].load(warm, phase="warming up"), trials)
+    for round_, planned in enumerate(rounds):
+        for entry in _turns(entries, round_):
+            trial = entry.trial
+            own = msgspec.structs.replace(planned, duration=max(planned.duration, least[id(trial)]))
+            faults = trial.faults if round_ == 0 else ()
+            entry.steady.append(
+                trial.load(own, phase=f"latency, round {round_ + 1}", faults=faults, churn=True)
+            )
+
+
+def _long_enough(question: Question, pace: Pace) -> float:
+    """The duration of a closed loop.  With virtual time it is long enough for about ten operations of each
+    client, because operations that have not ended in time do not count; a separate deployment shows that."""
+    clients, seconds = pace.clients or _USUAL, pace.saturation
+    if question.runtime != "sim":
+        return seconds
+    trial = Trial(dataclasses.replace(question, faults=(), churn=()))
+    try:
+        while seconds < LONGEST:
+            look = trial.load(Load(duration=seconds / 4, clients=clients, account=0), phase="warming up")
+            if look.attempted >= 3 * clients:
+                break
+            seconds *= 2
+    finally:
+        trial.close()
+    return seconds
+
+
+def _observed(trial: Trial) -> dict[str, Any]:
+    """The architecture's own metrics so far; empty if it is too broken to tell."""
+
+    async def look(x: Experimenter) -> dict[str, Any]:
+        with contextlib.suppress(Failure):
+            return (await trial.question.architecture.observe(x))[0]
+        return {}
+
+    # The job's measures were read already.
+    own = set(trial.question.architecture.metrics) - {one.name for one in trial.question.job.measures}
+    return {name: value for name, value in trial.perform(look).items() if name in own} if own else {}
+
+
+def _effort(pace: Pace) -> Effort:
+    return Effort(operations=1000, clients=pace.clients, most_clients=_CROWD)
+
+
+def _saturate(entries: Sequence[_Entry], pace: Pace) -> None:
+    """The maximum throughput by round.  From three rounds on, those whose lead is open get further ones."""
+    simulated = entries[0].trial.question.runtime == "sim"
+    uneven = any(spacing_of(*entry.steady) for entry in entries)
+
+    def measure(those: Sequence[_Entry], round_: int) -> None:
+        for entry in _turns(those, round_):
+            assert entry.crowded is not None
+            assert entry.found is not None
+            if simulated:
+                entry.saturation.append(at_saturation(entry.crowded, entry.found, _effort(pace)))
+                continue
+            load = Load(duration=pace.saturation, clients=entry.found.clients, account=0)
+            phase = f"saturation, round {round_ + 1}"
+            entry.saturation.append(
+                as_a_whole(entry.crowded, load, phase) if uneven else entry.crowded.load(load, phase=phase)
+            )
+
+    with contextlib.ExitStack() as copies:
+        for entry in entries:
+            if simulated:
+                entry.crowded = Trial(dataclasses.replace(entry.trial.question, faults=(), churn=()))
+                copies.callback(entry.crowded.close)
+                with contextlib.suppress(SessionError):  # no operation succeeds: nothing to saturate
+                    entry.found = saturated(entry.crowded, _effort(pace))
+            else:  # a few clients first, which also opens more connections
+                clients = pace.clients or _USUAL
+                few = Load(duration=pace.saturation / 2, clients=max(1, clients // 4), account=0)
+                steps = point_of(few.clients or 1, [entry.trial.load(few, phase="a few clients")])
+                entry.crowded, entry.found = entry.trial, Saturated(clients, 0.0, steps=tuple(steps))
+        those = [entry for entry in entries if entry.found is not None and entry.found.reached]
+        for round_ in range(pace.rounds):
+            measure(those, round_)
+        left = max(_FURTHER, len(those) * pace.saturation)
+        for round_ in range(pace.rounds, (2 if simulated else 4) * pace.rounds * (pace.rounds >= 3)):
+            still = contenders({i: [*map(throughput, e.saturation)] for i, e in enumerate(those)})
+            those = [those[i] for i in still]
+            left -= 0 if simulated else len(those) * pace.saturation
+            if not those or left < 0:
+                break
+            measure(those, round_)
+    for entry in entries if not simulated else ():
+        entry.footprint = entry.trial.footprint()  # under load it has more connections
+
+
+def _kill(entry: _Entry, pace: Pace) -> None:
+    """Find the effect of killing each role; of several processes, the one with the greatest effect."""
+    trial = entry.trial
+    usual = {name: latency.max * 1e-3 for name, latency in latency_of(entry.steady)[1].items()}
     pace = pace.for_slow(max(usual.values(), default=0.0))
     pace = pace.for_takeover(trial.question.architecture.takeover)
-    return [
-        max((broken(trial, role.name, n, pace, usual) for n in names), key=damage)
+    entry.killed = [
+        max((broken(trial, role.name, n, pace.for_role(role.count), usual) for n in names), key=damage)
         for role in trial.system.roles.values()
         if (names := role.process_names()[: pace.replicas])
     ]
 
 
-def _side_by_side(do: Callable[[int], None], trials: Sequence[Trial]) -> None:
+def _side_by_side(do: Callable[[int], object], trials: Sequence[Trial]) -> None:
     """Apply an action to each system, by index; to several live ones concurrently, because they mostly
     wait."""
     if trials[0].question.runtime == "sim":
@@ -167,7 +316,9 @@ def _side_by_side(do: Callable[[int], None], trials: Sequence[Trial]) -> None:
             do(i)
         return
     with ThreadPoolExecutor(_AT_A_TIME * len(processors())) as threads:
-        results = [threads.submit(do, i) for i in range(len(trials))]
+        # Those with most roles take longest, so they begin.
+        order = sorted(range(len(trials)), key=lambda i: -len(trials[i].system.roles))
+        results = [threads.submit(do, i) for i in order]
         try:
             for result in results:
                 result.result()
@@ -179,66 +330,59 @@ def _side_by_side(do: Callable[[int], None], trials: Sequence[Trial]) -> None:
             raise
 
 
-def _saturated(question: Question, pace: Pace) -> tuple[list[LoadResult], Saturated | None]:
-    """The maximum throughput of a simulated system, by round.  In a separate deployment, because many
-    concurrent clients leave unfinished work behind, and a history that takes longer to check than to make."""
-    effort = Effort(operations=1000, clients=pace.clients, most_clients=_CROWD)
-    trial = Trial(dataclasses.replace(question, faults=(), churn=()))
-    try:
-        found = saturated(trial, effort)
-        if not found.reached:
-            return [], found
-        clients, about = found.clients, found.throughput
-        return [closed_loop(trial, clients, effort, about) for _ in range(pace.rounds)], found
-    except SessionError:  # no operation succeeds, so there is nothing to saturate
-        return [], None
-    finally:
-        trial.close()
-
-
-def _warmed_up(trial: Trial, pace: Pace) -> float:
-    """Warm up a system, and return the duration of its saturation.  With virtual time, it is long enough for
-    about ten operations of each client, because operations that have not ended in time do not count."""
-    clients, seconds = pace.clients or _USUAL, pace.saturation
-    while True:
-        warm = Load(duration=seconds / 4, clients=clients, account=0)
-        result = trial.load(warm, phase="warming up")
-        few = result.attempted < 3 * clients
-        if not few or trial.question.runtime != "sim" or seconds >= LONGEST:
-            return seconds
-        seconds *= 2
-
-
-def _record(
-    trial: Trial,
-    load: Load,
-    saturation: Sequence[LoadResult],
-    found: Saturated | None,
-    steady: Sequence[LoadResult],
-    footprint: tuple[int | None, float | None],
-    measured: Mapping[str, Any],
-) -> RunRecord:
-    record = record_of(trial, load, steady, footprint, measured)
-    rounds = [latency_of([r])[0] for r in steady]
-    carried = [round(r.in_time / r.seconds, 1) for r in saturation]
+def _record(entry: _Entry, load: Load) -> RunRecord:
+    trial, steady, saturation, found = entry.trial, entry.steady, entry.saturation, entry.found
+    record = record_of(trial, load, steady, entry.footprint, entry.metrics)
+    rounds = [latency_of([r]) for r in steady]
+    carried = [round(throughput(r), 1) for r in saturation]
     if carried and _idle(carried, steady):
         saturation, carried = [], []
+    machines, cores = _hardware(record, trial)
+    used = [cores if record.runtime == "sim" else _cores_used(r) for r in saturation]
     return msgspec.structs.replace(
         record,
+        machine_count=machines,
+        cores=cores,
         latency_rounds_ms={
             name: Spread.of(values)
             for name in ("p50", "p90", "p99", "max")
-            if rounds
-            and len(values := [v for r in rounds if (v := getattr(r, name, None)) is not None]) == len(rounds)
+            if len(values := [v for r, _ in rounds if (v := getattr(r, name, None)) is not None])
+            == len(rounds)
         }
         or None,
+        latency_rounds_by_operation_ms={
+            kind: Spread.of(round(kinds[kind].mean, 6) for _, kinds in rounds)
+            for kind in rounds[0][1]
+            if all(kind in kinds for _, kinds in rounds)
+        },
         saturation_throughput_per_s=Spread.of(carried) if carried else None,
+        saturation_per_core_per_s=Spread.of(round(x / n, 1) for x, n in zip(carried, used) if n)
+        if carried and all(used)
+        else None,
+        under_load=(*found.steps, *point_of(found.clients, saturation)) if found and saturation else (),
         saturation_operations=outcomes_of(saturation, trial.question.job.expected_refusals)
         if saturation
         else None,
         saturation_clients=found and (found.clients if saturation else found.needed),
         saturation_utilisation=averaged(r.utilisation for r in saturation),
     )
+
+
+def _hardware(record: RunRecord, trial: Trial) -> tuple[int, int | None]:
+    """The number of machines, and of their cores if that is known."""
+    if record.runtime != "sim":
+        return len(record.machines) or 1, None if record.machines else record.environment.cpus
+    if not trial.question.placement.together:
+        return hardware(trial.system)
+    largest = max(role.cores for role in trial.system.roles.values())
+    return 1, largest if trial.profile is None else trial.profile.machine.cores
+
+
+def _cores_used(result: LoadResult) -> float | None:
+    """The cores that a live system kept busy, without the load generator."""
+    busy = result.utilisation
+    share = busy.get(MACHINE, {}).get("cores", 0.0) - busy.get("client", {}).get("cores", 0.0)
+    return share * len(processors()) if share > 0 else None
 
 
 def _idle(carried: Sequence[float], steady: Sequence[LoadResult]) -> bool:

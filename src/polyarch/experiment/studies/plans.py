@@ -36,8 +36,7 @@ _CHEAP = 400
 _PATIENCE = {"sim": 30.0, "local": 6.0}
 """Maximum seconds for that, at low rates."""
 _WARM = 0.2
-"""Seconds of warm-up for a simulated system whose maximum throughput is not measured: a long saturating load
-would cost more than all measurements."""
+"""Minimum seconds of closed loops for a simulated system whose maximum throughput is not measured."""
 _LONGER = 9.0
 """Seconds of churn, in all rounds together."""
 _MOST_VALUES = 100
@@ -105,7 +104,9 @@ class ComparisonRequest:
             raise BadUse("--vary clients: this is a closed loop; give neither --rate nor --trace")
         if c.duration is None and not closed:
             answers = _CHEAP if runtime == "sim" and not self.varied else _ANSWERS
-            enough = self.rounds * answers / (c.rate or job.rate)
+            # Rounds are ranked by their means; live, only all of them together need enough for a percentile.
+            rounds = self.rounds if runtime == "sim" or self.varied else 1
+            enough = rounds * answers / (c.rate or job.rate)
             steady = max(steady, min(enough, _PATIENCE.get(runtime, 6.0)))
         if c.duration is None and c.faults:
             steady = max(steady, self.rounds * (over(c.faults) + 1.0))

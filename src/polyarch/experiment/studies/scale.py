@@ -37,7 +37,7 @@ from polyarch.experiment.results.run import (
 )
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
-from polyarch.experiment.studies.saturation import Effort, Saturated, closed_loop, saturated, throughput
+from polyarch.experiment.studies.saturation import Effort, Saturated, at_saturation, saturated, throughput
 from polyarch.experiment.trial.aggregate import cost_of, latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
@@ -250,8 +250,7 @@ def _in_turn(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effor
                         nodes[size] = trial.nodes()
                         if size not in found:
                             found[size] = saturated(trial, effort)
-                        clients, about = found[size].clients, found[size].throughput
-                        results[size].append(closed_loop(trial, clients, effort, about, account=1))
+                        results[size].append(at_saturation(trial, found[size], effort, account=1))
                         caused[size].append(trial.caused())
                     finally:
                         trial.close()

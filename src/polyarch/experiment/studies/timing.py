@@ -44,8 +44,14 @@ class Pace:
         replicas = 5 if runtime == "sim" else 1
         each = seconds / rounds
         return cls(
-            rounds=rounds, saturation=each, clients=clients, steady=each, kills=kills, replicas=replicas
-        )
+            rounds=rounds, saturation=each, clients=clients, steady=each, kills=kills, replicas=replicas,
+            after=cls.after if runtime == "sim" else 0.4,
+        )  # fmt: skip
+
+    def for_role(self, count: int) -> Pace:
+        """Adapted to a role of ``count`` processes.  If others can take over, the second outage is long
+        enough for the locks and timeouts of the dead one to end."""
+        return dataclasses.replace(self, long=max(self.long, 2.0)) if count > 1 else self
 
     def for_slow(self, longest: float) -> Pace:
         """Adapted to a system whose operations take up to ``longest`` seconds: an outage must be longer than

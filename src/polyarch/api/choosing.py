@@ -1,0 +1,135 @@
+"""``choose``: the architecture and the size with the fewest cores that meet the targets."""
+
+from __future__ import annotations
+
+import dataclasses
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from polyarch.api.background import Progress
+from polyarch.api.wording import in_words
+from polyarch.core.job import Job
+from polyarch.core.system import Architecture
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import targets
+from polyarch.experiment.results.choice import Choice
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import workers as parse_workers
+from polyarch.experiment.settings.resolve import Chosen, one_line, word
+from polyarch.experiment.studies.plans import contestants
+from polyarch.experiment.studies.sizing import Wanted, search
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.workers.pool import spread_over
+from polyarch.own_systems.system import is_system
+from polyarch.report.choosing import choice_answer
+
+_MOST_RATE = 100_000
+
+
+def choose(
+    job: str | Path | type[Job] | Job,
+    architectures: str | Path | type[Architecture] | Architecture | Sequence[Any] = (),
+    *,
+    rate: float | None = None,
+    expect: str | Sequence[str] = (),
+    survive: Literal["none", "any"] = "none",
+    most_cores: int = 64,
+    seed: int = 0,
+    duration: float | None = None,
+    latency: str | None = None,
+    bandwidth: float | str | None = None,
+    handler_cost: str | None = None,
+    disk_sync: str | None = None,
+    profile: str | Path | None = None,
+    workers: int | str | None = None,
+    progress: Progress | None = None,
+    **parameters: Any,
+) -> Choice:
+    """Search the architectures and their sizes in the simulator for the fewest cores that meet the targets.
+
+    A system is enough if it keeps up with ``rate`` (by default the job's), has no part that is 90 % busy,
+    gives right results and meets the targets in ``expect``.  ``survive="any"``: it must also carry the load
+    after the loss of any one process.  ``architectures``: by default all that offer the job; a parameter that
+    is given is not searched.  ``most_cores``: the largest system to consider.  ``duration``: seconds of each
+    load; with it the search has no limit of effort.  The other arguments are those of ``run``.
+    """
+    with one_line():
+        # A profile alone would put all processes on the machine that was measured.
+        conditions = Conditions.among(locals(), on="sim", place="each" if profile is not None else None)
+        if survive not in ("none", "any"):
+            raise BadUse(f"--survive takes any or none, not {survive!r}")
+        if (conditions.rate or 0) > _MOST_RATE:
+            raise BadUse(f"--rate takes at most {_MOST_RATE:,} operations/s for choose, not {rate:,.0f}")
+        if isinstance(job, str | Path) and is_system(str(job)):
+            raise BadUse(f"choose takes a job; for your own system use: polyarch compare {job}")
+        work = resolve.job(job)
+        given = contestants(work.kind, architectures)
+        values, job_values = resolve.values_of(parameters, given, work)
+        chosen = [Chosen(one.kind, {**own, **one.settings}) for one, own in zip(given, values)]
+        if not architectures:
+            chosen = [one for one in chosen if not one.make({}).only_live] or chosen
+        questions = [
+            Question(
+                one.make({}), work.make(job_values), seed=conditions.seed, rate=conditions.rate,
+                duration=conditions.duration or 1.0, options=conditions.session("sim", work.kind),
+            )
+            for one in chosen
+        ]  # fmt: skip
+        for question in questions:
+            resolve.check_question(question)
+        wanted = Wanted(
+            question=questions[0],
+            duration=conditions.duration,
+            targets=targets.parse(expect, work.kind, [one.kind for one in chosen]),
+            survive=survive == "any",
+            most_cores=integer("most-cores", most_cores, most=1024),
+        )
+        computing = parse_workers(workers)
+
+    def told(choice: Choice) -> Choice:
+        files = [part for one in _several(architectures) for part in one.split(",") if ".py" in part]
+        named = str(job) if isinstance(job, str | Path) else work.kind.name
+        commands = _commands(choice, named, {**work.settings, **job_values}, conditions, files)
+        return msgspec.structs.replace(choice, answer=choice_answer(choice), commands=commands)
+
+    with spread_over(computing):
+        return in_words(lambda: search(chosen, wanted, progress or (lambda *_: None)), told)
+
+
+def _several(given: Any) -> list[str]:
+    """The architectures that are given as text."""
+    several = given if isinstance(given, Sequence) and not isinstance(given, str) else [given]
+    return [str(one) for one in several if isinstance(one, str | Path)]
+
+
+def _commands(
+    choice: Choice, job: str, job_values: dict[str, Any], conditions: Conditions, files: Sequence[str]
+) -> tuple[str, ...]:
+    """The run that showed the winner to be enough, and its export.  ``files``: of users' architectures."""
+    best = choice.best
+    if best is None:
+        return ()
+    paths = (file.strip().partition(".py")[0] + ".py" for file in files)
+    name = next((p for p in paths if resolve.architecture(p).kind.name == best.architecture), None)
+
+    def options(values: dict[str, Any]) -> list[str]:
+        return [
+            text
+            for option, value in values.items()
+            for text in (f"--{option.rstrip('_').replace('_', '-')}", word(value).removesuffix(".0"))
+        ]
+
+    used = dataclasses.replace(conditions, rate=choice.rate_per_s, duration=best.duration_s)
+    usual = Conditions()
+    load = {option: value for option, value in vars(used).items() if value != getattr(usual, option)}
+    system = [name or best.architecture, job, *options({**best.parameters, **job_values})]
+    expected = [text for target in choice.targets for text in ("--expect", target)]
+    return (
+        shlex.join(["polyarch", "run", *system, *options(load), *expected]),
+        shlex.join(["polyarch", "export", *system]),
+    )

@@ -1,0 +1,68 @@
+"""``polyarch choose``, which calls ``polyarch.api.choose``."""
+
+from __future__ import annotations
+
+import dataclasses
+from pathlib import Path
+from typing import Annotated, Literal
+
+from cyclopts import Parameter as Option
+
+from polyarch import api
+from polyarch.cli import options
+from polyarch.cli.output import answer
+
+
+@Option(name="*")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Needs:
+    """What a system must do, and how it is simulated."""
+
+    rate: Annotated[float | None, Option(help="Operations per second.  [default: the job's]")] = None
+    survive: Annotated[
+        Literal["none", "any"], Option(help="any: it must carry the load after the loss of any one process.")
+    ] = "none"
+    most_cores: Annotated[int, Option(help="The largest system to consider.")] = 64
+    seed: options.Seed = 0
+    duration: Annotated[
+        float | None,
+        Option(help="Simulated seconds of load for each size.  [default: 1,200 to 4,000 operations]"),
+    ] = None
+    latency: Annotated[str | None, Option(help="One-way network latency.  [default: 0.5ms]")] = None
+    bandwidth: Annotated[str | None, Option(help="Megabytes per second that links carry.")] = None
+    handler_cost: Annotated[
+        str | None, Option(help="Processor time that handling a message takes.  [default: 2us]")
+    ] = None
+    disk_sync: Annotated[str | None, Option(help="Time that a disk flush takes.  [default: 1ms]")] = None
+    profile: Annotated[Path | None, Option(help="Costs measured by polyarch calibrate.")] = None
+    workers: options.Workers = None
+
+
+def choose_(
+    job: options.JobName,
+    /,
+    architectures: Annotated[
+        tuple[str, ...],
+        Option(
+            help="Names separated by commas, each with fixed settings if needed: raft:servers=5.  "
+            "[default: all that offer the job]",
+            negative=(),
+            show_default=False,
+        ),
+    ] = (),
+    *,
+    needs: Needs = Needs(),
+    expect: options.Expect = (),
+    json: options.Json = None,
+    report: options.Report = None,
+    **parameters: options.Parameters,
+) -> int:
+    """Find the architecture and the size with the fewest cores that meet your targets.
+
+    The search runs in the simulator.  The parameters of the architectures and the job are further options; a
+    size that is given is not searched.
+    """
+    given = {**vars(needs), "expect": expect}
+    return answer(
+        api.choose, job, architectures, options=given, parameters=parameters, json=json, report=report
+    )

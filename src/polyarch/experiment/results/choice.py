@@ -1,0 +1,71 @@
+"""The record of ``polyarch choose``.  Its names are a contract, as those of ``run.py`` are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from polyarch.core import Record
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import Environment, Latency, Prediction
+from polyarch.experiment.results.targets import Judged
+from polyarch.experiment.results.utilisation import Utilisation
+
+
+class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """An architecture at one size, under the requested load."""
+
+    architecture: str
+    parameters: dict[str, Any]
+    """Those that were searched or given; the others have their defaults."""
+    cores: int
+    """Of all machines together, without the clients."""
+    machines: int
+    nodes: dict[str, int]
+    """Number of nodes of each role."""
+    duration_s: float | None = None
+    """Simulated seconds of the load; absent if it was ruled out before that."""
+    latency_ms: Latency | None = None
+    utilisation: Utilisation = {}
+    targets: tuple[Judged, ...] = ()
+    predicted: Prediction | None = None
+    """With ``--profile``: the possible difference between these figures and those of a live run."""
+    limit: str = ""
+    """Why it is not enough; empty if it is."""
+    undecided: bool = False
+    """Whether the search ended before it was known if this size, or a larger one, is enough."""
+
+
+class Choice(ResultRecord, frozen=True, kw_only=True):
+    """The architectures that meet the targets, each at its smallest size, and what limits the others."""
+
+    job: str
+    rate_per_s: float
+    targets: tuple[str, ...]
+    survive: str
+    """``any``: the loss of any one process; or ``none``."""
+    seed: int
+    most_cores: int
+    best: Sized | None
+    """The one with the fewest cores, then the fewest machines, then the lowest mean latency."""
+    runners_up: tuple[Sized, ...]
+    """The others that meet the targets, in the same order."""
+    others: tuple[Sized, ...]
+    """Those that do not, each at the size that shows why."""
+    commands: tuple[str, ...] = ()
+    """The commands that run and export the best one."""
+    answer: tuple[str, ...] = ()
+    interrupted: bool = False
+    """Whether Ctrl-C ended it before all architectures were searched."""
+    environment: Environment
+
+    @property
+    def exit_code(self) -> int:
+        """0 if something meets the targets, 1 if nothing does, 3 if that is undecided; 130 if it was
+        interrupted."""
+        if self.interrupted:
+            return 130
+        return 0 if self.best else 3 if any(one.undecided for one in self.others) else 1
+
+    def _rows(self) -> Iterable[Sized]:
+        return [*filter(None, [self.best]), *self.runners_up, *self.others]

@@ -1,0 +1,174 @@
+"""Tests whether one simulated system is enough: for a rate, for targets, and after the loss of a process."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections import Counter
+from collections.abc import Sequence
+
+import msgspec
+
+from polyarch.core import Done, System
+from polyarch.core.control import Experimenter
+from polyarch.experiment.load.generator import Load
+from polyarch.experiment.results import targets
+from polyarch.experiment.results.choice import Sized
+from polyarch.experiment.results.run import RunRecord, never
+from polyarch.experiment.results.utilisation import FULL, fullest, in_words
+from polyarch.experiment.trial.aggregate import latency_of, outcomes_of
+from polyarch.experiment.trial.spec import Question, load_of
+from polyarch.experiment.trial.trial import Trial, record_of
+
+_TAKEOVER = 5.0
+"""Seconds within which others must take over from a lost process, unless the architecture states more."""
+_LOST_OF_A_ROLE = 5
+"""Number of processes of a role that are lost, one after another, besides the leader."""
+_PROBES = 100
+"""Operations that must all succeed while a process is lost."""
+_GROWTH = 0.1
+"""A queue grows if this share of the operations of one kind, and more than ten, remain in it."""
+
+
+def hardware(system: System) -> tuple[int, int]:
+    """The number of machines and of their cores, if each process has its own."""
+    counts = [(len(role.process_names()), role.cores) for role in system.roles.values()]
+    return sum(n for n, _ in counts), sum(n * cores for n, cores in counts)
+
+
+@dataclasses.dataclass(frozen=True)
+class Tested:
+    """The result of a test."""
+
+    sized: Sized
+    carried: float | None = None
+    """If it was overloaded: the operations per second that it completed."""
+    fatal: str = ""
+    """The role whose loss it does not survive."""
+    hopeless: bool = False
+    """Whether it fails for a reason that no size changes."""
+
+
+class Tester:
+    """Tests systems against the same targets, and counts the effort."""
+
+    def __init__(self, expected: Sequence[targets.Target]) -> None:
+        self.expected = expected
+        self.messages = 0
+        """Simulated so far: a measure of the effort that is the same on every machine."""
+
+    def under_load(self, question: Question, sized: Sized) -> Tested:
+        """It must keep up with the rate, have no saturated part, give right results and meet the targets.
+        The load is that of ``run``."""
+        load, trial = load_of(question), Trial(question)
+        try:
+            result = trial.load(load)
+            history = trial.history()
+            sized = msgspec.structs.replace(
+                sized, duration_s=load.duration, latency_ms=latency_of([result])[0],
+                utilisation=result.utilisation,
+            )  # fmt: skip
+            lost = outcomes_of([result], question.job.expected_refusals).lost
+            tolerated = any(target.path.startswith("operations") for target in self.expected)
+            full = fullest(result.utilisation)
+            limit = ""
+            if full is not None and full.share >= FULL:
+                limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
+            elif kind := piling_up(history, load.duration):
+                limit = f"{kind} requests pile up"
+            elif lost and not tolerated:
+                limit = f"{lost:,} of {result.attempted:,} operations fail"
+            if limit:
+                took = max(done.end for done in history) - min(done.intended for done in history)
+                return Tested(msgspec.structs.replace(sized, limit=limit), result.ok / max(took, 1e-9))
+            return self._judged(record_of(trial, load, [result], trial.footprint()), sized)
+        finally:
+            self._close(trial)
+
+    def _judged(self, run: RunRecord, sized: Sized) -> Tested:
+        judged = targets.judge(self.expected, run)
+        sized = msgspec.structs.replace(sized, targets=judged, predicted=run.predicted)
+        if not run.correct:
+            wrong = [f"violates: {verdict.name}" for verdict in run.verdicts if verdict.holds is False]
+            wrong += [f"{kind} never succeeds" for kind in never(run.operations_by_kind)]
+            return Tested(msgspec.structs.replace(sized, limit=wrong[0]), hopeless=True)
+        if missed := next((one for one in judged if one.met is False), None):
+            value = f"{float(f'{missed.measured:.3g}'):,g} {missed.unit}".rstrip()
+            return Tested(msgspec.structs.replace(sized, limit=f"misses {missed.target} ({value})"))
+        if unknown := next((one for one in judged if one.met is None), None):
+            limit = ": ".join(filter(None, [f"{unknown.target} was not measured", unknown.reason]))
+            return Tested(msgspec.structs.replace(sized, limit=limit, undecided=True), hopeless=True)
+        return Tested(sized)
+
+    def after_losses(self, question: Question, sized: Sized) -> Tested:
+        """Each process is lost in turn, under a light load.  After a takeover every operation must succeed
+        without it, and in the end nothing may be wrong."""
+        rate = min(question.rate or question.job.rate, question.job.rate)
+        probes, results = Load(duration=_PROBES / rate, rate=rate), []
+        trial = Trial(question)
+        try:
+            for role in sorted(trial.system.roles.values(), key=lambda role: role.count):
+                names = role.process_names()
+                leader = trial.perform(lambda x: x.control.leader())
+                for name in dict.fromkeys([*[leader] * (leader in names), *names[:_LOST_OF_A_ROLE]]):
+                    _lose(trial, str(name))
+                    results.append(trial.load(probes))
+                    if outcomes_of(results[-1:], question.job.expected_refusals).lost:
+                        limit = f"does not survive the loss of {role.name if len(names) == 1 else name}"
+                        return Tested(msgspec.structs.replace(sized, limit=limit), fatal=role.name)
+                    trial.perform(lambda x, name=name: x.control.restart(name))  # type: ignore[misc]
+                    trial.whole_again()
+            verdicts, _ = trial.verdicts(trial.history())
+            if wrong := next((verdict for verdict in verdicts if verdict.holds is False), None):
+                limit = f"after the loss of a process it violates: {wrong.name}"
+                return Tested(msgspec.structs.replace(sized, limit=limit), hopeless=True)
+            return Tested(sized)
+        finally:
+            self._close(trial)
+
+    def one_short(self, question: Question, sized: Sized) -> Tested:
+        """The rest must carry the whole load.  Only roles whose processes might not are tested."""
+        load = load_of(question)
+        for role in question.architecture.system().roles.values():
+            names, busy = role.process_names(), max(sized.utilisation.get(role.name, {}).values(), default=0)
+            if len(names) < 2 or busy * len(names) / (len(names) - 1) < FULL:
+                continue
+            trial = Trial(question)
+            try:
+                _lose(trial, names[0])
+                result = trial.load(load)
+                history = trial.history(result.first)
+                full = fullest(result.utilisation)
+                if (
+                    outcomes_of([result], question.job.expected_refusals).lost
+                    or piling_up(history, load.duration)
+                    or (full is not None and full.share >= FULL)
+                ):
+                    return Tested(msgspec.structs.replace(sized, limit=f"overloaded without {names[0]}"))
+            finally:
+                self._close(trial)
+        return Tested(sized)
+
+    def _close(self, trial: Trial) -> None:
+        self.messages += trial.session.kernel.messages  # type: ignore[attr-defined]
+        trial.close()
+
+
+def _lose(trial: Trial, process: str) -> None:
+    """Kill a process, and give the others time to take over under a light load."""
+    seconds = max(_TAKEOVER, 1.5 * trial.question.architecture.takeover)
+
+    async def kill(x: Experimenter) -> None:
+        await x.control.crash(process)
+
+    trial.perform(kill)
+    trial.load(Load(duration=seconds, rate=min(trial.question.job.rate, 20 / seconds), name=process))
+
+
+def piling_up(history: Sequence[Done], seconds: float) -> str:
+    """The kind of operation whose queue grew during the second half of a load; empty if there is none."""
+    begin = min((done.intended for done in history), default=0.0)
+    middle, end = begin + seconds / 2, begin + seconds
+    arrived = Counter(done.name for done in history if middle <= done.intended < end)
+    ended = Counter(done.name for done in history if middle <= done.end < end)
+    growth = {kind: (n - ended[kind]) / n for kind, n in arrived.items() if n - ended[kind] > 10}
+    return max((kind for kind in growth if growth[kind] > _GROWTH), key=growth.__getitem__, default="")

@@ -1,0 +1,123 @@
+"""Tests whether the leader of a simulated comparison leads only because of its cores, or of an assumption.
+
+The simulator gives each process its own machine, so an architecture with more processes has more cores.  It
+also assumes how long a disk flush and a message take.  For each of these, the rival that stands to gain most
+is saturated again.  A rival that cannot catch up, by the utilisation of its cores, is not simulated.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import statistics
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from polyarch.experiment.load.generator import LoadResult
+from polyarch.experiment.results.run import Rematch
+from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
+from polyarch.experiment.studies.demands import hardware
+from polyarch.experiment.studies.saturation import Effort, Saturated, at_saturation, saturated, throughput
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
+from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.sim.options import HANDLER_COST
+
+_FAST_DISK = 0.0001
+"""Seconds for a flush of a disk whose cache survives a power failure."""
+_SLOW_MESSAGE = 0.00005
+"""Core seconds for a message in an interpreted language."""
+
+
+class Entrant(NamedTuple):
+    """A system at saturation."""
+
+    question: Question
+    carried: float
+    utilisation: Utilisation
+    found: Saturated
+
+    @classmethod
+    def of(cls, question: Question, found: Saturated, results: Sequence[LoadResult]) -> Entrant:
+        """From its rounds."""
+        carried = statistics.median(map(throughput, results))
+        return cls(question, carried, averaged(result.utilisation for result in results), found)
+
+    @property
+    def busy(self) -> float:
+        """The utilisation of its busiest cores."""
+        return max((parts.get("cores", 0.0) for parts in self.utilisation.values()), default=0.0)
+
+
+def rematches(entrants: Sequence[Entrant], effort: Effort) -> Iterator[Rematch]:
+    """The measurements under other conditions."""
+    if len(entrants) < 2:
+        return
+    leader, *rivals = sorted(entrants, key=lambda entrant: -entrant.carried)
+    options = leader.question.options
+    if "profile" in options:  # its costs and its cores were measured
+        return
+    if not leader.question.placement.together:
+        yield from _equal_cores(leader, rivals, effort)
+    waiting = [one for one in rivals if one.busy < FULL and one.carried > one.busy * leader.carried]
+    if "disk_sync" not in options and waiting:
+        rival = max(waiting, key=lambda one: getattr(fullest(one.utilisation), "part", "") == "writer")
+        change = f"disks that flush in {1e3 * _FAST_DISK:g} ms"
+        yield from _both(change, leader, rival, effort, disk_sync=_FAST_DISK)
+    roles = leader.question.architecture.system().roles.values()
+    handling = [leader.utilisation.get(r.name, {}).get("cores", 0) for r in roles if r.cost is None]
+    if (
+        options.get("handler_cost") == HANDLER_COST
+        and max(handling, default=0) > HANDLER_COST / _SLOW_MESSAGE
+    ):
+        change = f"{1e6 * _SLOW_MESSAGE:g} us of processor time for each message"
+        yield from _both(change, leader, rivals[0], effort, handler_cost=_SLOW_MESSAGE)
+
+
+def _equal_cores(leader: Entrant, rivals: Sequence[Entrant], effort: Effort) -> Iterator[Rematch]:
+    """The leader's number of cores for the rival that could then handle most."""
+    _, budget = hardware(leader.question.architecture.system())
+    grown: list[tuple[float, Question]] = []
+    for rival in rivals:
+        made = rival.question.architecture
+        machines, cores = hardware(made.system())
+        if "cores" in made.parameters and type(made) is not type(leader.question.architecture):
+            larger = type(made)(**{**made.values, "cores": max(1, budget // machines)})
+            now = hardware(larger.system())[1]
+            if cores < now <= budget and rival.busy >= FULL:
+                grown.append(
+                    (rival.carried * now / cores, dataclasses.replace(rival.question, architecture=larger))
+                )
+    if grown:
+        most, question = max(grown, key=lambda pair: pair[0])
+        if most >= leader.carried and (carried := _carried(question, effort)):
+            exactly = hardware(question.architecture.system())[1] == budget
+            yield Rematch(
+                change=f"{'' if exactly else 'up to '}{budget} cores each", leader=leader.question.called,
+                leader_per_s=round(leader.carried, 1), rival=question.called, rival_per_s=carried,
+            )  # fmt: skip
+
+
+def _both(change: str, leader: Entrant, rival: Entrant, effort: Effort, **options: Any) -> Iterator[Rematch]:
+    first, second = (
+        dataclasses.replace(q, options={**q.options, **options}) for q in (leader.question, rival.question)
+    )
+    # The clients that saturated the leader still do: it gets slower, or its operations get shorter.
+    one, other = _carried(first, effort, leader.found), _carried(second, effort)
+    if one and other:
+        yield Rematch(
+            change=change, leader=leader.question.called, leader_per_s=one, rival=rival.question.called,
+            rival_per_s=other,
+        )  # fmt: skip
+
+
+def _carried(question: Question, effort: Effort, found: Saturated | None = None) -> float | None:
+    """The maximum throughput; None if it cannot be found."""
+    trial = Trial(dataclasses.replace(question, faults=(), churn=()))
+    try:
+        found = found or saturated(trial, effort)
+        longer = dataclasses.replace(effort, operations=2 * effort.operations)
+        return round(throughput(at_saturation(trial, found, longer)), 1) if found.reached else None
+    except SessionError:
+        return None
+    finally:
+        trial.close()

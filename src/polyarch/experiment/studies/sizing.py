@@ -1,0 +1,339 @@
+"""Finds the smallest size at which each architecture is enough (``demands.py``).
+
+A *size* is a value for each integer parameter that changes the number of cores.  Sizes are tried in the order
+of their cores, so the first that is enough is the smallest.  Most need no simulation:
+
+* A size that fails leads only to sizes with more of a part that was busy, or of a role that it cannot lose.
+* A size is skipped if the work that a smaller one was seen to do would overload it (the utilisation law).
+* Before that, the architecture runs with plenty of cores.  If it fails even then, no number of cores helps.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import heapq
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from polyarch.core import Architecture, System
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.load.generator import USUAL
+from polyarch.experiment.results.choice import Choice, Sized
+from polyarch.experiment.results.run import environment
+from polyarch.experiment.results.targets import Target
+from polyarch.experiment.results.utilisation import Utilisation, fullest, in_words
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.resolve import Chosen
+from polyarch.experiment.studies.demands import Tested, Tester, hardware
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.workers.pool import spread_out
+from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.sim.agenda import no_collector
+
+_OPERATIONS = (1200, 4000)
+"""The least and the most operations of a load, unless the duration is given: p99 needs 1,000."""
+_SHORTEST = 0.5
+"""Seconds of load at a high rate, in which a queue has time to grow."""
+_LONGER = 3
+"""A size that barely meets a latency target must also meet it in a load that is this many times as long."""
+_BUSY = 0.25
+"""Utilisation from which more of a part may shorten the waiting."""
+_OVERLOADED = 1.1
+"""Predicted utilisation from which a size is not simulated."""
+_REDUNDANT = 5
+"""If this many processes of a role do not survive the loss of one, more will not."""
+_EFFORT = 800_000
+"""Simulated messages after which the search of an architecture ends, unless the duration is given."""
+
+Size = Mapping[str, int]
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Wanted:
+    """What a system must do."""
+
+    question: Question
+    """The job, the rate and the conditions; its architecture is replaced."""
+    duration: float | None
+    """Seconds of each load; None: as the rate requires."""
+    targets: Sequence[Target]
+    survive: bool
+    most_cores: int
+
+    @property
+    def rate(self) -> float:
+        """Operations per second."""
+        return self.question.rate or self.question.job.rate
+
+    @property
+    def seconds(self) -> float:
+        """The duration of a load: that of ``run``, if it has a suitable number of operations."""
+        least, most = (n / self.rate for n in _OPERATIONS)
+        return self.duration or float(f"{max(_SHORTEST, least, min(most, USUAL)):.2g}")
+
+
+def size_parameters(chosen: Chosen[Architecture]) -> dict[str, int]:
+    """The parameters that change the number of cores and are not fixed, with their least values."""
+    usual = chosen.make({})
+    found = {}
+    for name, p in chosen.kind.parameters.items():
+        if p.type is int and chosen.varies(name):
+            others = (_built(chosen, {name: getattr(usual, name) + step}) for step in (1, 2, -1))
+            if any(other and hardware(other) != hardware(usual.system()) for other in others):
+                found[name] = 1 if p.least is None else int(p.least)
+    return found
+
+
+def _built(chosen: Chosen[Architecture], size: Size, job: type | None = None) -> System | None:
+    """None if the architecture does not allow this size."""
+    try:
+        made = chosen.make(size)
+        return None if job and made.unsupported(job) else resolve.built(made, chosen.name)
+    except BadUse:
+        return None
+
+
+def _amount(system: System, role: str, part: str) -> int:
+    """How much of a part a role has."""
+    found = system.roles.get(role)
+    return 1 if found is None else len(found.process_names()) * (found.cores if part == "cores" else 1)
+
+
+class Search:
+    """The search for one architecture."""
+
+    def __init__(self, chosen: Chosen[Architecture], wanted: Wanted) -> None:
+        self.chosen, self.wanted = chosen, wanted
+        self.least = size_parameters(chosen)
+        self.tester = Tester(wanted.targets)
+        self.work: list[tuple[System, Utilisation]] = []
+        """The utilisation of the systems that were simulated."""
+        self.losses: dict[tuple[int, ...], Tested] = {}
+        """The effects of losses by the numbers of nodes, because cores do not change them."""
+        self.roomy: dict[tuple[int, ...], Tested] = {}
+        """The results with plenty of cores, likewise."""
+        self.pool_tried = False
+        self._mean = math.inf
+        """The mean latency of the last size that kept up."""
+
+    def smallest(self) -> Sized:
+        """The smallest size that is enough; if there is none, the size that shows why."""
+        waiting: list[tuple[int, int, tuple[int, ...]]] = []
+        seen: set[tuple[int, ...]] = set()
+
+        def add(size: Size) -> None:
+            values = tuple(size.values())
+            if values in seen or sum(values) - sum(self.least.values()) > self.wanted.most_cores:
+                return
+            seen.add(values)
+            if system := self.system(size):
+                machines, cores = hardware(system)
+                heapq.heappush(waiting, (cores, machines, values))
+            else:  # such as fewer servers than copies
+                for name in size:
+                    if name != "cores" and size[name] < getattr(self.chosen.kind, name):
+                        add({**size, name: size[name] + 1})
+
+        add(self.least)
+        if not waiting:
+            self.least = {name: getattr(self.chosen.kind, name) for name in self.least}
+            add(self.least)
+        last: Sized | None = None
+        while waiting:
+            cores, _, values = heapq.heappop(waiting)
+            size = dict(zip(self.least, values))
+            if cores > self.wanted.most_cores:
+                limit = f"needs more than {self.wanted.most_cores:,} cores"
+                why = f" ({last.limit})" if last else ""
+                return msgspec.structs.replace(last or self.sized(size), limit=limit + why)
+            if last and self.wanted.duration is None and self.tester.messages > _EFFORT:
+                limit = f"not searched from {cores:,} cores on ({last.limit})"
+                return msgspec.structs.replace(self.sized(size), limit=limit, undecided=True)
+            tested = self.test(size)
+            last = tested.sized
+            if not last.limit or tested.hopeless:
+                return last
+            for larger in self.larger(size, tested):
+                add(larger)
+        assert last is not None
+        return last
+
+    def system(self, size: Size) -> System | None:
+        """None if the architecture does not allow this size."""
+        return _built(self.chosen, size, type(self.wanted.question.job))
+
+    def sized(self, size: Size) -> Sized:
+        """A size, without any measurement."""
+        made = self.chosen.make(size)
+        system = made.system()
+        machines, cores = hardware(system)
+        return Sized(
+            architecture=self.chosen.kind.name,
+            parameters={name: made.values[name] for name in sorted({*size, *self.chosen.settings})},
+            cores=cores,
+            machines=machines,
+            nodes={role.name: role.count for role in system.roles.values()},
+        )
+
+    def question(self, size: Size, seconds: float | None = None) -> Question:
+        """The settings of a run at this size."""
+        q, duration = self.wanted.question, seconds or self.wanted.seconds
+        made = self.chosen.make(size)
+        return dataclasses.replace(q, architecture=made, duration=duration, options=dict(q.options))
+
+    def test(self, size: Size) -> Tested:
+        """The cheapest tests first."""
+        sized = self.sized(size)
+        shape = tuple(sized.nodes.values())
+        if self.wanted.survive:
+            if shape not in self.losses:
+                self.losses[shape] = self.tester.after_losses(self.question(size), sized)
+            if self.losses[shape].sized.limit:
+                return self.losses[shape]
+        if "cores" in size and (not self.roomy or all(one.sized.limit for one in self.roomy.values())):
+            if shape not in self.roomy:
+                self.roomy[shape] = self._loaded({**size, "cores": self.wanted.most_cores})
+            if (roomy := self.roomy[shape]).sized.limit:
+                limit = f"{roomy.sized.limit}, with any number of cores"
+                return dataclasses.replace(roomy, sized=msgspec.structs.replace(roomy.sized, limit=limit))
+        predicted = self._predicted(size)
+        if (full := fullest(predicted)) is not None and full.share > _OVERLOADED:
+            limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
+            return Tested(msgspec.structs.replace(sized, limit=limit, utilisation=predicted))
+        tested = self.measured(size)
+        if tested.carried is not None and (largest := self._largest_pool(size)):
+            limit = f"{largest.sized.limit}, even with {largest.sized.cores} cores"
+            return Tested(msgspec.structs.replace(largest.sized, limit=limit), hopeless=True)
+        return tested
+
+    def measured(self, size: Size) -> Tested:
+        """Simulate a size under the load."""
+        wanted, tested = self.wanted, self._loaded(size)
+        barely = any(
+            target.path.startswith("latency") and (one.measured or 0.0) > target.value / 2
+            for target, one in zip(wanted.targets, tested.sized.targets)
+        )
+        if not tested.sized.limit and barely and wanted.duration is None and wanted.seconds < USUAL:
+            tested = self._loaded(size, min(USUAL, round(_LONGER * wanted.seconds, 6)))
+        if not tested.sized.limit and wanted.survive:
+            tested = self.tester.one_short(self.question(size), tested.sized)
+        return tested
+
+    def _loaded(self, size: Size, seconds: float | None = None) -> Tested:
+        question = self.question(size, seconds)
+        tested = self.tester.under_load(question, self.sized(size))
+        if tested.carried is None:  # an overloaded system also works on retries
+            self.work.append((question.architecture.system(), tested.sized.utilisation))
+        return tested
+
+    def _predicted(self, size: Size) -> Utilisation:
+        """The least utilisation of the cores: if the work of a system with no more processes is spread evenly
+        over this one."""
+        system = self.system(size)
+        assert system is not None
+        found: Utilisation = {}
+        for before, utilisation in self.work:
+            if any(role.count > system.roles.get(name, role).count for name, role in before.roles.items()):
+                continue
+            for role in system.roles:
+                share = utilisation.get(role, {}).get("cores", 0.0)
+                share *= _amount(before, role, "cores") / _amount(system, role, "cores")
+                found[role] = {"cores": round(share, 3)}
+        return found
+
+    def larger(self, size: Size, tested: Tested) -> Iterator[Size]:
+        """The next sizes that may do better."""
+        system, utilisation = self.system(size), tested.sized.utilisation
+        assert system is not None
+        busy = [(role, part) for role, parts in utilisation.items() for part in parts if parts[part] >= _BUSY]
+        if tested.fatal:
+            busy = [(tested.fatal, "processes")] * (system.roles[tested.fatal].count < _REDUNDANT)
+        for name, value in size.items():
+            steps = ({**size, name: value + step} for step in (1, 2))
+            larger, other = next(((s, built) for s in steps if (built := self.system(s))), (size, system))
+            if any(_amount(other, *part) > _amount(system, *part) for part in busy):
+                yield larger
+            elif not tested.fatal and self._pool_grows(system, other) and self._waits(tested):
+                # Nothing shows how busy a pool is.  At best its throughput grows with its size.
+                times = self.wanted.rate / tested.carried / 1.5 if tested.carried else 1.0
+                yield self._up_to(size, name, int(value * times)) or larger
+
+    def _up_to(self, size: Size, name: str, most: int) -> Size | None:
+        """The largest size that differs in this parameter, with at most this value."""
+        values = range(min(most, self.wanted.most_cores), size[name], -1)
+        return next((larger for n in values if self.system(larger := {**size, name: n})), None)
+
+    def _largest_pool(self, size: Size) -> Tested | None:
+        """The result with the largest pool, if even that is overloaded."""
+        system = self.system(size)
+        assert system is not None
+        for name in size if not self.pool_tried else ():
+            largest = self._up_to(size, name, self.wanted.most_cores)
+            if largest and (other := self.system(largest)) and self._pool_grows(system, other):
+                self.pool_tried = True
+                tested = self._loaded(largest)
+                return tested if tested.carried is not None else None
+        return None
+
+    @staticmethod
+    def _pool_grows(system: System, other: System) -> bool:
+        return any(role.pooled and other.roles[n].count > role.count for n, role in system.roles.items())
+
+    def _waits(self, tested: Tested) -> bool:
+        """Whether it was overloaded, or its last growth made it faster."""
+        latency = tested.sized.latency_ms
+        before, self._mean = self._mean, latency.mean if latency and tested.carried is None else math.inf
+        return tested.carried is not None or self._mean < 0.95 * before
+
+
+def search(
+    contestants: Sequence[Chosen[Architecture]], wanted: Wanted, tell: Callable[[str, float, float], None]
+) -> Choice:
+    """Search all architectures, on all processors.  ``Interrupted``: Ctrl-C ended it, but there are some
+    results."""
+
+    def smallest(chosen: Chosen[Architecture]) -> Sized:
+        searching = Search(chosen, wanted)
+        try:
+            with no_collector():
+                return searching.smallest()
+        except SessionError as error:
+            return msgspec.structs.replace(searching.sized({}), limit=str(error), undecided=True)
+
+    # The largest systems take longest, so they begin.
+    order = sorted(contestants, key=lambda chosen: -hardware(chosen.make({}).system())[0])
+    found: dict[str, Sized] = {}
+    tell("searching", 0, len(order))
+    try:
+        for at, sized in spread_out(smallest, order):
+            found[order[at].name] = sized
+            tell("searching", len(found), len(order))
+    except KeyboardInterrupt:
+        if not found:
+            raise
+    results = [found[chosen.name] for chosen in contestants if chosen.name in found]
+    enough = sorted((one for one in results if not one.limit), key=_price)
+    choice = Choice(
+        job=type(wanted.question.job).name,
+        rate_per_s=wanted.rate,
+        targets=tuple(target.text for target in wanted.targets),
+        survive="any" if wanted.survive else "none",
+        seed=wanted.question.seed,
+        most_cores=wanted.most_cores,
+        best=enough[0] if enough else None,
+        runners_up=tuple(enough[1:]),
+        others=tuple(one for one in results if one.limit),
+        interrupted=len(found) < len(order),
+        environment=environment(),
+    )
+    if choice.interrupted:
+        raise Interrupted(choice)
+    return choice
+
+
+def _price(sized: Sized) -> tuple[Any, ...]:
+    return sized.cores, sized.machines, sized.latency_ms.mean if sized.latency_ms else math.inf

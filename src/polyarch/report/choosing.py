@@ -1,0 +1,72 @@
+"""The report on a choice: the smallest system that is enough, the runners-up, and what limits the others."""
+
+from __future__ import annotations
+
+from polyarch.experiment.results.choice import Choice, Sized
+from polyarch.experiment.results.utilisation import fullest
+from polyarch.report.charts import Bar, bars
+from polyarch.report.document import Cell, Document, Grid, Row
+from polyarch.report.figures import counted, number, percent, several
+from polyarch.report.predicting import errors_of
+
+
+def choice_answer(choice: Choice) -> tuple[str, ...]:
+    """The winner with its price, and what the search left open."""
+    best = choice.best
+    load = f"{number(choice.rate_per_s)} operations/s"
+    load += f" with {several(choice.targets)}" if choice.targets else ""
+    load += " and survives the loss of any one process" if choice.survive == "any" else ""
+    unsure = [
+        one.architecture for one in choice.others if one.undecided and (not best or one.cores < best.cores)
+    ]
+    said = [f"Undecided: {several(unsure)}."] if unsure else []
+    if best is None:
+        nothing = "Nothing was found that" if unsure else f"Nothing with up to {choice.most_cores:,} cores"
+        tested = [one for one in choice.others if one.duration_s is not None]
+        if choice.survive == "any" and len(tested) == 1:
+            said.insert(0, f"Only {tested[0].architecture} survives, but: {tested[0].limit}.")
+        return (f"{nothing} handles {load}.", *said)
+    price = f"{counted(best.cores, 'core')} on {counted(best.machines, 'machine')}"
+    said.insert(0, f"Choose {best.architecture}: with {price} it handles {load}.")
+    if same := [one.architecture for one in choice.runners_up if one.cores == best.cores]:
+        said.insert(1, f"{several(same)} need{'s' * (len(same) == 1)} as many.")
+    elif choice.runners_up:
+        second = choice.runners_up[0]
+        said.insert(1, f"The next, {second.architecture}, needs {counted(second.cores, 'core')}.")
+    return tuple(said)
+
+
+def choice_document(choice: Choice) -> Document:
+    """The document, from the answer to the limits of the others."""
+    enough = [*filter(None, [choice.best]), *choice.runners_up]
+    names = ["architecture", "size", "cores", "machines", "p99 ms", "busiest"]
+    others: list[Row] = [
+        [one.architecture, f"{one.limit[:1].upper()}{one.limit[1:]}"] for one in choice.others
+    ]
+    given = [Bar(one.architecture, one.cores, number(one.cores), at) for at, one in enumerate(enough)]
+    return Document(
+        title=f"{choice.job} on sim: the fewest cores for {number(choice.rate_per_s)} operations/s",
+        about=f"seed {choice.seed}; each process has its own machine; no part may be 90 % busy",
+        answer=[
+            *(choice.answer or choice_answer(choice)),
+            *errors_of([one.predicted for one in enough[:1] if one.predicted]),
+        ],
+        brief=[
+            Grid("", names, [_row(one, one is choice.best) for one in enough], texts=2),
+            Grid("", ["not enough", "because"], others, words=True),
+        ],
+        pictures=[bars("Cores needed", "Less is better.", given)] if len(given) > 1 else [],
+        commands=choice.commands,
+    )
+
+
+def _row(one: Sized, best: bool) -> Row:
+    full, latency = fullest(one.utilisation), one.latency_ms
+    return [
+        Cell(one.architecture, "good" if best else ""),
+        " ".join(f"{name.replace('_', '-')}={value}" for name, value in one.parameters.items()),
+        number(one.cores),
+        number(one.machines),
+        number(latency.p99) if latency and latency.p99 is not None else "",
+        percent(full.share) if full else "",
+    ]

@@ -1,0 +1,145 @@
+"""``choose`` finds what trying every size finds, for systems whose needs can be computed."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import shlex
+
+import pytest
+from small_systems import Draw, Tap, Well
+
+import polyarch as pa
+from polyarch.cli.main import performed
+from polyarch.core import Architecture, Done, Failure, System, parameter, rpc
+from polyarch.experiment.studies.demands import piling_up
+
+
+class Worker(Tap):
+    """Computes, and then asks the next tier, if there is one."""
+
+    takes: float = 0.0
+    behind: tuple[str, ...] = ()
+
+    @rpc
+    async def draw(self, number: int, salt: int) -> int:
+        await self.work(self.takes)
+        for attempt in range(len(self.behind)):
+            try:
+                return await self.at(self.behind[(number + attempt) % len(self.behind)], Tap).draw(
+                    number, salt
+                )
+            except Failure:
+                if attempt == len(self.behind) - 1:
+                    raise
+        return number
+
+    @rpc
+    async def spill(self, number: int) -> None:
+        """Nothing."""
+
+
+class Tiers(Architecture):
+    """An operation takes 2 ms in front, and 0.5 ms behind."""
+
+    name = "tiers"
+    source = "none"
+    jobs = (Draw,)
+    fronts: int = parameter(2, "fronts", least=1)
+    stores: int = parameter(2, "stores", least=1)
+    cores: int = parameter(1, "cores of each", least=1)
+    retries: int = parameter(3, "an integer that is no size", least=0)
+
+    def build(self, system: System) -> None:
+        system.role("store", Worker(takes=0.0005), count=self.stores, cores=self.cores)
+        front = Worker(takes=0.002, behind=system.addresses("store"))
+        system.role("front", front, count=self.fronts, cores=self.cores)
+        system.clients(Worker(behind=system.addresses("front")))
+
+
+@pytest.mark.parametrize(("rate", "target"), [(1300, "p90<20ms"), (800, "p90<5ms")])
+def test_it_finds_as_few_cores_as_an_exhaustive_search(rate: int, target: str) -> None:
+    given = {"rate": rate, "duration": 0.3, "expect": target}
+    enough = []
+    for fronts, stores, cores in itertools.product(range(1, 6), repeat=3):
+        if (total := (fronts + stores) * cores) <= 6:
+            run = pa.run(Tiers(fronts=fronts, stores=stores, cores=cores), Draw, **given)
+            busy = max(parts["cores"] for parts in run.utilisation.values())
+            enough += [total] * (run.exit_code == 0 and busy < 0.9)
+    found = pa.choose(Draw, Tiers, workers=1, **given).best
+    assert found.cores == min(enough) > 2
+    assert set(found.parameters) == {"fronts", "stores", "cores"}
+
+
+def test_to_survive_it_needs_a_second_of_each_and_room_for_the_load_of_the_lost_one() -> None:
+    """600 operations/s take 1.2 cores in front."""
+    plain, sturdy = (
+        pa.choose(Draw, Tiers, rate=600, duration=1, survive=s, workers=1).best for s in ("none", "any")
+    )
+    assert plain.parameters == {"cores": 1, "fronts": 2, "stores": 1}
+    assert sturdy.parameters == {"cores": 1, "fronts": 3, "stores": 2}
+
+
+def test_a_size_that_is_given_is_not_searched() -> None:
+    found = pa.choose(Draw, Tiers, rate=600, duration=1, fronts=1, workers=1).best
+    assert (found.parameters, found.cores, found.machines) == ({"cores": 2, "fronts": 1, "stores": 1}, 4, 2)
+
+
+@pytest.mark.parametrize(
+    ("architecture", "given", "limit"),
+    [
+        (Tiers, {"expect": "p50<1ms"}, "misses p50<1ms (4.5 ms), with any number of cores"),
+        (Tiers, {"rate": 2000, "most_cores": 4}, "needs more than 4 cores (limited by the cores of"),
+        (Well(lie=True), {}, "violates: what is drawn is what was asked for"),
+        (Well(servers=1), {"survive": "any"}, "does not survive the loss of server"),
+    ],
+)
+def test_if_nothing_is_enough_it_says_why(architecture, given, limit) -> None:
+    choice = pa.choose(Draw, architecture, duration=0.5, workers=1, **given)
+    assert (choice.best, choice.exit_code, choice.commands) == (None, 1, ())
+    assert choice.others[0].limit.startswith(limit)
+
+
+def test_a_target_that_was_not_measured_is_neither_met_nor_missed() -> None:
+    choice = pa.choose(Draw, Tiers, expect="p99<1s", duration=1, workers=1)
+    assert (choice.best, choice.exit_code) == (None, 3)
+    assert choice.answer[-1] == "Undecided: tiers."
+
+
+def test_a_queue_of_one_kind_is_seen_to_grow_among_many_fast_operations() -> None:
+    def history(slow) -> list[Done]:
+        fast = [Done(0, "view", (), i / 1000, i / 1000, i / 1000 + 0.001, "ok") for i in range(2000)]
+        return fast + [Done(0, "buy", (), i / 100, i / 100, slow(i / 100), "ok") for i in range(200)]
+
+    assert piling_up(history(lambda at: at + 0.3), 2.0) == ""
+    assert piling_up(history(lambda at: at * 1.3), 2.0) == "buy"
+
+
+def test_the_command_prints_the_winner_with_a_run_that_meets_the_targets(tmp_path, capsys) -> None:
+    line = "choose kv single_server,raft --rate 1500 --expect p99<20ms --survive any --workers 1 --json"
+    assert performed([*line.split(), str(tmp_path / "choice.json")]) == 0
+    said = " ".join(capsys.readouterr().out.split())
+    choice = json.loads((tmp_path / "choice.json").read_text())
+    best = choice["best"]
+    assert (best["architecture"], best["parameters"]["servers"], best["cores"]) == ("raft", 3, 3)
+    assert "single_server Does not survive the loss of server" in said
+    assert "Choose raft: with 3 cores on 3 machines it handles 1,500 operations/s with p99<20ms" in said
+    run, export = choice["commands"]
+    assert export.startswith("polyarch export raft kv --servers 3")
+    assert performed([*shlex.split(run)[1:], "--json", str(tmp_path / "run.json")]) == 0
+    assert json.loads((tmp_path / "run.json").read_text())["latency_ms"] == best["latency_ms"]
+
+
+@pytest.mark.parametrize(
+    ("given", "complaint"),
+    [
+        ({"survive": "all"}, "survive takes any or none"),
+        ({"rate": 1e8}, "at most 100,000"),
+        ({"most_cores": 0}, "at least 1"),
+        ({"expect": "p98<1ms"}, "did you mean"),
+        ({"sevrers": 3}, "did you mean"),
+    ],
+)
+def test_bad_input_is_refused_before_the_search(given, complaint) -> None:
+    with pytest.raises(pa.BadUse, match=complaint):
+        pa.choose("kv", "raft", **given)
