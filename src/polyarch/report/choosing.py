@@ -23,8 +23,8 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
     if best is None:
         nothing = "Nothing was found that" if unsure else f"Nothing with up to {choice.most_cores:,} cores"
         tested = [one for one in choice.others if one.duration_s is not None]
-        if choice.survive == "any" and len(tested) == 1:
-            said.insert(0, f"Only {tested[0].architecture} survives, but: {tested[0].limit}.")
+        if choice.survive == "any" and len(tested) == 1 < len(choice.others) and not unsure:
+            said.insert(0, f"Only {tested[0].architecture} survives; the table says what limits it.")
         return (f"{nothing} handles {load}.", *said)
     price = f"{counted(best.cores, 'core')} on {counted(best.machines, 'machine')}"
     said.insert(0, f"Choose {best.architecture}: with {price} it handles {load}.")

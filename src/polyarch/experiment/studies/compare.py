@@ -66,7 +66,7 @@ simulation than pass messages on, so its maximum throughput would say nothing ab
 _WARM = 0.5
 """Seconds of the stated load before a live system is measured."""
 _FURTHER = 4.0
-"""Maximum seconds of further live rounds, of all systems together, unless that is less than a round."""
+"""Maximum seconds of further live rounds, of all systems together; more if the rounds are long."""
 
 
 @dataclasses.dataclass
@@ -84,6 +84,8 @@ class _Entry:
     metrics: dict[str, Any] = dataclasses.field(default_factory=dict)
     """Those of the stated load."""
     killed: list[BlastRadius] = dataclasses.field(default_factory=list)
+    record: RunRecord | None = None
+    """If it was checked and closed before the others."""
 
 
 def compare(questions: Sequence[Question], pace: Pace) -> Comparison:
@@ -102,6 +104,15 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
     saturates = loadable and pace.saturate and load.clients is None
     kills = pace.kills and job.kills
     again: list[Rematch] = []
+
+    def kill(at: int) -> None:
+        entry = entries[at]
+        _kill(entry, pace)
+        # An idle live system takes processor time from the others.  Recordings keep the order asked for.
+        if runtime == "local" and entry.trial.question.recording is None:
+            entry.record = _record(entry, load)
+            entry.trial.close()
+
     with _started(questions, load.duration) as (entries, absent):
         trials = [entry.trial for entry in entries]
         try:
@@ -122,14 +133,15 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
                 ]
                 again.extend(rematches(entrants, _effort(pace)))
             if kills:
-                _side_by_side(lambda i: _kill(entries[i], pace), trials)
+                _side_by_side(kill, trials)
         except KeyboardInterrupt as interrupt:  # report what was measured so far
             if isinstance(interrupt, InEvent) or not any(entry.steady for entry in entries):
                 raise
             until = time.process_time() + STOPPING
-            for trial in trials:
-                trial.stop(until)
-        runs = [_record(entry, load) for entry in entries if entry.steady]
+            for entry in entries:
+                if entry.record is None:
+                    entry.trial.stop(until)
+        runs = [entry.record or _record(entry, load) for entry in entries if entry.steady]
     late = {e.trial.question.called: "interrupted before it was measured" for e in entries if not e.steady}
     right = {run.architecture for run in runs if run.correct}
     comparison = Comparison(
@@ -283,11 +295,11 @@ def _saturate(entries: Sequence[_Entry], pace: Pace) -> None:
         those = [entry for entry in entries if entry.found is not None and entry.found.reached]
         for round_ in range(pace.rounds):
             measure(those, round_)
-        left = max(_FURTHER, len(those) * pace.saturation)
+        left = max(_FURTHER, 3 * pace.saturation)
         for round_ in range(pace.rounds, (2 if simulated else 4) * pace.rounds * (pace.rounds >= 3)):
             still = contenders({i: [*map(throughput, e.saturation)] for i, e in enumerate(those)})
             those = [those[i] for i in still]
-            left -= 0 if simulated else len(those) * pace.saturation
+            left -= 0 if simulated else sum(entry.saturation[-1].seconds for entry in those)
             if not those or left < 0:
                 break
             measure(those, round_)
@@ -325,7 +337,8 @@ def _side_by_side(do: Callable[[int], object], trials: Sequence[Trial]) -> None:
         except BaseException:
             while not all(result.done() or result.cancel() for result in results):
                 for trial in trials:
-                    trial.session.interrupt()
+                    with contextlib.suppress(RuntimeError):  # it is closed
+                        trial.session.interrupt()
                 time.sleep(0.05)
             raise
 

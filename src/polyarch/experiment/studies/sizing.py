@@ -25,7 +25,7 @@ from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.results.choice import Choice, Sized
 from polyarch.experiment.results.run import environment
 from polyarch.experiment.results.targets import Target
-from polyarch.experiment.results.utilisation import Utilisation, fullest, in_words
+from polyarch.experiment.results.utilisation import FULL, Utilisation, fullest, in_words
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.resolve import Chosen
 from polyarch.experiment.studies.demands import Tested, Tester, hardware
@@ -113,7 +113,7 @@ class Search:
         self.work: list[tuple[System, Utilisation]] = []
         """The utilisation of the systems that were simulated."""
         self.losses: dict[tuple[int, ...], Tested] = {}
-        """The effects of losses by the numbers of nodes, because cores do not change them."""
+        """The effects of losses by the size without its cores, which do not change them."""
         self.roomy: dict[tuple[int, ...], Tested] = {}
         """The results with plenty of cores, likewise."""
         self.pool_tried = False
@@ -147,9 +147,7 @@ class Search:
             cores, _, values = heapq.heappop(waiting)
             size = dict(zip(self.least, values))
             if cores > self.wanted.most_cores:
-                limit = f"needs more than {self.wanted.most_cores:,} cores"
-                why = f" ({last.limit})" if last else ""
-                return msgspec.structs.replace(last or self.sized(size), limit=limit + why)
+                return self._too_large(last or self.sized(size))
             if last and self.wanted.duration is None and self.tester.messages > _EFFORT:
                 limit = f"not searched from {cores:,} cores on ({last.limit})"
                 return msgspec.structs.replace(self.sized(size), limit=limit, undecided=True)
@@ -161,6 +159,10 @@ class Search:
                 add(larger)
         assert last is not None
         return last
+
+    def _too_large(self, last: Sized) -> Sized:
+        limit = f"needs more than {self.wanted.most_cores:,} cores" + f" ({last.limit})" * bool(last.limit)
+        return msgspec.structs.replace(last, limit=limit)
 
     def system(self, size: Size) -> System | None:
         """None if the architecture does not allow this size."""
@@ -188,7 +190,7 @@ class Search:
     def test(self, size: Size) -> Tested:
         """The cheapest tests first."""
         sized = self.sized(size)
-        shape = tuple(sized.nodes.values())
+        shape = tuple(value for name, value in size.items() if name != "cores")
         if self.wanted.survive:
             if shape not in self.losses:
                 self.losses[shape] = self.tester.after_losses(self.question(size), sized)
@@ -198,7 +200,10 @@ class Search:
             if shape not in self.roomy:
                 self.roomy[shape] = self._loaded({**size, "cores": self.wanted.most_cores})
             if (roomy := self.roomy[shape]).sized.limit:
-                limit = f"{roomy.sized.limit}, with any number of cores"
+                full = fullest(roomy.sized.utilisation)
+                if full is not None and full.part == "cores" and full.share >= FULL:
+                    return Tested(self._too_large(roomy.sized), hopeless=True)
+                limit = roomy.sized.limit + ", with any number of cores" * (not roomy.hopeless)
                 return dataclasses.replace(roomy, sized=msgspec.structs.replace(roomy.sized, limit=limit))
         predicted = self._predicted(size)
         if (full := fullest(predicted)) is not None and full.share > _OVERLOADED:
@@ -240,7 +245,7 @@ class Search:
             if any(role.count > system.roles.get(name, role).count for name, role in before.roles.items()):
                 continue
             for role in system.roles:
-                share = utilisation.get(role, {}).get("cores", 0.0)
+                share = max(0.0, utilisation.get(role, {}).get("cores", 0.0) - 0.0005)  # it is rounded
                 share *= _amount(before, role, "cores") / _amount(system, role, "cores")
                 found[role] = {"cores": round(share, 3)}
         return found
