@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from polyarch.experiment.results.run import Comparison, Measure, loads
+from polyarch.experiment.results.run import Comparison, LoadPoint, Measure, loads
 from polyarch.report import display  # noqa: F401  (so that records can be reported)
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.comparison import pictures
@@ -162,3 +162,16 @@ def test_a_jobs_own_figures_are_drawn_with_plain_titles_and_latency_by_region() 
         "a: the last client had it after 20 s. Less is better.",
     )
     assert regions.title == "a: median latency by region (ms)"
+
+
+def test_outages_share_a_scale(comparison: Comparison) -> None:
+    drawn = [picture.svg for picture in pictures(comparison) if "outage" in picture.title]
+    first, second = (float(re.search(r'<rect [^>]*width="([\d.]+)"', svg)[1]) for svg in drawn[:2])
+    assert first / second == pytest.approx(0.82 / 0.53, rel=0.01)
+
+
+def test_latency_is_drawn_against_load(comparison: Comparison) -> None:
+    points = (LoadPoint(clients=4, throughput_per_s=900, mean_ms=4.4),)
+    runs = tuple(msgspec.structs.replace(run, under_load=points) for run in comparison.runs)
+    drawn = {p.title: p.svg for p in pictures(msgspec.structs.replace(comparison, runs=runs))}
+    assert "client_server: 2.42, 4.40" in drawn["Mean latency against load (ms)"]

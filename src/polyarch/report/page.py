@@ -87,6 +87,9 @@ def _table(grid: Grid) -> str:
     head = f"<thead><tr>{cells('th', grid.names)}</tr></thead>" if any(grid.names) else ""
     body = "\n".join(f"<tr>{cells('td', row)}</tr>" for row in grid.rows)
     best = any(isinstance(cell, Cell) and cell.tone == "best" for row in grid.rows for cell in row)
-    note = "Green and bold: the best, or not distinguishable from it." if best else grid.note
+    note = grid.note
+    if best:  # a note about the terminal's asterisk does not apply
+        note = "" if note.startswith("*") else note
+        note = f"{note} Green and bold: the best, or not distinguishable from it.".lstrip()
     note = f"<p><small>{escape(note).replace(chr(10), '<br>')}</small></p>" if note else ""
     return f'<div class="scroll"><table>{head}<tbody>\n{body}\n</tbody></table></div>{note}'

@@ -67,7 +67,8 @@ def figures_of_sweep(sweep: Sweep) -> list[Figure]:
 
 def _first(sweep: Sweep) -> list[str]:
     """The most important figures: the common ones, then the job's own, then the cost of an operation."""
-    kinds = main_kinds([run for point in sweep.points for run in point.runs])
+    runs = [run for point in sweep.points for run in point.runs]
+    kinds = main_kinds(runs) if all(run.latency_ms and run.latency_ms.p50 for run in runs) else []
     # The median of reads and writes hides the writes.
     first = [*_FIRST[:-1], *(latency_of_kind(kind).name for kind in reversed(kinds))] if kinds[1:] else _FIRST
     return [*first, *(measure.name for measure in sweep.measures), "messages per operation"]
