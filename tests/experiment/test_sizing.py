@@ -106,6 +106,17 @@ def test_a_target_that_was_not_measured_is_neither_met_nor_missed() -> None:
     assert choice.answer[-1] == "Undecided: tiers."
 
 
+def test_an_interrupted_search_does_not_claim_that_nothing_is_enough() -> None:
+    def progress(phase: str, done: float, total: float) -> None:
+        if done == 1:
+            raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt) as stopped:
+        pa.choose(Draw, [Well(lie=True, servers=9), Tiers], duration=0.2, workers=1, progress=progress)
+    assert stopped.value.record.answer[0].startswith("Nothing was found that handles")
+    assert stopped.value.record.exit_code == 130
+
+
 def test_a_queue_of_one_kind_is_seen_to_grow_among_many_fast_operations() -> None:
     def history(slow) -> list[Done]:
         fast = [Done(0, "view", (), i / 1000, i / 1000, i / 1000 + 0.001, "ok") for i in range(2000)]

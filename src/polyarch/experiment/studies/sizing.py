@@ -5,7 +5,7 @@ of their cores, so the first that is enough is the smallest.  Most need no simul
 
 * A size that fails leads only to sizes with more of a part that was busy, or of a role that it cannot lose.
 * A size is skipped if the work that a smaller one was seen to do would overload it (the utilisation law).
-* Before that, the architecture runs with plenty of cores.  If it fails even then, no number of cores helps.
+* The architecture also runs with plenty of cores.  If it fails even then, no number of cores helps.
 """
 
 from __future__ import annotations
@@ -39,7 +39,11 @@ _OPERATIONS = (1200, 4000)
 _SHORTEST = 0.5
 """Seconds of load at a high rate, in which a queue has time to grow."""
 _LONGER = 3
-"""A size that barely meets a latency target must also meet it in a load that is this many times as long."""
+"""A size that barely meets a latency target must also meet it in a load up to this many times as long."""
+_AFFORDABLE = 200_000
+"""Maximum number of messages of that load."""
+_LIGHT = 10
+"""A load is light up to this multiple of the job's usual rate."""
 _BUSY = 0.25
 """Utilisation from which more of a part may shorten the waiting."""
 _OVERLOADED = 1.1
@@ -116,7 +120,7 @@ class Search:
         """The effects of losses by the size without its cores, which do not change them."""
         self.roomy: dict[tuple[int, ...], Tested] = {}
         """The results with plenty of cores, likewise."""
-        self.pool_tried = False
+        self.tried = self.pool_tried = False
         self._mean = math.inf
         """The mean latency of the last size that kept up."""
 
@@ -196,7 +200,13 @@ class Search:
                 self.losses[shape] = self.tester.after_losses(self.question(size), sized)
             if self.losses[shape].sized.limit:
                 return self.losses[shape]
-        if "cores" in size and (not self.roomy or all(one.sized.limit for one in self.roomy.values())):
+        # An overloaded system is slow to simulate, so only under a light load does the smallest go first.
+        hopeful = not self.tried and self.wanted.rate <= _LIGHT * self.wanted.question.job.rate
+        first = self.measured(size) if hopeful else None
+        self.tried = True
+        if first is not None and (not first.sized.limit or first.hopeless):
+            return first
+        if "cores" in size and all(one.sized.limit for one in self.roomy.values()):
             if shape not in self.roomy:
                 self.roomy[shape] = self._loaded({**size, "cores": self.wanted.most_cores})
             if (roomy := self.roomy[shape]).sized.limit:
@@ -209,7 +219,7 @@ class Search:
         if (full := fullest(predicted)) is not None and full.share > _OVERLOADED:
             limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
             return Tested(msgspec.structs.replace(sized, limit=limit, utilisation=predicted))
-        tested = self.measured(size)
+        tested = first or self.measured(size)
         if tested.carried is not None and (largest := self._largest_pool(size)):
             limit = f"{largest.sized.limit}, even with {largest.sized.cores} cores"
             return Tested(msgspec.structs.replace(largest.sized, limit=limit), hopeless=True)
@@ -217,13 +227,21 @@ class Search:
 
     def measured(self, size: Size) -> Tested:
         """Simulate a size under the load."""
-        wanted, tested = self.wanted, self._loaded(size)
+        wanted, before = self.wanted, self.tester.messages
+        tested = self._loaded(size)
+        times = min(_LONGER, _AFFORDABLE // max(1, self.tester.messages - before))
         barely = any(
             target.path.startswith("latency") and (one.measured or 0.0) > target.value / 2
             for target, one in zip(wanted.targets, tested.sized.targets)
         )
-        if not tested.sized.limit and barely and wanted.duration is None and wanted.seconds < USUAL:
-            tested = self._loaded(size, min(USUAL, round(_LONGER * wanted.seconds, 6)))
+        if (
+            not tested.sized.limit
+            and barely
+            and times > 1
+            and wanted.duration is None
+            and wanted.seconds < USUAL
+        ):
+            tested = self._loaded(size, min(USUAL, round(times * wanted.seconds, 6)))
         if not tested.sized.limit and wanted.survive:
             tested = self.tester.one_short(self.question(size), tested.sized)
         return tested
