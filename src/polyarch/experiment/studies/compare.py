@@ -18,8 +18,6 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Failure
-from polyarch.core.control import Experimenter
 from polyarch.experiment.interrupts import InEvent, Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import (
@@ -120,9 +118,10 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
             for entry in entries:
                 entry.trial.end_churn()
                 entry.footprint = entry.trial.footprint()
-                entry.metrics = entry.trial.measured()
-                if kills or (saturates and runtime != "sim"):
-                    entry.metrics = _observed(entry.trial) | entry.metrics
+                # The audit behind a job's measures is repeated at the end, and would count twice.
+                audited = job.measures and not entry.trial.faults and not entry.trial.churn
+                more = kills or (saturates and runtime != "sim")
+                entry.metrics = entry.trial.measured(everything=bool(more or audited))
             if saturates:
                 _saturate(entries, pace)
             if saturates and runtime == "sim" and pace.rounds > 1:
@@ -243,19 +242,6 @@ def _long_enough(question: Question, pace: Pace) -> float:
     finally:
         trial.close()
     return seconds
-
-
-def _observed(trial: Trial) -> dict[str, Any]:
-    """The architecture's own metrics so far; empty if it is too broken to tell."""
-
-    async def look(x: Experimenter) -> dict[str, Any]:
-        with contextlib.suppress(Failure):
-            return (await trial.question.architecture.observe(x))[0]
-        return {}
-
-    # The job's measures were read already.
-    own = set(trial.question.architecture.metrics) - {one.name for one in trial.question.job.measures}
-    return {name: value for name, value in trial.perform(look).items() if name in own} if own else {}
 
 
 def _effort(pace: Pace) -> Effort:
