@@ -47,6 +47,8 @@ _COLOURS = {
     "contradicts": "bold red", "violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green",
     "several": "dim", "head": "bold", "operation": "cyan", "answer": "cyan",
 }  # fmt: skip
+_Command = Command
+"""Its name in ``programs.py``."""
 
 
 @singledispatch
