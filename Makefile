@@ -82,8 +82,8 @@ install: $(INSTALLED_FAST)
 	@$(BUILD_KERNEL) --optional
 	@$(BUILD_TRACER)
 
-demo: $(INSTALLED)
-	$(BIN)/polyarch compare shop --on local --report out/report --json out/compare.json
+demo: install
+	$(BIN)/polyarch compare shop --on local --rounds 5 --duration 1.2 --report out/report --json out/compare.json
 
 test: install $(INSTALLED_DEV)
 	$(BIN)/python -m pytest -n 3 --dist loadfile  # for two cores: live tests mostly wait

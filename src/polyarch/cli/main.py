@@ -28,6 +28,7 @@ from polyarch.cli import options, output
 from polyarch.cli.answer import answer_
 from polyarch.cli.app import app, performed
 from polyarch.cli.checking import check_, replay_, verify_
+from polyarch.cli.choosing import choose_
 from polyarch.cli.claims import claims_
 from polyarch.cli.comparing import compare_, place_, scale_, transparency_
 from polyarch.cli.laws import laws_
@@ -99,6 +100,7 @@ def show(
 app.command(answer_, name="answer", group=_EXPLORE)
 app.command(run_, name="run", group=_MEASURE)
 app.command(compare_, name="compare", group=_MEASURE)
+app.command(choose_, name="choose", group=_MEASURE)
 app.command(scale_, name="scale", group=_MEASURE)
 app.command(place_, name="place", group=_MEASURE)
 app.command(transparency_, name="transparency", group=_MEASURE)
@@ -182,7 +184,7 @@ def _named(tokens: list[str]) -> list[Any]:
             named.append(resolve.job_of(named[0], names[1] if len(names) > 1 else None).kind)
         elif tokens[0] == "answer" and names and names[0] in topics():
             named.append(topics()[names[0]])
-        elif tokens[0] == "compare" and names:
+        elif tokens[0] in ("compare", "choose") and names:
             named.append(catalogue.job(names[0]))
             named += [c.kind for c in contestants(named[0], ())]
     return named

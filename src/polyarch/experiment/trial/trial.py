@@ -342,9 +342,11 @@ class Trial:
         """Wait until the system is ready, but at most ``limit`` seconds."""
         self.perform(lambda x: wait_until_ready(x, self.question.architecture, limit))
 
-    def measured(self) -> dict[str, Any]:
-        """The job's ``measures`` so far; empty if the system is too broken to determine them."""
+    def measured(self, *, everything: bool = False) -> dict[str, Any]:
+        """The job's ``measures`` so far; empty if the system is too broken to determine them.
+        ``everything``: the architecture's own metrics too."""
         names = [measure.name for measure in type(self.question.job).measures]
+        names += self.question.architecture.metrics if everything else ()
         if not names:
             return {}
         self.phase("measuring")
@@ -352,13 +354,14 @@ class Trial:
 
         async def look(x: Experimenter) -> dict[str, Any]:
             with contextlib.suppress(Failure):  # the system may be broken: then use the current state
-                await q.job.audit(x.client)  # waits for unfinished work
+                if q.job.measures:
+                    await q.job.audit(x.client)  # waits for unfinished work
             with contextlib.suppress(Failure):
                 return (await q.architecture.observe(x))[0]
             return {}
 
         metrics = self.perform(look)
-        own = {} if q.job.figures_include_kills else q.job.figures(self.history(), None)
+        own = {} if q.job.figures_include_kills or not q.job.measures else q.job.figures(self.history(), None)
         return {name: metrics[name] for name in names if name in metrics} | own | self.under_faults
 
     def nodes(self) -> dict[str, int]:
