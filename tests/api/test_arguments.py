@@ -51,7 +51,7 @@ def test_the_same_question_in_any_words_is_the_same_run(given: Any) -> None:
         ({"seed": 1.5}, "seed takes an integer, not 1.5"),
         ({"duration": True}, "duration takes a number above 0, not 1"),
         ({"rate": 1, "clients": 1}, "give rate (open loop) or clients (closed loop), not both"),
-        ({"on": "locall"}, "on takes sim, local or cluster, not 'locall'"),
+        ({"on": "locall"}, "on takes sim, local, docker or cluster, not 'locall'"),
         ({"on": "local", "handler_cost": "1us"}, "handler_cost describes a simulation: use on='sim'"),
         ({"faults": "crush:server-0@1"}, "faults 'crush:server-0@1': no fault is called 'crush'"),
         ({"faults": 3}, "faults takes words such as 'crash:server-0@2-4', not 3"),
