@@ -104,8 +104,9 @@ def image(client, name, *, programs=(), trees=(), files=(), texts=None, links=No
         for path, target in {**{f"/bin/{applet}": busybox for applet in applets}, **(links or {})}.items():
             if path not in files:
                 add(path, tarfile.SYMTYPE, link=target)
-    repository, _, tag = name.partition(":")
-    client.import_image_from_data(buffer.getvalue(), repository=repository, tag=tag, changes=list(changes))
+    client.import_image_from_data(
+        buffer.getvalue(), repository=f"docker.io/library/{name}", changes=list(changes)
+    )
 
 
 def command(*words):

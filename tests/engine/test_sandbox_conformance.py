@@ -90,6 +90,7 @@ def test_a_killed_service_fails_until_it_is_started_and_has_lost_its_memory(syst
     assert system.ask("a", "/connect/b:8000").startswith("failed")
     assert system.ask("b", "/count") == ""
     system.wait(system.sandbox.start("b-0"))
+    system.until(lambda: system.ask("a", "/connect/b:8000") == "ok")  # Podman's DNS follows a moment later
     assert system.ask("a", "/call/b:8000/count") == "1"
     assert system.wait(system.sandbox.ended()) == []
 

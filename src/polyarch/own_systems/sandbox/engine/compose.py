@@ -137,7 +137,7 @@ def _after_their_needs(members: list[Member]) -> list[Member]:
 
 
 def _fingerprint(build: dict[str, Any], inspect: Inspect) -> str:
-    """Changes whenever the build's settings, files or base images do; empty if that cannot be told quickly."""
+    """Changes with the build's settings, files and base images; empty if that cannot be told quickly."""
     context = build["context"].replace("$$", "$")
     if (
         not os.path.isdir(context)

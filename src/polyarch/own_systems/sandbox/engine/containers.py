@@ -30,7 +30,7 @@ from polyarch.own_systems.sandbox.engine.copies import copied_paths, write_archi
 from polyarch.own_systems.sandbox.engine.derive import SHARED, Run, derive
 from polyarch.own_systems.sandbox.engine.firewall import LISTENERS
 from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
-from polyarch.own_systems.sandbox.engine.own_image import HOLDER, ensure_image, image_name
+from polyarch.own_systems.sandbox.engine.own_image import HOLDER, image_name, make_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
 from polyarch.runtimes.hints import say
@@ -112,7 +112,8 @@ class Containers:
             for s in description.services
             if any(h.field == "build" for h in hazards_of(s, project, root))
         ]
-        await asyncio.to_thread(ensure_image, client, image)
+        if not await asyncio.to_thread(self._inspect, image):
+            await asyncio.to_thread(make_image, client, image)
         obstacles = [*refusals(description), *await self.compose.obtain_images(self._inspect, unbuilt)]
         self.limits = tuple(derived.notes)
         return obstacles or await self._create(image)

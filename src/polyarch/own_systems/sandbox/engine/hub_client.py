@@ -84,9 +84,9 @@ class HubClient(Commander):
             self.container = created([*mounts, Mount(DOORS, str(self.doors), "bind")])
         except APIError:  # the engine's machine does not have this folder
             self.container = created(mounts)
-        stream = self.client.attach_socket(
-            self.container, {"stdin": 1, "stdout": 1, "stderr": 1, "stream": 1}
-        )
+        # Podman would take some bytes of a command for the keys that detach a terminal.
+        streams = {"stdin": 1, "stdout": 1, "stderr": 1, "stream": 1, "detachKeys": ""}
+        stream = self.client.attach_socket(self.container, streams)
         self.client.start(self.container)
         return stream
 

@@ -21,7 +21,7 @@ import msgspec
 from polyarch.own_systems.sandbox.engine import holder
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 
-__all__ = ["HOLDER", "HUB", "ensure_image", "image_name"]
+__all__ = ["HOLDER", "HUB", "image_name", "make_image"]
 
 _PACKAGE = Path(__file__).parents[3]
 _PYTHON = os.path.realpath(sys.executable)
@@ -50,13 +50,13 @@ def image_name() -> str:
     digest = hashlib.sha256(repr((HUB, sys.version, msgspec.__version__, _ENVIRONMENT)).encode())
     for source in sources:
         digest.update(source.read_bytes())
-    return f"polyarch-hub:{digest.hexdigest()[:12]}"
+    return (
+        f"localhost/polyarch-hub:{digest.hexdigest()[:12]}"  # Podman would look for a short name at docker.io
+    )
 
 
-def ensure_image(client: Any, name: str) -> None:
-    """Make the image, unless the engine has it."""
-    if client.images(name=name, quiet=True):
-        return
+def make_image(client: Any, name: str) -> None:
+    """Make the image in the engine."""
     done = subprocess.run(
         [_PYTHON, "-S", "-c", _PROBE], env={**os.environ, **_ENVIRONMENT}, capture_output=True, text=True
     )
@@ -68,9 +68,8 @@ def ensure_image(client: Any, name: str) -> None:
     archive = _packed(sorted({_PYTHON, *filter(None, modules), *libraries, *data}))
     folders = os.pathsep.join(sorted({os.path.dirname(library) for library in libraries}))
     variables = {**_ENVIRONMENT, "LD_LIBRARY_PATH": folders}
-    repository, _, tag = name.partition(":")
     changes = [f"ENV {key}={json.dumps(value)}" for key, value in variables.items()]
-    client.import_image_from_data(archive, repository=repository, tag=tag, changes=changes)
+    client.import_image_from_data(archive, repository=name, changes=changes)
 
 
 def _by_all_names(libraries: set[str]) -> set[str]:
