@@ -34,6 +34,8 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 UV ?= uv
+# Processes of make test.  For two cores: live tests mostly wait.
+WORKERS ?= 3
 
 # Some machines forbid Python to keep byte code.  Then each of the tests' many processes compiles all that it
 # imports, which takes longer than what most of them do.  It is kept with the environment.
@@ -86,7 +88,7 @@ demo: install
 	$(BIN)/polyarch compare shop --on local --rounds 5 --duration 1.2 --report out/report --json out/compare.json
 
 test: install $(INSTALLED_DEV)
-	$(BIN)/python -m pytest -n 3 --dist loadfile  # for two cores: live tests mostly wait
+	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile
 
 fast: $(INSTALLED_FAST) $(if $(shell command -v $(firstword $(CC))),,$(INSTALLED_ZIG))
 	@$(BUILD_KERNEL)
@@ -110,7 +112,7 @@ systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS)
 	$(WITH_PROGRAMS) $(BIN)/python -m pytest -m systems --durations 0 tests/systems tests/machines tests/runtimes/test_isolation.py tests/architectures/test_edges.py
 
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE)
-	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m docker --durations 10 $(AGAIN) tests/engine'
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m docker --durations 10 tests/engine'
 
 docker-bench: install $(FOR_ENGINE)/.installed-$(ENGINE)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python benchmarks/engine.py'

@@ -198,7 +198,12 @@ USER {_NOBODY}:{_NOBODY}
                 service["volumes"] = [f"{process}:{product.data}"]
                 if product.ready:
                     test = ["CMD", *product.ready]
-                    service["healthcheck"] = {"test": test, "interval": "10s", "timeout": "5s"}
+                    service["healthcheck"] = {
+                        "test": test,
+                        "interval": "10s",
+                        "timeout": "5s",
+                        "start_period": "120s",
+                    }
         return {"name": self.name, "services": services, "volumes": {process: {} for process in self.roles}}
 
     # -- Kubernetes -----------------------------------------------------------------------------------------
