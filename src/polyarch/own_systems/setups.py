@@ -59,7 +59,7 @@ def _stateless(description: Description) -> list[Service]:
     return [
         s
         for s in description.services
-        if not (s.what or s.completes or any(not volume.source for volume in s.volumes))
+        if not (s.what or s.completes or any(not v.source and v.content is None for v in s.volumes))
     ]
 
 

@@ -70,7 +70,7 @@ class Lab(Commander):
             ended: asyncio.Future[Any] = asyncio.ensure_future(self._process.wait())
             await asyncio.wait([came, ended], return_when=asyncio.FIRST_COMPLETED)
             if not came.done():
-                raise ComponentError(f"the laboratory did not start: {_last_line(log)} (see {log})")
+                raise ComponentError(f"the services cannot be set up: {_last_line(log)}")
             ended.cancel()
         finally:
             server.close()
@@ -184,5 +184,5 @@ def _last_line(log: Path) -> str:
     with contextlib.suppress(OSError):
         lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
         if lines:
-            return lines[-1].strip()[:300]
+            return lines[-1].strip()[:500]
     return "it said nothing"

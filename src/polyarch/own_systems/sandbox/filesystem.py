@@ -7,6 +7,7 @@ that runs do not interfere with each other, or with servers of the machine."""
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import socket
 import stat
@@ -22,21 +23,24 @@ from polyarch.supervise import kernel
 
 __all__ = ["make_view", "make_volumes"]
 
-Volumes = dict[tuple[str, str], str]
-"""Paths of shared volumes, by source and name."""
+Volumes = dict[tuple[str, ...], str]
+"""Paths of shared volumes, by their keys."""
 
 _AS_THEY_ARE = ("/proc", "/sys", "/dev")
-_SMALL = 1 << 20
-"""Maximum size in bytes of a file that is copied to make it writable."""
+_SMALL, _LARGE = 1 << 20, 1 << 30
+"""Bytes that are copied to make them writable: of a file of the machine, and of all files of a project."""
 
 
-def overlay(lower: str, layers: Path, target: str) -> None:
-    """Show the folder ``lower`` at ``target``; writes are stored next to the path ``layers``."""
+def overlay(lower: str, layers: Path, target: str, hidden: Sequence[str] = ()) -> None:
+    """Show the folder ``lower`` at ``target``, without the ``hidden`` paths; writes are stored next to the
+    path ``layers``."""
     upper, work = Path(f"{layers}.upper"), Path(f"{layers}.work")
     for folder in (upper, work):
         folder.mkdir()
-    found = os.stat(lower)
-    _make_like(upper, found)
+    _make_like(upper, os.stat(lower))
+    for name in hidden:
+        (upper / name).parent.mkdir(parents=True, exist_ok=True)
+        os.mknod(upper / name, stat.S_IFCHR, 0)  # an overlay's mark for a deleted file
     options = f"lowerdir={_escaped(lower)},upperdir={_escaped(upper)},workdir={_escaped(work)},userxattr"
     kernel.mount("overlay", target, "overlay", 0, options)
     os.chmod(
@@ -58,63 +62,28 @@ def _make_like(path: Path, found: os.stat_result) -> None:
         pass  # the owner does not exist in this user namespace
 
 
-class View:
-    """Builds the file system of a service, in its own mount namespace."""
+def _make_read_only(place: str) -> None:
+    kept = os.statvfs(place).f_flag & (os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC)  # they cannot be removed
+    kernel.mount("", place, flags=kernel.BIND | kernel.REMOUNT | kernel.READ_ONLY | kept)
 
-    def __init__(self, folder: Path, needed: Sequence[str]) -> None:
-        """``folder`` stores the service's writes.  ``needed``: paths that must be visible even if they are in
-        a temporary folder of the machine."""
+
+class Copies:
+    """Shows files and folders of the machine at other paths, where no write reaches the originals."""
+
+    def __init__(self, folder: Path, project: Sequence[str], needed: Sequence[str] = ()) -> None:
+        """``folder`` stores the writes.  ``project``: folders whose files must be writable.  ``needed``:
+        paths that must be visible even if they are in a temporary folder of the machine."""
         self.folder = folder
+        self.project = [os.path.realpath(path) for path in project]
         self.new = {"/tmp", "/run", os.path.realpath(tempfile.gettempdir())}
         self.needed = [os.path.realpath(path) for path in needed if os.path.exists(path)]
-        with open("/proc/self/mountinfo") as mounts:
-            self.mounts = [line.split()[4].replace("\\040", " ") for line in mounts]
-        self.layers = 0
-        self.root = folder / "root"
-        self.root.mkdir()
+        with open("/proc/self/mountinfo", errors="surrogateescape") as mounts:
+            points = [line.split()[4] for line in mounts]
+        self.mounts = [re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), point) for point in points]
+        self.layers = self.copied = 0
 
-    def enter(self, files: dict[str, str], volumes: Sequence[tuple[str, str, bool]]) -> None:
-        """Make it the root of this mount namespace.  ``files``: texts by path; ``volumes``: source (a folder
-        or file of the machine), target, and whether it is read-only."""
-        kernel.mount("root", str(self.root), "tmpfs", options="mode=755")
-        for name in _listed("/"):
-            self._show(f"/{name}")
-        kernel.mount("shm", f"{self.root}/dev/shm", "tmpfs", options="mode=1777")
-        for path, text in files.items():
-            place = self._place(path)
-            place.unlink(missing_ok=True)  # it may belong to another user
-            place.write_text(text)
-        for source, target, read_only in volumes:
-            place = self._place(target)
-            if os.path.isdir(source):
-                place.mkdir(parents=True, exist_ok=True)
-            else:
-                place.touch()
-            kernel.mount(source, str(place), flags=kernel.BIND)
-            if read_only:
-                kernel.mount("", str(place), flags=kernel.BIND | kernel.REMOUNT | kernel.READ_ONLY)
-        kernel.swap_root(str(self.root))
-
-    def _place(self, path: str) -> Path:
-        """The path in the view while the machine's root is still visible; links are resolved inside the
-        view."""
-        place = Path("/")
-        for part in Path(path).parts[1:]:
-            place /= part
-            for _ in range(10):
-                if not os.path.islink(f"{self.root}{place}"):
-                    break
-                place = Path(os.path.normpath(place.parent / os.readlink(f"{self.root}{place}")))
-        inside = Path(f"{self.root}{place}")
-        nearest = next(parent for parent in inside.parents if parent.exists())
-        if not inside.exists() and not os.access(nearest, os.W_OK):
-            # A folder of one of the machine's servers, whose user does not exist in this namespace.
-            kernel.mount("new", str(nearest), "tmpfs", options="mode=755")
-        inside.parent.mkdir(parents=True, exist_ok=True)
-        return inside
-
-    def _show(self, path: str) -> None:
-        inside = f"{self.root}{path}"
+    def show(self, path: str, inside: str, hidden: Sequence[str] = ()) -> None:
+        """Create ``inside`` as a private copy of ``path``, without the ``hidden`` paths below it."""
         if os.path.islink(path):
             os.symlink(os.readlink(path), inside)
         elif not os.path.isdir(path):
@@ -126,33 +95,99 @@ class View:
         else:
             os.mkdir(inside)
             _make_like(Path(inside), os.stat(path))
-            if path in self.new:
+            if path in self.new and path not in self.project:
                 os.chmod(inside, 0o1777)
-                for name in sorted({p[len(path) :].split("/")[1] for p in self.needed if _is_below(p, path)}):
-                    self._show(f"{path}/{name}")
+                names = sorted({p[len(path) :].split("/")[1] for p in self.needed if _is_below(p, path)})
             elif any(_is_below(other, path) for other in (*self.mounts, *self.new)):
-                for name in _listed(path):
-                    self._show(f"{path}/{name}")
-            elif _listed(path):
-                self._layer(path, inside)
+                names = _listed(path)
+            else:
+                names = _listed(path) if not self._layer(path, inside, hidden) else []
+            for name in (name for name in names if name not in hidden):
+                below = [one.removeprefix(f"{name}/") for one in hidden if _is_below(one, name)]
+                self.show(os.path.join(path, name), f"{inside}/{name}", below)
+
+    def _is_of_the_project(self, path: str) -> bool:
+        return any(path == folder or _is_below(path, folder) for folder in self.project)
 
     def _show_file(self, path: str, inside: Path) -> None:
         """Show a single file, whose folder cannot be shown as a whole."""
-        found = os.stat(path)
+        found, is_ours = os.stat(path), self._is_of_the_project(path)
         inside.touch()
-        if found.st_size > _SMALL or not os.access(path, os.R_OK):
+        if not os.access(path, os.R_OK) or (found.st_size > _SMALL and not is_ours):
             kernel.mount(path, str(inside), flags=kernel.BIND)
-        else:
-            inside.write_bytes(Path(path).read_bytes())
-            _make_like(inside, found)
+            _make_read_only(str(inside))
+            return
+        self.copied += found.st_size * is_ours
+        if self.copied > _LARGE:
+            raise ComponentError(
+                f"no private copy of {path} can be made: its folder contains a mount or TMPDIR, or allows no "
+                f"overlay, and more than {_LARGE >> 30} GB would be copied; move those, or use --on docker"
+            )
+        shutil.copyfile(path, inside)
+        _make_like(inside, found)
 
-    def _layer(self, path: str, inside: str) -> None:
+    def _layer(self, path: str, inside: str, hidden: Sequence[str]) -> bool:
+        """Show a folder as a whole; false if its files must be copied."""
         self.layers += 1
         try:
-            overlay(path, self.folder / str(self.layers), inside)
+            if _listed(path):
+                overlay(path, self.folder / f"layer{self.layers}", inside, hidden)
         except OSError:  # a file system that does not support overlays
-            kernel.mount(path, inside, flags=kernel.BIND | kernel.RECURSIVE)
-            kernel.mount("", inside, flags=kernel.BIND | kernel.REMOUNT | kernel.READ_ONLY)
+            if self._is_of_the_project(path):
+                return False
+            kernel.mount(path, inside, flags=kernel.BIND)
+            _make_read_only(inside)
+        return True
+
+
+class View(Copies):
+    """Builds the file system of a service, in its own mount namespace."""
+
+    @property
+    def root(self) -> Path:
+        """Where it is built."""
+        return self.folder / "root"
+
+    def enter(self, files: dict[str, str], volumes: Sequence[tuple[str, str, bool]]) -> None:
+        """Make it the root of this mount namespace.  ``files``: texts by path; ``volumes``: source (a folder
+        or file of the machine), target, and whether it is read-only."""
+        self.root.mkdir()
+        kernel.mount("root", str(self.root), "tmpfs", options="mode=755")
+        for name in _listed("/"):
+            self.show(f"/{name}", f"{self.root}/{name}")
+        kernel.mount("shm", f"{self.root}/dev/shm", "tmpfs", options="mode=1777")
+        for path, text in files.items():
+            place = self._place(path)
+            place.unlink(missing_ok=True)  # it may belong to another user
+            place.write_text(text)
+        for source, target, read_only in volumes:
+            place = self._place(target)
+            if os.path.isdir(source):
+                place.mkdir(parents=True, exist_ok=True)
+            else:
+                place.touch()
+            kernel.mount(source, str(place), flags=kernel.BIND | kernel.RECURSIVE)
+            if read_only:
+                _make_read_only(str(place))
+        kernel.swap_root(str(self.root))
+
+    def _place(self, path: str) -> Path:
+        """The path in the view while the machine's root is still visible; links are resolved inside the
+        view."""
+        place, parts, links = Path("/"), list(Path(path).parts), 0
+        while parts:
+            place = Path(os.path.normpath(place / parts.pop(0)))
+            if os.path.islink(f"{self.root}{place}"):
+                if (links := links + 1) > 40:
+                    raise ComponentError(f"{path} is a loop of links")
+                place, parts = place.parent, [*Path(os.readlink(f"{self.root}{place}")).parts, *parts]
+        inside = Path(f"{self.root}{place}")
+        nearest = next(parent for parent in inside.parents if parent.exists())
+        if not inside.exists() and not os.access(nearest, os.W_OK):
+            # A folder of one of the machine's servers, whose user does not exist in this namespace.
+            kernel.mount("new", str(nearest), "tmpfs", options="mode=755")
+        inside.parent.mkdir(parents=True, exist_ok=True)
+        return inside
 
 
 def _listed(folder: str) -> list[str]:
@@ -164,26 +199,33 @@ def _is_below(path: str, folder: str) -> bool:
     return path.startswith(f"{folder}/")
 
 
-def _key(service: Service, volume: Volume) -> tuple[str, str]:
+def _key(service: Service, volume: Volume) -> tuple[str, ...]:
     """The key of a volume; without a source and a name it belongs to a single service."""
-    return (volume.source, "") if volume.source else ("", volume.name or f"{service.name}:{volume.target}")
+    if volume.source:
+        return volume.source, *volume.hidden
+    return "", volume.name or f"{service.name}:{volume.target}"
 
 
 def make_volumes(description: Description, folder: Path) -> Volumes:
     """Create copy-on-write views of all mounted files and folders, which are shared between services."""
-    folder.mkdir()
     made: Volumes = {}
+    folder.mkdir()
     for service, volume in ((s, volume) for s in description.services for volume in s.volumes):
         key = _key(service, volume)
         if key in made:
             continue
-        shown = folder / str(len(made))
-        if os.path.isfile(volume.source):
+        store = folder / str(len(made))
+        store.mkdir()
+        shown = store / "shown"
+        if volume.content is not None:
+            shown.write_text(volume.content)
+            shown.chmod(0o644)
+        elif os.path.isfile(volume.source):
             shutil.copy(volume.source, shown)
+        elif os.path.isdir(volume.source):
+            Copies(store, [volume.source]).show(os.path.realpath(volume.source), str(shown), volume.hidden)
         else:
             shown.mkdir()
-            if os.path.isdir(volume.source):
-                overlay(volume.source, shown, str(shown))
         made[key] = str(shown)
     return made
 
@@ -207,9 +249,11 @@ def make_view(
         try:
             ours.close()
             kernel.unshare(kernel.NEW_FILES)
-            View(folder, [path for path in needed if path.startswith("/")]).enter(files, mounted)
+            View(folder, [description.root], [path for path in needed if path.startswith("/")]).enter(
+                files, mounted
+            )
         except BaseException as error:
-            answer = f"{type(error).__name__}: {error}".encode()
+            answer = (str(error) if isinstance(error, ComponentError) else repr(error)).encode()
         its.send(answer)
         its.recv(1)  # the namespace exists as long as this process
         os._exit(0)
@@ -219,7 +263,11 @@ def make_view(
         if answer != b"+":
             raise ComponentError(f"{service.name} gets no file system of its own: {answer.decode()}")
         root = Path(f"/proc/self/fd/{os.open(f'/proc/{pid}/root', os.O_PATH)}")
-        stores = [Path(f"{path}.upper" if os.path.isdir(f"{path}.upper") else path) for path, _, _ in mounted]
+        stores = [
+            store
+            for path, _, _ in mounted
+            for store in sorted(Path(path).parent.glob("*.upper")) or [Path(path)]
+        ]
         return os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY), [*stores, *sorted(folder.glob("*.upper")), root]
     finally:
         ours.close()

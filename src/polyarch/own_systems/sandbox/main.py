@@ -18,6 +18,7 @@ from pathlib import Path
 import msgspec
 import uvloop
 
+from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.egress import Outside
 from polyarch.own_systems.sandbox.server import DESCRIPTION, Laboratory
@@ -81,7 +82,11 @@ def enter(namespaces: int, outside: socket.socket, folder: Path, description: De
     except OSError:
         os._exit(_REFUSED)
     laboratory = (Laboratory if namespaces else PortsLaboratory)(folder, description)
-    laboratory.make_places()
+    try:
+        laboratory.make_places()
+    except ComponentError as error:
+        print(error, flush=True)
+        os._exit(1)
     outside.send(_INSIDE)
     uvloop.run(laboratory.serve(outside))
     os._exit(0)

@@ -135,7 +135,7 @@ class Laboratory:
             instance.writes = writes
             us = os.readlink("/proc/self")
             instance.spaces = {
-                "host": service.name,
+                "host": service.name[:63],
                 "network": f"/proc/{us}/fd/{network.descriptor}",
                 "files": f"/proc/{us}/fd/{files}",
                 "user": 0 if service.root else USER,

@@ -8,12 +8,13 @@ import os
 import re
 import shutil
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.sandbox.networks import Ports, Sockets, listen
 from polyarch.own_systems.sandbox.processes import Instance
@@ -29,10 +30,10 @@ LIMITS = (
     "cannot share it.",
     "Connections are counted and disturbed only where a command or an environment variable names the service "
     "that they go to.",
+    "Services work in a copy of the project, but a path that stands in their code leads to the real file.",
     "Other users of this machine can connect to the services.",
 )
-IN_PLACE = "The project is too large to be copied: services write to its own files."
-SMALL = 200 << 20
+SMALL = 1 << 30
 """Maximum size in bytes of a project that is copied."""
 USUAL = {"http": 80, "https": 443, "postgres": 5432, "postgresql": 5432, "redis": 6379, "mysql": 3306,
          "amqp": 5672, "mongodb": 27017, "nats": 4222}  # fmt: skip
@@ -128,13 +129,8 @@ class PortsLaboratory(Laboratory):
         names = {
             other: name for name, s in self.services.items() for other in (name, *s.aliases, *s.addresses)
         }
-        root, copy = self.description.root, self.folder / "project"
-        project = {}
-        if _size(Path(root)) <= SMALL:
-            shutil.copytree(root, copy, symlinks=True)
-            project[root] = str(copy)
-        else:
-            self.limits = (*LIMITS, IN_PLACE)
+        project = {self.description.root: self.copy(self.description.root, self.folder / "project")}
+        others: dict[tuple[str, ...], str] = {}
         for instance in self.instances.values():
             service = instance.service
             moved = dict(project)
@@ -146,14 +142,23 @@ class PortsLaboratory(Laboratory):
             for volume in sorted(service.volumes, key=lambda volume: -len(volume.target)):
                 name = volume.name or f"{instance.name}{volume.target}"
                 place = places / name.replace("/", "-")
-                if not volume.source:
+                if volume.content is not None:
+                    places.mkdir(exist_ok=True)
+                    place.write_text(volume.content)
+                    moved[volume.target] = str(place)
+                elif not volume.source:
                     place.mkdir(parents=True, exist_ok=True)
                     moved[volume.target] = str(place)
                 elif is_other:
-                    copy_of = shutil.copytree if os.path.isdir(volume.source) else shutil.copy
-                    moved[volume.target] = str(copy_of(volume.source, place))
-                elif volume.target != volume.source:
+                    moved[volume.target] = self.copy(volume.source, place, volume.hidden)
+                elif Path(volume.source).is_relative_to(self.description.root) and not volume.hidden:
                     moved[volume.target] = _moved(volume.source, project)
+                else:
+                    if (key := (volume.source, *volume.hidden)) not in others:
+                        others[key] = self.copy(
+                            volume.source, self.folder / f"copy{len(others)}", volume.hidden
+                        )
+                    moved[volume.target] = others[key]
             if is_other:
                 theirs = [path for path in moved.values() if path.startswith(f"{places}/")]
                 instance.spaces = {"user": USER, "own": theirs}
@@ -176,6 +181,31 @@ class PortsLaboratory(Laboratory):
             )
             instance.writes = [Path(path) for path in moved.values()]
             instance.network = SharedNetwork(instance, own)
+
+    def copy(self, source: str, target: Path, hidden: Sequence[str] = ()) -> str:
+        """Copy a file or a folder; links that lead into it then lead into the copy."""
+        real = Path(source).resolve()
+        if not real.is_dir():
+            return str(shutil.copy(real, target))
+        if _size(real) > SMALL:
+            raise ComponentError(
+                f"{source} is larger than {SMALL >> 30} GB, and without namespaces the services need a copy "
+                "of it: permit user namespaces, or use --on docker"
+            )
+        left_out = {self.folder.resolve(), *(real / name for name in hidden)}
+
+        def ignored(folder: str, names: list[str]) -> list[str]:
+            paths = (Path(folder, name) for name in names)
+            return [p.name for p in paths if p in left_out or p.is_socket() or p.is_fifo()]
+
+        shutil.copytree(real, target, symlinks=True, ignore=ignored)
+        for link in [path for path in target.rglob("*") if path.is_symlink()]:
+            if (there := Path(os.path.realpath(link))).is_relative_to(real) and not there.is_relative_to(
+                target
+            ):
+                link.unlink()
+                link.symlink_to(target / there.relative_to(real))
+        return str(target)
 
     def way(self, source: str, target: str, port: int) -> int:
         """The port of the machine at which an instance reaches a port of a service."""
@@ -206,9 +236,8 @@ def _unless_stranger(name: str, port: int) -> Callable[[Any], str | None]:
 
 def _moved(text: str, moved: Mapping[str, str]) -> str:
     """Replace file paths in a text."""
-    for old, new in moved.items():
-        text = re.sub(rf"(?<![\w/.-]){re.escape(old)}(?![\w.-])", lambda _, new=new: new, text)  # type: ignore[misc]
-    return text
+    paths = "|".join(map(re.escape, sorted(moved, key=len, reverse=True)))
+    return re.sub(rf"(?<![\w/.-])(?:{paths})(?![\w.-])", lambda found: moved[found[0]], text)
 
 
 def _size(folder: Path) -> int:
