@@ -126,7 +126,7 @@ version: "3.8"
         ("services:\n  db:\n    image: mongo", "compose.yaml:3: db: mongod is not on this machine"),
         ("services:\n  a: {command: node, profiles: [x, y]}",
          "compose.yaml:2: every service has a profile: say which to start, as in COMPOSE_PROFILES=x,y"),
-        ("a: &a [*a]", "compose.yaml: an alias contains itself"),
+        ("a: &a [*a]", "compose.yaml:1: the alias *a contains itself"),
         ("", "compose.yaml:1: the file must hold a mapping with services"),
     ],
 )  # fmt: skip
@@ -252,9 +252,11 @@ environment: {A: "${A}", B: "${B}", E: 2, F: }
     )
 
 
-def test_values_stay_as_they_were_written(project) -> None:
-    web = project.service("command: node\nenvironment: {V: 1.10, N: no, T: true, Z: 007}\nports: [22:22]")
-    assert web.environment.items() >= {"V": "1.10", "N": "no", "T": "true", "Z": "007"}.items()
+def test_numbers_without_quotes_are_written_as_compose_writes_them(project) -> None:
+    web = project.service(
+        "command: node\nenvironment: {V: 1.10, Q: '1.10', N: no, T: true, Z: 007}\nports: [22:22]"
+    )
+    assert web.environment.items() >= {"V": "1.1", "Q": "1.10", "N": "no", "T": "true", "Z": "7"}.items()
     assert web.ports == (22,)
 
 

@@ -21,6 +21,7 @@ VALUES = {"X": "x", "EMPTY": ""}
         ("${X:-${NO:?never}}", "x"),
         ("${X:?needed}", "x"),
         ("$NO", ""),
+        ("5 $ and $1", "5 $ and $1"),
     ],
 )
 def test_variables_are_replaced_as_compose_does(text: str, result: str) -> None:
@@ -29,7 +30,7 @@ def test_variables_are_replaced_as_compose_does(text: str, result: str) -> None:
 
 @pytest.mark.parametrize(
     ("text", "complaint"),
-    [("${NO:?say it}", "NO is not set: say it"), ("a $ b", "write $$"), ("${X:-a", "without its }")],
+    [("${NO:?say it}", "NO is not set: say it"), ("a ${ b}", "write $$"), ("${X:-a", "without its }")],
 )
 def test_what_cannot_be_replaced_is_refused(text: str, complaint: str) -> None:
     with pytest.raises(ValueError) as error:
@@ -46,7 +47,7 @@ def test_any_text_can_be_written_and_any_value_comes_through(text: str, value: s
 
 @given(
     st.dictionaries(
-        st.from_regex(r"[A-Z]{1,5}", fullmatch=True), st.text(st.characters(exclude_characters="'\r"))
+        st.from_regex(r"[A-Z]{1,5}", fullmatch=True), st.text(st.characters(exclude_characters="'\\"))
     )
 )
 def test_a_file_of_variables_gives_back_what_was_written(variables: dict[str, str]) -> None:

@@ -17,7 +17,11 @@ from polyarch.own_systems.readers.container_paths import Files
 __all__ = ["Start", "search_path", "split"]
 
 _BESIDE = (".venv/bin", "venv/bin", "env/bin", "node_modules/.bin")
-_OPERATORS = re.compile(r"&&|\|\||[|;<>$`]")
+_OPERATORS = re.compile(r"[&|;<>$`*?[(){\\\n]|(?<![^\s])[#~]")
+_LITERAL = re.compile(r"'[^']*'|\"[^\"$`\\]*\"")
+"""Quoted text in which a shell replaces nothing."""
+_USUAL = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
+"""The PATH of most images."""
 _WRAPPERS = ("tini", "dumb-init", "docker-entrypoint.sh", "gosu", "su-exec")
 """Programs in images that only start another program."""
 _WORDS_OF_SHELLS = {
@@ -39,8 +43,12 @@ def search_path(folders: Iterable[Path], environment: Mapping[str, str]) -> str:
 
 def split(line: str) -> tuple[str, ...]:
     """The words of a command line; if it needs a shell, the words that run it in one."""
-    if _OPERATORS.search(line) or _ASSIGNMENT.match(line):
+    bare = _LITERAL.sub("x", line)
+    is_built_in = "".join(line.split()[:1]) in _WORDS_OF_SHELLS
+    if _OPERATORS.search(bare) or _ASSIGNMENT.match(line) or is_built_in:
         return ("/bin/sh", "-c", line)
+    if "'" in bare or '"' in bare:
+        raise ValueError("the command lacks a closing quote")
     return tuple(shlex.split(line))
 
 
@@ -61,14 +69,21 @@ class Start(NamedTuple):
         installed = os.path.basename(os.path.dirname(program)) in ("bin", "sbin")
         return program.startswith("/") and (installed or self.files.where(program) is None)
 
+    def _placed(self, program: str) -> str:
+        """The path of a program that the project puts into a folder of the PATH; or else its name."""
+        folders = () if "/" in program else (*self.path.split(os.pathsep), *_USUAL)
+        paths = (os.path.join(folder, program) for folder in folders)
+        return next((p for p in paths if (there := self.files.find(p)) and os.path.isfile(there)), program)
+
     def find(self, program: str) -> Path | None:
         """The file to which the first word of a command refers."""
+        program = self._placed(program)
         if "/" not in program:
             found = shutil.which(program, path=self.path)
             return Path(found) if found else None
         whole = os.path.join(self.folder, program)
         here = self.files.find(whole) or Path(whole)
-        return here if here.is_file() else None
+        return here if os.path.isfile(here) else None
 
     def runnable(self, words: tuple[str, ...]) -> tuple[str, ...]:
         """``words`` adapted to this machine: ``python3.12`` becomes its Python, and a script that is not
@@ -80,7 +95,9 @@ class Start(NamedTuple):
                 words = words[1:]
         if not words:
             return words
-        found = self.find(words[0])
+        found, placed = self.find(words[0]), self._placed(words[0])
+        if found is not None and os.path.dirname(placed) not in self.path.split(os.pathsep):
+            words = (placed, *words[1:])
         if found is None:
             name = os.path.basename(words[0])
             if re.fullmatch(r"python[\d.]*", name):
@@ -94,7 +111,7 @@ class Start(NamedTuple):
         elif not os.access(found, os.X_OK):
             with found.open("rb") as file:
                 first = file.readline(200).decode(errors="replace").strip()
-            return (*(first[2:].split() if first.startswith("#!") else ["/bin/sh"]), *words)
+            return (*(first[2:].split() if first.startswith("#!") else ["/bin/sh"]), placed, *words[1:])
         return words
 
     def other_version(self, image: str) -> str:
@@ -114,11 +131,11 @@ class Start(NamedTuple):
         """The command's program if this machine lacks it; otherwise empty.  For a shell command line, the
         first command is checked."""
         if self.find(words[0]) is None:
-            return words[0]
+            return words[0] or '""'
         is_shell = os.path.basename(words[0]) in ("sh", "bash") and len(words) > 2
         if is_shell and words[1].startswith("-") and "c" in words[1]:
             try:
-                line = shlex.split(re.split(r"&&|\|\||[|;\n]", words[2])[0], comments=True)
+                line = shlex.split(re.split(r"[&|;\n]", words[2])[0], comments=True)
             except ValueError:
                 return ""
             while line and (line[0] == "exec" or _ASSIGNMENT.match(line[0])):

@@ -4,11 +4,24 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from polyarch.own_systems.readers.located_yaml import Map, Notes, Override, Place, Text, load, merge, place_of
+from polyarch.core.limits import COMPOSE
+from polyarch.own_systems.readers.compose_values import as_text, as_variable, is_true
+from polyarch.own_systems.readers.located_yaml import (
+    Map,
+    Notes,
+    Override,
+    Place,
+    Text,
+    documents,
+    load,
+    merge,
+    place_of,
+)  # fmt: skip
 from polyarch.own_systems.readers.variables import interpolate, read_variables
 
 __all__ = ["OURS", "Sources", "overrides_of"]
@@ -19,7 +32,9 @@ _OVERRIDES = tuple(
     f"{stem}.override.{end}" for stem in ("compose", "docker-compose") for end in ("yml", "yaml")
 )
 """The files that Compose looks for, in its order; it takes the first of each kind."""
-_NEVER_INHERITED = ("depends_on", "links", "volumes_from", "extends")
+_RESOURCES = ("services", "volumes", "networks", "secrets", "configs", "models")
+"""What an included file adds to a project."""
+_MOST_FILES = 500
 
 
 def overrides_of(main: Path) -> list[Path]:
@@ -43,18 +58,29 @@ class Sources:
         beside = main.parent / ".env"
         self.variables = {**(read_variables(beside, environment) if beside.is_file() else {}), **environment}
         """Variables that files may refer to; the user's environment takes precedence over ``.env``."""
-        self._loaded: dict[Path, Map] = {}
+        self._read = 0
+        self._extended: dict[tuple[Path, frozenset[tuple[str, str]]], Map] = {}
 
     def project(self, overrides: Sequence[str] = (), *, with_ours: bool = True) -> Map:
-        """Everything merged, with further ``overrides``."""
-        first, *others = self._files(overrides)
-        whole: Map = merge(None, self._file(first))
-        for other in others:
-            whole = merge(whole, self._file(other))
+        """Everything merged, with further ``overrides``; without ``polyarch.yaml`` it is what Docker runs."""
+        files = self._files(overrides)
+        self.variables["COMPOSE_PROJECT_NAME"] = self._name(files)
+        whole = self._merged(files, files[0].parent, self.variables, ())
         ours = self.main.with_name(OURS)
         if with_ours and self.main.name != OURS and ours.is_file():
-            whole = _with_ours(whole, merge(None, self._file(ours)))
+            whole = _with_ours(whole, self._merged([ours], ours.parent, self.variables, ()))
         return whole
+
+    def _name(self, files: Sequence[Path]) -> str:
+        """The name of the project, which its files may refer to."""
+        name = self.variables.get("COMPOSE_PROJECT_NAME", "")
+        for file in () if name else reversed(files):
+            if isinstance(given := load(file).get("name"), str):
+                try:
+                    name = name or interpolate(given, self.variables)
+                except ValueError:
+                    continue  # it is reported with the file's other problems
+        return re.sub(r"[^a-z0-9_-]", "", (name or files[0].absolute().parent.name).lower()).lstrip("_-")
 
     def _files(self, overrides: Sequence[str]) -> list[Path]:
         """The Compose files, in the order in which they apply."""
@@ -67,63 +93,101 @@ class Sources:
         self.notes.add(None, f"COMPOSE_FILE selects the files: {', '.join(names)}")
         return [self.main.parent / name for name in names]
 
-    def _file(self, path: Path, variables: Mapping[str, str] | None = None) -> Map:
-        if path in self._loaded:
-            return self._loaded[path]
-        variables = self.variables if variables is None else variables
+    def _merged(
+        self, files: Sequence[Path], folder: Path, variables: Mapping[str, str], trail: tuple[Path, ...]
+    ) -> Map:
+        """A project, or an included one.  Paths in all its files start from ``folder``.  ``trail``: the files
+        that include it."""
+        whole = None
+        for file in files:
+            for document in self._documents(file, folder, variables):
+                own = document.map("services")
+                for entry in _list(merge(None, document.pop("include", None)) or [], document.at("include")):
+                    whole = merge(whole, self._included(entry, folder, variables, (*trail, file.resolve())))
+                inherited = [(name, self._inherit(name, own, folder, variables, ())) for name in own]
+                document["services"] = Map(own.place, inherited, own.places)
+                whole = merge(whole, document)
+        assert isinstance(whole, Map)
+        for service in whole.map("services").values():
+            if isinstance(service, Map) and "build" in service:
+                service["build"].setdefault("context", str(_absolute(".", folder)))
+        return whole
+
+    def _documents(self, path: Path, folder: Path, variables: Mapping[str, str]) -> list[Map]:
+        """The documents of a file, in their long forms."""
+        self._read += 1
+        if self._read > _MOST_FILES:
+            raise ValueError(f"{path}: too many files: the limit for a project is {_MOST_FILES}")
         missing: list[str] = []
-        whole = load(path, lambda text: interpolate(text, variables, missing.append))
+        found = documents(path, lambda text: interpolate(text, variables, missing.append))
         for name in dict.fromkeys(missing):
             self.notes.add(None, f"${name} is not set: it is empty")
-        self._loaded[path] = whole
-        services = whole.map("services")
-        for name, service in services.items():
-            services[name] = self._inherit(_long(service, services.at(name), path.parent), path, (name,))
-        for kind in ("secrets", "configs"):
-            for definition in whole.map(kind).values():
-                if isinstance(definition, Map) and "file" in definition:
-                    definition["file"] = _absolute(definition["file"], path.parent)
-        included = whole.pop("include", None) or []
-        for entry in included if isinstance(included, list) else [included]:
-            whole = merge(self._included(entry, path, whole.place), whole)
-        self._loaded[path] = whole
-        return whole
+        for document in found:
+            services = document.map("services")
+            longer = [(name, _long(one, services.at(name), folder)) for name, one in services.items()]
+            document["services"] = Map(services.place, longer, services.places)
+            for definition in (*document.map("secrets").values(), *document.map("configs").values()):
+                if isinstance(definition, Map) and isinstance(definition.get("file"), str):
+                    definition["file"] = _absolute(definition["file"], folder)
+        return found
 
-    def _included(self, entry: Any, by: Path, place: Place) -> Map | None:
+    def _included(
+        self, entry: Any, folder: Path, variables: Mapping[str, str], trail: tuple[Path, ...]
+    ) -> Map:
+        place = place_of(entry, Place(str(trail[-1]), 1))
         entry = entry if isinstance(entry, Map) else Map(place, {"path": entry}.items())
-        paths = entry.get("path")
-        whole = None
-        for name in paths if isinstance(paths, list) else [paths]:
-            if not isinstance(name, str):
-                raise ValueError(f"{entry.at('path')}: include needs the path of a file")
-            path = by.parent / name
-            if not path.is_file():
-                raise ValueError(f"{place_of(name, place)}: no such file: {path}")
-            beside = path.parent / ".env"
-            own = read_variables(beside, self.variables) if beside.is_file() else {}
-            whole = merge(whole, self._file(path, {**own, **self.variables}))
-        return whole
+        files = [_file(name, folder, place) for name in _list(entry.get("path") or None, place)]
+        COMPOSE.check_depth(len(trail), place)
+        if again := [file for file in files if file.resolve() in trail]:
+            raise ValueError(f"{place}: {again[0]} includes itself")
+        own = (
+            folder / as_text(entry["project_directory"])
+            if entry.get("project_directory")
+            else files[0].parent
+        )
+        named = [_file(name, folder, place) for name in _list(entry.get("env_file") or [], place)]
+        found: dict[str, str] = {}
+        for file in named or filter(Path.is_file, [own / ".env"]):
+            found |= read_variables(file, variables, earlier=found)
+        whole = self._merged(files, own, {**found, **variables}, trail)
+        return Map(whole.place, ((key, whole[key]) for key in _RESOURCES if key in whole), whole.places)
 
-    def _inherit(self, service: Any, path: Path, trail: tuple[str, ...]) -> Any:
+    def _inherit(
+        self, name: str, services: Map, folder: Path, variables: Mapping[str, str], trail: tuple[str, ...]
+    ) -> Any:
         """A service merged with the one that it extends."""
+        service = services[name]
         if not isinstance(service, Map) or not service.get("extends"):
             return service
-        place, told = service.at("extends"), service["extends"]
-        name = str(told.get("service") if isinstance(told, Map) else told)
-        file = path.parent / told["file"] if isinstance(told, Map) and told.get("file") else path
-        if (where := f"{file}:{name}") in trail:
+        place, told = service.at("extends"), merge(None, service["extends"])
+        if (where := f"{services.place.file}:{name}") in trail:
             raise ValueError(f"{place}: {name} extends itself")
-        if not file.is_file():
-            raise ValueError(f"{place}: no such file: {file}")
-        bases = (self._loaded[path] if file == path else self._file(file)).map("services")
-        if name not in bases:
-            raise ValueError(f"{place}: {file} has no service {name}; it has: {', '.join(bases)}")
-        base = self._inherit(_long(bases[name], bases.at(name), file.parent), file, (*trail, where))
-        inherited = Map(
-            base.place, ((k, v) for k, v in base.items() if k not in _NEVER_INHERITED), base.places
-        )
+        COMPOSE.check_depth(len(trail), place)
+        other = as_text(told.get("service") if isinstance(told, Map) else told)
+        if isinstance(told, Map) and told.get("file"):
+            file = Path(os.path.normpath(_file(told["file"], folder, place)))
+            if (key := (file, frozenset(variables.items()))) not in self._extended:
+                self._extended[key] = self._documents(file, file.parent, variables)[-1].map("services")
+            services, folder = self._extended[key], file.parent
+        if other not in services:
+            raise ValueError(
+                f"{place}: {services.place.file} has no service {other}; it has: {', '.join(services)}"
+            )
+        base = self._inherit(other, services, folder, variables, (*trail, where))
         own = Map(service.place, ((k, v) for k, v in service.items() if k != "extends"), service.places)
-        return merge(inherited, own)
+        return merge(merge(None, base), own)
+
+
+def _file(name: Any, folder: Path, place: Place) -> Path:
+    """An existing file that another one names."""
+    if not isinstance(name, str):
+        raise ValueError(f"{place}: the path of a file is missing")
+    if not os.path.isfile(folder / name):
+        remote = "; only --on docker fetches files" if "://" in name or name.startswith("git@") else ""
+        raise ValueError(
+            f"{place_of(name, place)}: no such file: {name if remote else folder / name}{remote}"
+        )
+    return folder / name
 
 
 def _with_ours(whole: Map, ours: Map) -> Map:
@@ -134,7 +198,7 @@ def _with_ours(whole: Map, ours: Map) -> Map:
             services.pop(name, None)
             for other in filter(None, services.values()):
                 other.map("depends_on").pop(name, None)
-        elif "command" in own and name in services:
+        elif "command" in own and services.get(name):
             for replaced in ("image", "build", "entrypoint"):
                 services[name].pop(replaced, None)
     ours["services"] = Map(ours.place, ((k, v) for k, v in ours.map("services").items() if v is not None),
@@ -147,17 +211,25 @@ def _long(service: Any, place: Place, folder: Path) -> Any:
     """A service with every field in its long form."""
     if isinstance(service, str):  # polyarch.yaml: a command alone
         return Map(place, {"command": service}.items(), {"command": place})
+    if isinstance(service, Override):
+        return Override(_long(service.value, place, folder))
     if service is None:
         return None
     if not isinstance(service, Map):
         raise ValueError(f"{place}: a service must be a mapping, with an image, a build or a command")
-    made = Map(place, service.items(), service.places)
-    for key, change in _LONG_FORMS.items():
-        value, at = made.get(key), made.at(key)
+    return _changed(Map(place, service.items(), service.places), _LONG_FORMS, folder)
+
+
+def _changed(made: Map, changes: Mapping[str, Callable[[Any, Place, Path], Any]], folder: Path) -> Map:
+    """Give the fields of a mapping their long forms; those without a value are removed."""
+    for key in [key for key in made if key in changes]:
+        value, at = made[key], made.at(key)
         if isinstance(value, Override):
-            made[key] = Override(None if value.value is None else change(value.value, at, folder))
-        elif value is not None:
-            made[key] = change(value, at, folder)
+            made[key] = Override(None if value.value is None else changes[key](value.value, at, folder))
+        elif value is None:
+            del made[key]
+        else:
+            made[key] = changes[key](value, at, folder)
     return made
 
 
@@ -168,15 +240,17 @@ def _absolute(path: str, folder: Path) -> Text | str:
 
 def _environment(value: Any, place: Place, _: Path) -> Map:
     if isinstance(value, Map):
-        return value
+        return Map(value.place, ((k, as_variable(v, value.at(k))) for k, v in value.items()), value.places)
     made = Map(place)
     for entry in _list(value, place, _):
+        if isinstance(entry, Map):
+            raise ValueError(f"{entry.place}: write NAME=value in a list, or NAME: value without the dash")
         name, given, text = str(entry).partition("=")
         made[name], made.places[name] = (text if given else None), place_of(entry, place)
     return made
 
 
-def _list(value: Any, place: Place, _: Path) -> list[Any]:
+def _list(value: Any, place: Place, _: Path | None = None) -> list[Any]:
     if isinstance(value, Map):
         raise ValueError(f"{place}: this must be a list")
     return value if isinstance(value, list) else [value]
@@ -194,11 +268,21 @@ def _env_files(value: Any, place: Place, folder: Path) -> list[Any]:
 
 def _build(value: Any, place: Place, folder: Path) -> Map:
     made = value if isinstance(value, Map) else Map(place, {"context": value}.items())
-    arguments = _environment(made.get("args") or Map(place), place, folder)
-    context: Any = made.get("context") or "."
-    if "://" not in context and not context.startswith("git@"):
-        context = _absolute(context, folder)
-    return Map(made.place, {**made, "context": context, "args": arguments}.items(), made.places)
+    return _changed(
+        Map(made.place, made.items(), made.places), {"context": _context, "args": _environment}, folder
+    )
+
+
+def _context(value: Any, place: Place, folder: Path) -> str:
+    context = as_text(value)
+    return context if "://" in context or context.startswith("git@") else _absolute(context, folder)
+
+
+def _needs(value: Any, place: Place, folder: Path) -> Map:
+    made = _named("service")(value, place, folder)
+    usual = {"condition": "service_started", "required": True}
+    longer = ((name, one or Map(made.at(name), usual.items())) for name, one in made.items())
+    return Map(made.place, longer, made.places)
 
 
 def _named(key: str) -> Callable[[Any, Place, Path], Map]:
@@ -221,8 +305,6 @@ def _named(key: str) -> Callable[[Any, Place, Path], Map]:
 
 def _volumes(value: Any, place: Place, folder: Path) -> Map:
     """By target."""
-    if isinstance(value, Map):
-        return value
     made = Map(place)
     for entry in _list(value, place, folder):
         at = place_of(entry, place)
@@ -233,12 +315,14 @@ def _volumes(value: Any, place: Place, folder: Path) -> Map:
             entry = Map(at, {"type": kind, "source": outer, "target": inner,
                              "read_only": "ro" in "".join(parts[2:3]).split(",")}.items())  # fmt: skip
         target = entry.get("target")
-        given: str = entry.get("source") or ""
+        given = as_text(entry.get("source"))
         if not isinstance(target, str) or not target.startswith("/"):
             raise ValueError(f"{at}: a volume needs an absolute path in the container, as in ./data:/data")
+        entry = Map(at, {**entry, "read_only": is_true(entry.get("read_only"))}.items())
         if entry.get("type") == "bind":
             entry = Map(at, {**entry, "source": _absolute(given, folder), "given": given}.items())
-        made[os.path.normpath(target)], made.places[os.path.normpath(target)] = entry, at
+        target = os.path.normpath(f"/{target.lstrip('/')}")
+        made[target], made.places[target] = Override(entry), at  # a later file replaces the whole entry
     return made
 
 
@@ -248,7 +332,7 @@ _LONG_FORMS: dict[str, Callable[[Any, Place, Path], Any]] = {
     "env_file": _env_files,
     "build": _build,
     "volumes": _volumes,
-    "depends_on": _named("service"),
+    "depends_on": _needs,
     "networks": _named("name"),
     "secrets": _named("source"),
     "configs": _named("source"),

@@ -27,6 +27,21 @@ class Files:
     def __init__(self) -> None:
         self.sources: dict[str, Path] = {}
         """Sources by absolute path in the container."""
+        self.texts: dict[str, str] = {}
+        """The files that have no source, because their text stands in the Compose file or the Dockerfile."""
+
+    def read(self, path: str) -> str | None:
+        """The text of a file in the container; None if there is none."""
+        if path in self.texts:
+            return self.texts[path]
+        found = self.find(path)
+        return found.read_text(errors="replace") if found is not None and found.is_file() else None
+
+    def texts_below(self, folder: str) -> dict[str, str]:
+        """The files without a source in a folder, by their relative paths."""
+        return {
+            os.path.relpath(p, folder): text for p, text in self.texts.items() if p.startswith(f"{folder}/")
+        }
 
     def add(self, target: str, source: Path) -> None:
         """Place ``source`` at ``target``, and hide what was there before."""
@@ -34,13 +49,14 @@ class Files:
         for hidden in [path for path in self.sources if path == target or path.startswith(f"{target}/")]:
             del self.sources[hidden]
         self.sources[target] = source
+        self.texts.pop(target, None)
 
     def find(self, path: str) -> Path | None:
         """The file or folder of this machine at ``path`` in the container; None if there is none."""
         path = os.path.normpath(path)
         for target in self._around(path):
             source = self.sources[target] / os.path.relpath(path, target)
-            if source.exists():
+            if os.path.exists(source):
                 return Path(os.path.normpath(source))
         parent = self._parent(path)
         return parent if parent is not None and parent.exists() else None

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from polyarch.core.limits import decoded
 from polyarch.own_systems.description import Description, Note
 
 __all__ = ["described", "is_compose_file", "is_system_file", "read", "read_command"]
@@ -32,8 +33,8 @@ def is_system_file(path: str | Path) -> bool:
         return True  # even if the file does not exist: ``read`` reports that
     if path.suffix not in (".yaml", ".yml") or not path.is_file():
         return False
-    with path.open(encoding="utf-8", errors="replace") as file:
-        return _SERVICES.search(file.read(1 << 20)) is not None
+    with path.open("rb") as file:
+        return _SERVICES.search(decoded(file.read(1 << 20), path, errors="replace")) is not None
 
 
 def is_compose_file(path: str | Path) -> bool:

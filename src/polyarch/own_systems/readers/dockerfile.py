@@ -3,22 +3,31 @@
 from __future__ import annotations
 
 import glob
-import json
 import os
 import re
-import shlex
-from collections.abc import Iterator, Mapping
+from collections import ChainMap
+from collections.abc import Mapping
 from pathlib import Path
 
+from polyarch.core.limits import DOCKERFILE
 from polyarch.own_systems.readers.container_paths import IMAGE_FOLDERS, Files
+from polyarch.own_systems.readers.dockerfile_syntax import (
+    Instruction,
+    Words,
+    escape_of,
+    ignored_in,
+    instructions,
+    listed,
+)
 from polyarch.own_systems.readers.located_yaml import Notes, Place
-from polyarch.own_systems.readers.variables import interpolate
 
-__all__ = ["Image", "read_dockerfile"]
+__all__ = ["Image", "ignored", "read_dockerfile"]
 
 SHELL = ("/bin/sh", "-c")
-_HEREDOC = re.compile(r"<<-?\s*(['\"]?)(\w+)\1")
-_OPTION = re.compile(r"--([\w-]+)(?:=(\S*))?\s+")
+_NO_EFFECT = ("LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "USER", "VOLUME")
+_MOST = 5000
+"""Instructions in a file."""
+_OPTION = re.compile(r"--([\w-]+)(?:=(\S*))?(?:\s+|$)")
 _PACKAGES = {
     ".venv": re.compile(r"\b(?:pip3?|poetry|uv|pipenv)\b.*\b(?:install|sync|add)\b.*"),
     "node_modules": re.compile(r"\b(?:npm|yarn|pnpm)\b.*\b(?:install|ci|add)\b.*"),
@@ -38,6 +47,12 @@ class Image:
         """The name of its base image."""
         self.entrypoint: tuple[str, ...] = ()
         self.command: tuple[str, ...] = ()
+        self.shell: tuple[str, ...] = SHELL
+        self.arguments: dict[str, str] = {}
+        """The variables that exist only during its build."""
+        self.ignored: frozenset[Path] = frozenset()
+        """Files and folders of its context that are not copied."""
+        self.remarks: tuple[tuple[Place, str], ...] = ()
         self.folder = ""
         """The working directory in the container."""
         self.environment: dict[str, str] = {}
@@ -60,178 +75,204 @@ class Image:
         new = Image(self.base)
         new.__dict__.update(self.__dict__)
         new.environment, new.health_options = dict(self.environment), dict(self.health_options)
-        new.unbuilt = dict(self.unbuilt)
+        new.unbuilt, new.arguments = dict(self.unbuilt), dict(self.arguments)
         new.files = Files()
         new.files.sources.update(self.files.sources)
+        new.files.texts.update(self.files.texts)
         return new
 
 
+def ignored(context: Path, dockerfile: Path | None, text: str) -> frozenset[Path]:
+    """What ``.dockerignore`` hides.  Packages stay, and so do folders and programs if the Dockerfile's text
+    has a build step: those of this machine stand in for the results of steps that are not run."""
+    files = [*([Path(f"{dockerfile}.dockerignore")] if dockerfile else []), context / ".dockerignore"]
+    rules = next((DOCKERFILE.text(file, errors="replace") for file in files if file.is_file()), "")
+    found = ignored_in(context, rules, (*_PACKAGES, "venv")) if rules else ()
+    builds = _BUILD.search(text) is not None
+    return frozenset(
+        p for p in found if not (builds and os.access(p, os.X_OK)) and not (p / "pyvenv.cfg").exists()
+    )
+
+
 def read_dockerfile(
-    text: str, file: str, context: Path, arguments: Mapping[str, str], target: str, notes: Notes
+    text: str,
+    file: str,
+    context: Path,
+    arguments: Mapping[str, str],
+    target: str,
+    notes: Notes,
+    hidden: frozenset[Path] = frozenset(),
 ) -> Image:
-    """The image of the stage ``target``, or of the last stage.  ``ValueError`` names the line."""
-    stages: dict[str, Image] = {}
-    image = Image("")
-    given: dict[str, str] = {}
-    remarks: dict[int, list[tuple[Place, str]]] = {}
-    for line, word, rest, document in _instructions(text):
-        place = Place(file, line)
-        if word not in ("CMD", "ENTRYPOINT", "RUN", "HEALTHCHECK"):
-            rest = interpolate(rest, {**given, **image.environment}, strict=False)
-        if word == "FROM":
-            if target.lower() in stages:
-                break
-            while option := _OPTION.match(rest):
-                rest = rest[option.end() :]
-            base, _, name = rest.partition(" ")
-            before = stages.get(base.lower())
-            image = Image(base) if before is None else before.copy()
-            remarks[id(image)] = [] if before is None else list(remarks[id(before)])
-            stages[str(len(stages))] = image  # a stage can be named by its number
-            if name.strip():
-                stages[name.split()[-1].lower()] = image
-        elif word == "ARG":
-            for name, value in _pairs(rest):
-                given[name] = arguments.get(name, value if value or name not in given else given[name])
-        elif not image.base:
-            raise ValueError(f"{place}: {word} before FROM")
-        elif word == "ENV":
-            image.environment.update(_pairs(rest))
-        elif word == "WORKDIR":
-            image.folder = os.path.normpath(os.path.join(image.folder or "/", rest.strip("\"'")))
-            image.folders |= {image.folder}
-        elif word == "EXPOSE":
-            ports = (port.partition("/") for port in rest.split())
-            image.ports += tuple(int(n) for n, _, kind in ports if n.isdigit() and kind != "udp")
-        elif word == "ENTRYPOINT":
-            image.entrypoint, image.command = _words(rest), ()
-        elif word == "CMD":
-            image.command = _words(rest)
-        elif word == "HEALTHCHECK":
-            while option := _OPTION.match(rest):
-                image.health_options[option[1].replace("-", "_")] = option[2] or ""
-                rest = rest[option.end() :]
-            rest = rest.strip()
-            test = rest[3:].strip() if rest[:3].upper() == "CMD" else rest
-            listed = _listed(test)
-            image.health = (
-                ["NONE"] if rest.upper() == "NONE" else ["CMD", *listed] if listed else ["CMD-SHELL", test]
-            )
-        elif word in ("COPY", "ADD") and not document:
-            _copy(image, rest, context, stages, place, notes)
-        elif word == "RUN":
-            while option := _OPTION.match(rest):
-                rest = rest[option.end() :]
-            step = " ".join(f"{rest} {document}".split())
-            image.steps += ((place, step),)
-            for made in re.findall(r"\bmkdir\s([^;&|]*)", step):
-                image.folders |= {
-                    os.path.normpath(os.path.join(image.folder or "/", n)) for n in made.split()
-                }
-            if _BUILD.search(step):
-                image.builds = f"{_short(step)} ({place})"
-            for folder, installs in _PACKAGES.items():
-                if (found := installs.search(step)) and not (context / folder).is_dir():
-                    there = f"do that in {context.name}, into {folder}, unless this machine has it all"
-                    remarks[id(image)].append((place, f"{_short(found[0])} is not run: {there}"))
-    if not image.base:
+    """The image of the stage ``target``, or of the last stage.  ``hidden``: what the context lacks.
+    ``ValueError`` names the line."""
+    reader = _Reader(context, arguments, hidden, escape_of(text))
+    for count, instruction in enumerate(instructions(text)):
+        place = Place(file, instruction.line)
+        try:
+            if count >= _MOST:
+                raise ValueError(f"too many instructions: the limit is {_MOST}")
+            reader.follow(instruction, place)
+        except ValueError as error:
+            raise ValueError(f"{place}: {error}") from None
+    if not reader.stages:
         raise ValueError(f"{file}:1: no FROM: a Dockerfile begins with the image that it starts from")
-    if target and stages.get(target.lower()) is not image:
-        if target.lower() not in stages:
-            raise ValueError(
-                f"{file}:1: no stage {target}; there are: {', '.join(n for n in stages if not n.isdigit())}"
-            )
-        image = stages[target.lower()]
-    for place, told in remarks[id(image)]:
+    image = reader.stages.get(target.lower()) if target else reader.image
+    if image is None:
+        names = ", ".join(name for name in reader.stages if not name.isdigit())
+        raise ValueError(f"{file}:1: no stage {target}; there are: {names}")
+    for place, told in image.remarks:
         notes.add(place, told)
     return image
 
 
+class _Reader:
+    """Follows the instructions of a Dockerfile."""
+
+    def __init__(
+        self, context: Path, arguments: Mapping[str, str], hidden: frozenset[Path], escape: str
+    ) -> None:
+        self.context, self.arguments, self.hidden = context, arguments, hidden
+        self.stages: dict[str, Image] = {}
+        """By name and by number."""
+        self.count = 0
+        self.image = self.before = Image("")
+        """The current stage; and what precedes the first, whose arguments ``FROM`` may use."""
+        self.has_command = False
+        """Whether the current stage has a ``CMD`` of its own."""
+        self.words = Words({}, escape)
+
+    def follow(self, instruction: Instruction, place: Place) -> None:
+        _, word, rest, documents = instruction
+        image, words, options = self.image, self.words, {}
+        seen = self.before if word == "FROM" else image
+        words.variables = ChainMap(seen.environment, seen.arguments)
+        while word in ("FROM", "RUN", "COPY", "ADD", "HEALTHCHECK") and (option := _OPTION.match(rest)):
+            options[option[1].replace("-", "_")], rest = option[2] or "", rest[option.end() :]
+        if "\0" in rest:
+            raise ValueError("this is not text")
+        if not rest and word not in ("CMD", "ENTRYPOINT", "RUN", *_NO_EFFECT):
+            raise ValueError(f"{word} needs an argument")
+        if word == "FROM":
+            self.begin(words.all(rest))
+        elif word == "ARG":
+            for name, given, value in (one.partition("=") for one in words.written(rest)):
+                found = self.arguments.get(
+                    name, words.one(value) if given else self.before.arguments.get(name)
+                )
+                image.arguments |= {} if found is None else {name: found}
+        elif not self.stages:
+            raise ValueError(f"{word} before FROM")
+        elif word == "ENV":
+            image.environment.update(self.pairs(rest))
+        elif word == "WORKDIR":
+            image.folder = _inside(image, words.one(rest))
+            image.folders |= {image.folder}
+        elif word == "EXPOSE":
+            ports = (re.fullmatch(r"(?i)([0-9]{1,5})(?:/tcp)?", port) for port in words.one(rest).split())
+            image.ports += tuple(int(port[1]) for port in ports if port and 0 < int(port[1]) < 65536)
+        elif word == "SHELL":
+            if not (shell := listed(rest)):
+                raise ValueError('SHELL takes a list, as in ["/bin/bash", "-c"]')
+            image.shell = tuple(shell)
+        elif word == "ENTRYPOINT":
+            image.entrypoint, image.command = self.command(rest), image.command if self.has_command else ()
+        elif word == "CMD":
+            image.command, self.has_command = self.command(rest), True
+        elif word == "HEALTHCHECK":
+            test = self.command(rest[3:].strip()) if rest[:3].upper() == "CMD" else ()
+            image.health, image.health_options = ["CMD", *test] if test else ["NONE"], options
+        elif word in ("COPY", "ADD"):
+            self.copy(rest, options, documents, place)
+        elif word == "RUN":
+            self.run(
+                " ".join(" ".join([*(listed(rest) or [rest]), *(d[1] for d in documents)]).split()), place
+            )
+        elif word not in _NO_EFFECT:
+            raise ValueError(f"unknown instruction {word[:40]}")
+
+    def begin(self, words: list[str]) -> None:
+        """Begin a stage."""
+        if not words[0] or len(words) not in (1, 3):
+            raise ValueError("write FROM IMAGE, or FROM IMAGE AS NAME")
+        before = self.stages.get(words[0].lower())
+        self.image, self.has_command = Image(words[0]) if before is None else before.copy(), False
+        self.image.ignored = self.hidden
+        self.stages |= dict.fromkeys([str(self.count), *map(str.lower, words[2:])], self.image)
+        self.count += 1
+
+    def pairs(self, rest: str) -> dict[str, str]:
+        """The variables of ``A=1 B="two words"``, or of the old form ``A two words``."""
+        written = self.words.written(rest)
+        if "=" not in written[0] and len(written) > 1:
+            return {self.words.one(written[0]): self.words.one(rest[len(written[0]) :].strip())}
+        pairs = [word.partition("=") for word in written]
+        if wrong := [name for name, given, _ in pairs if not (name and given)]:
+            raise ValueError(f"write NAME=value, not {wrong[0][:40]!r}; put a value with spaces in quotes")
+        return {self.words.one(name): self.words.one(value) for name, _, value in pairs}
+
+    def command(self, rest: str) -> tuple[str, ...]:
+        words = listed(rest)
+        return tuple(words) if words is not None else (*self.image.shell, rest) if rest else ()
+
+    def run(self, step: str, place: Place) -> None:
+        """Remember what a step would have done."""
+        image, step = self.image, step[:2000]
+        image.steps += ((place, step),)
+        for made in re.findall(r"\bmkdir\s([^;&|]*)", step):
+            image.folders |= {_inside(image, name) for name in made.split()}
+        if _BUILD.search(step):
+            image.builds = f"{_short(step)} ({place})"
+        for folder, installs in _PACKAGES.items():
+            if (found := installs.search(step)) and not (self.context / folder).is_dir():
+                there = f"do that in {self.context.name}, into {folder}, unless this machine has it all"
+                image.remarks += ((place, f"{_short(found[0])} is not run: {there}"),)
+
+    def copy(
+        self, rest: str, options: dict[str, str], documents: list[tuple[str, str, bool]], place: Place
+    ) -> None:
+        """Record the location of copied files.  Sources are patterns below the context, paths of another
+        stage, or here-documents."""
+        image, name = self.image, self.words.one(options.get("from", ""))
+        origin = self.stages.get(name.lower())
+        *patterns, target = self.words.all(rest)
+        if not patterns:
+            raise ValueError("a source and a destination are needed")
+        if name and origin is None:
+            image.remarks += ((place, f"files of {name} are not copied; --on docker builds the image"),)
+            return
+        into = _inside(image, target)
+        is_folder = target.endswith(("/", ".")) or len(patterns) > 1 or into in image.folders
+        is_folder = is_folder or any(path.startswith(f"{into}/") for path in image.files.sources)
+        is_folder = is_folder or ((there := image.files.find(into)) is not None and there.is_dir())
+        for file, text, has_variables in documents:
+            path = os.path.join(into, file) if is_folder else into
+            image.files.texts[path] = self.words.document(text) if has_variables else text
+        for pattern in () if documents else patterns:
+            if "://" in pattern:
+                image.remarks += ((place, f"{pattern} is not downloaded"),)
+            elif origin is not None:
+                found = origin.files.where(os.path.join(origin.folder or "/", pattern))
+                if found is not None and found.name not in _PACKAGES:
+                    _place(image, into, is_folder, found)
+                    if not glob.glob(str(found)):
+                        image.unbuilt[into] = (
+                            f"{found}, which does not exist: run {origin.builds or 'its build'}"
+                        )
+            else:
+                inner = os.path.normpath(f"/{pattern.lstrip('/')}")[1:] or "."  # it cannot leave the context
+                for match in sorted(glob.glob(inner, root_dir=self.context, include_hidden=True)):
+                    source = Path(os.path.normpath(self.context / match))
+                    if self.hidden.isdisjoint((source, *source.parents)):
+                        _place(image, into, is_folder, source)
+
+
+def _inside(image: Image, path: str) -> str:
+    """The absolute form of a path in an image."""
+    return os.path.normpath(f"/{os.path.join(image.folder, path).lstrip('/')}")
+
+
 def _short(step: str) -> str:
     return step if len(step) <= 50 else f"{step[:47]}..."
-
-
-def _instructions(text: str) -> Iterator[tuple[int, str, str, str]]:
-    """The line, keyword, arguments and here-document (``<<EOF``) of each instruction."""
-    lines = text.splitlines()
-    i = 0
-    while i < len(lines):
-        start, whole = i + 1, ""
-        while i < len(lines):
-            line = lines[i].strip()
-            i += 1
-            if line.startswith("#") or (whole and not line):
-                continue
-            whole += line.removesuffix("\\")
-            if not line.endswith("\\"):
-                break
-        word, _, rest = whole.strip().partition(" ")
-        document = []
-        for _, end in _HEREDOC.findall(rest) if word.upper() in ("RUN", "COPY", "ADD") else ():
-            while i < len(lines) and lines[i].strip() != end:
-                document.append(lines[i])
-                i += 1
-            i += 1
-        if word:
-            yield start, word.upper(), rest.strip(), "\n".join(document)
-
-
-def _pairs(rest: str) -> list[tuple[str, str]]:
-    """The pairs of ``A=1 B="two words"``, or of the old form ``A two words``."""
-    name, blank, value = rest.partition(" ")
-    if blank and "=" not in name:
-        return [(name, value.strip().strip("\"'"))]
-    try:
-        words = shlex.split(rest)
-    except ValueError:
-        words = rest.split()
-    return [(name, value) for name, _, value in (word.partition("=") for word in words)]
-
-
-def _listed(rest: str) -> list[str]:
-    """The words of the exec form, ``["a", "b"]``; empty for other forms."""
-    if not rest.startswith("["):
-        return []
-    try:
-        words = json.loads(rest)
-    except ValueError:
-        return []
-    return [str(word) for word in words]
-
-
-def _words(rest: str) -> tuple[str, ...]:
-    return tuple(_listed(rest)) or ((*SHELL, rest) if rest and rest != "[]" else ())
-
-
-def _copy(
-    image: Image, rest: str, context: Path, stages: dict[str, Image], place: Place, notes: Notes
-) -> None:
-    """Record the location of copied files.  Sources are patterns below the context, or paths of another
-    stage."""
-    origin: Image | None = None
-    while option := _OPTION.match(rest):
-        rest = rest[option.end() :]
-        if option[1] == "from":
-            origin = stages.get((option[2] or "").lower())
-            if origin is None:  # files of another image, which are not available
-                return
-    *patterns, target = _listed(rest) or shlex.split(rest)
-    into = os.path.normpath(os.path.join(image.folder or "/", target))
-    is_folder = target.endswith(("/", ".")) or len(patterns) > 1 or into in image.folders
-    is_folder = is_folder or any(path.startswith(f"{into}/") for path in image.files.sources)
-    is_folder = is_folder or ((there := image.files.find(into)) is not None and there.is_dir())
-    for pattern in patterns:
-        if "://" in pattern:
-            notes.add(place, f"{pattern} is not downloaded")
-        elif origin is not None:
-            found = origin.files.where(os.path.join(origin.folder or "/", pattern))
-            if found is not None and found.name not in _PACKAGES:
-                _place(image, into, is_folder, found)
-                if not glob.glob(str(found)):
-                    image.unbuilt[into] = f"{found}, which does not exist: run {origin.builds or 'its build'}"
-        else:
-            for match in sorted(glob.glob(os.path.join(glob.escape(str(context)), pattern.lstrip("/")))):
-                _place(image, into, is_folder, Path(os.path.normpath(match)))
 
 
 def _place(image: Image, into: str, is_folder: bool, source: Path) -> None:

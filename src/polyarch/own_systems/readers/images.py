@@ -53,12 +53,12 @@ class Container(NamedTuple):
             if value := self.environment.get(name):
                 return value
             if path := self.environment.get(f"{name}_FILE"):
-                found = self.files.find(path)
+                found = self.files.read(path)
                 if found is None:
                     raise ValueError(
                         f"{self.place}: {name}_FILE names {path}, which no secret or volume provides"
                     )
-                return found.read_text().rstrip("\r\n")
+                return found.rstrip("\r\n")
         return ""
 
 
@@ -281,7 +281,7 @@ def _caddy(container: Container) -> Program:
     words = _arguments(container, program, "caddy")
     if len(words) == 1:
         config = "/etc/caddy/Caddyfile"
-        if container.files.find(config) is None:
+        if container.files.read(config) is None:
             raise ValueError(
                 f"{container.place}: Caddy has no configuration: mount one at /etc/caddy/Caddyfile"
             )
@@ -422,7 +422,7 @@ def _mysql(container: Container) -> Program:
 def _first_files(container: Container) -> list[str]:
     """The scripts that a database runs at its first start, sorted by name."""
     folder, ends = "/docker-entrypoint-initdb.d", (".sh", ".sql", ".sql.gz", ".sql.xz", ".sql.zst")
-    names = [name for name, _ in container.files.below(folder)]
+    names = sorted({*dict(container.files.below(folder)), *container.files.texts_below(folder)})
     return [f"{folder}/{name}" for name in names if "/" not in name and name.endswith(ends)]
 
 

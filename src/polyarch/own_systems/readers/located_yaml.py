@@ -4,21 +4,25 @@ Scalars remain text as written: ``1.10`` is a version, ``22:22`` a pair of ports
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import yaml
 
+from polyarch.core.limits import COMPOSE
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Note
 
-__all__ = ["Map", "Notes", "Override", "Place", "Text", "load", "merge", "place_of"]
+__all__ = ["Map", "Notes", "Override", "Place", "Plain", "Text", "documents", "load", "merge", "place_of"]
 
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _NOTHING = ("", "~", "null", "Null", "NULL")
 _REPLACED = ("command", "entrypoint", "test")
 """Lists that an override file replaces; it extends all others."""
+_BY_NAME = ("environment", "args", "labels")
+"""Mappings in which a name without a value replaces an earlier entry."""
 
 
 class Place(NamedTuple):
@@ -42,6 +46,12 @@ class Text(str):
         self = super().__new__(cls, text)
         self.place = place
         return self
+
+
+class Plain(Text):
+    """A scalar without quotes, a tag or variables, which YAML may take for a number."""
+
+    __slots__ = ()
 
 
 class Map(dict[str, Any]):
@@ -102,27 +112,31 @@ def place_of(value: Any, otherwise: Place) -> Place:
 def load(path: Path, change: Callable[[str], str] = str) -> Map:
     """The mapping in a file.  ``change`` is applied to each scalar (to replace its variables); the message of
     its ``ValueError`` is prefixed with the line."""
+    return functools.reduce(merge, documents(path, change))
+
+
+def documents(path: Path, change: Callable[[str], str] = str) -> list[Map]:
+    """The mappings in a file, which ``---`` separates."""
     try:
-        text = path.read_text(encoding="utf-8-sig")
+        text = COMPOSE.text(path)
     except FileNotFoundError:
         raise ValueError(f"no such file: {path}") from None
-    except (OSError, UnicodeDecodeError) as error:
-        raise ValueError(f"{path}: {error}") from None
+    except OSError as error:
+        raise ValueError(f"{path}: {error.strerror}") from None
+    COMPOSE.check_yaml(text, path)
     reader = _Reader(str(path), change)
     try:
-        root = yaml.compose(text, Loader=_Loader)
-        made = reader.value(root) if root is not None else None
+        roots = list(yaml.compose_all(text, Loader=_Loader))
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         line = mark.line + 1 if mark else 1
         raise ValueError(f"{path}:{line}: this is not YAML: {error.problem or error.context}") from None
     except yaml.YAMLError as error:
         raise ValueError(f"{path}: this is not YAML: {' '.join(str(error).split())}") from None
-    except RecursionError:
-        raise ValueError(f"{path}: an alias contains itself, or it is nested too deeply") from None
+    made = [one for one in map(reader.value, roots) if one is not None]
     if reader.wrong:
         raise ValueError(listed(f"{path} cannot be read", reader.wrong))
-    if not isinstance(made, Map):
+    if not made or not all(isinstance(one, Map) for one in made):
         raise ValueError(f"{path}:1: the file must hold a mapping with services")
     return made
 
@@ -135,6 +149,7 @@ class _Reader:
         self.change = change
         self.made: dict[int, Any] = {}
         self.wrong: list[str] = []
+        self.size = 0
 
     def value(self, node: yaml.Node) -> Any:
         if id(node) not in self.made:
@@ -158,16 +173,23 @@ class _Reader:
 
     def _scalar(self, node: yaml.ScalarNode) -> Any:
         place = self._place(node)
-        if not node.style:  # a plain scalar: neither quoted nor a block
+        is_plain = not node.style and node.end_mark.index - node.start_mark.index == len(node.value)
+        if is_plain or (not node.style and node.tag != "tag:yaml.org,2002:str"):
             if node.value in _NOTHING:
                 return None
-            if node.value.lower() in ("true", "false"):
+            if node.value in ("true", "True", "TRUE", "false", "False", "FALSE"):
                 return node.value.lower() == "true"
         try:
-            return Text(self.change(node.value), place)
+            text = self.change(node.value)
+            if "\0" in text:
+                raise ValueError("a value cannot contain a null character")
         except ValueError as error:
             self.wrong.append(f"{place}: {error}")
             return None
+        self.size += len(text)
+        COMPOSE.check_size(self.size, place)
+        is_number = not node.style and node.tag.endswith((":int", ":float"))
+        return (Plain if (is_plain or is_number) and text == node.value else Text)(text, place)
 
     def _map(self, node: yaml.MappingNode) -> Map:
         own, inherited = Map(self._place(node)), Map(self._place(node))
@@ -180,7 +202,7 @@ class _Reader:
                 for base in made if isinstance(made, list) else [made]:
                     if not isinstance(base, Map):
                         raise ValueError(f"{place}: << must name a mapping (*anchor)")
-                    for name in base.keys() - inherited.keys():
+                    for name in [name for name in base if name not in inherited]:
                         inherited[name], inherited.places[name] = base[name], base.at(name)
                 continue
             if key.value in own:
@@ -189,7 +211,7 @@ class _Reader:
                 )
             own[key.value], own.places[key.value] = made, place
         # In the order of the file; inherited keys follow.
-        for name in sorted(inherited.keys() - own.keys(), key=list(inherited).index):
+        for name in [name for name in inherited if name not in own]:
             own[name], own.places[name] = inherited[name], inherited.at(name)
         return own
 
@@ -197,13 +219,19 @@ class _Reader:
 def merge(base: Any, over: Any, key: str = "") -> Any:
     """``base`` updated and extended by ``over``, as Compose merges an override file."""
     if isinstance(over, Override):
-        return over.value
-    if isinstance(base, Map) and isinstance(over, Map):
-        merged = Map(base.place, base.items(), base.places)
+        return merge(None, over.value)
+    if isinstance(over, Map):
+        merged = Map(base.place, base.items(), base.places) if isinstance(base, Map) else Map(over.place)
         for name, value in over.items():
-            merged[name] = merge(base.get(name), value, name)
-            merged.places[name] = over.at(name)
+            if isinstance(value, Override) and value.value is None:
+                merged.pop(name, None)
+            elif value is not None or name not in merged or name in _REPLACED or key in _BY_NAME:
+                merged[name], merged.places[name] = merge(merged.get(name), value, name), over.at(name)
         return merged
-    if isinstance(base, list) and isinstance(over, list) and key not in _REPLACED:
-        return base + [value for value in over if value not in base]
-    return merge(Map(over.place), over) if isinstance(over, Map) else over
+    if isinstance(over, list):
+        added = [merge(None, one) for one in over if not (isinstance(one, Override) and one.value is None)]
+        if not isinstance(base, list) or key in _REPLACED:
+            return added
+        known = set(map(repr, base))
+        return base + [one for one in added if repr(one) not in known]
+    return over

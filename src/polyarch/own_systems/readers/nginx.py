@@ -74,12 +74,11 @@ def nginx_files(
             texts[name] = path.read_text()
         except UnicodeDecodeError:
             notes.add(place, f"{path} is no text: nginx does not get it")
-    for name, path in files.below("/etc/nginx/templates"):
-        if name.endswith(".template"):
-            texts.pop(f"templates/{name}", None)
-            texts[f"conf.d/{name.removesuffix('.template')}"] = re.sub(
-                r"\$\{(\w+)\}|\$(\w+)", lambda m: environment.get(m[1] or m[2], m[0]), path.read_text()
-            )
+    texts |= files.texts_below("/etc/nginx")
+    for name in [name for name in texts if name.startswith("templates/") and name.endswith(".template")]:
+        texts[f"conf.d/{name.removeprefix('templates/').removesuffix('.template')}"] = re.sub(
+            r"\$\{(\w+)\}|\$(\w+)", lambda m: environment.get(m[1] or m[2], m[0]), texts.pop(name)
+        )
     words = []
     for name, text in texts.items():
         text = _LOGS.sub(lambda m: "/dev/stdout" if m[1] == "access" else "stderr", _OURS.sub("", text))

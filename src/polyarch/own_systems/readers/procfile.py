@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from polyarch.core.limits import PROCFILE
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Description, Note, Service
 from polyarch.own_systems.readers.commands import Start, search_path, split
@@ -16,12 +17,13 @@ from polyarch.own_systems.readers.variables import read_variables
 
 __all__ = ["PROCESS", "read_command_line", "read_procfile"]
 
-PROCESS = re.compile(r"(?P<name>[A-Za-z0-9_-]+):\s*(?P<command>.+)")
+PROCESS = re.compile(r"(?P<name>[A-Za-z0-9_-]{1,128}):\s*(?P<command>.+)")
 _VARIABLE = re.compile(r"\$\{?(\w+)")
 _PORT = re.compile(
     r"(?:--port|--http|--bind|--listen|-p|-b|PORT)[ =](?:\S*:)?(\d{2,5})\b"
     r"|\b(?:0\.0\.0\.0|127\.0\.0\.1|localhost):(\d+)\b"
 )
+_MOST = 200
 _FIRST_PORT, _STEP = 5000, 100
 """As in foreman and honcho: the first process type gets port 5000, the next one 5100."""
 
@@ -29,21 +31,26 @@ _FIRST_PORT, _STEP = 5000, 100
 def read_procfile(path: Path, environment: Mapping[str, str]) -> Description:
     """The processes of a Procfile.  Each gets ``$PORT``, and the variables of the adjacent ``.env`` file."""
     try:
-        lines = path.read_text(encoding="utf-8-sig").splitlines()
+        lines = re.split(r"\r\n?|\n", PROCFILE.text(path))
     except FileNotFoundError:
         raise ValueError(f"no such file: {path}") from None
+    except OSError as error:
+        raise ValueError(f"{path}: {error.strerror}") from None
     root = path.parent.absolute()
     beside = root / ".env"
-    variables = read_variables(beside, environment) if beside.is_file() else {}
+    skipped: list[str] = []  # as by foreman and honcho
+    variables = read_variables(beside, environment, skip=skipped.append) if beside.is_file() else {}
     first = variables.get("PORT") or environment.get("PORT") or str(_FIRST_PORT)
-    if not first.isdigit():
+    if not re.fullmatch(r"[0-9]{1,5}", first):
         raise ValueError(f"{path}: PORT is {first!r}, which is no number")
     services: dict[str, Service] = {}
-    notes, wrong = [], []
+    notes, wrong = [Note(0, f"{problem}; the line is left out") for problem in skipped[:10]], []
     for number, line in enumerate(lines, 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
         found = PROCESS.fullmatch(line.strip())
+        if len(services) + len(wrong) >= _MOST:
+            raise ValueError(f"{path}:{number}: too many lines: the limit is {_MOST} processes")
         if found is None:
             wrong.append(f"{path}:{number}: write a process as NAME: COMMAND")
             continue
@@ -54,7 +61,7 @@ def read_procfile(path: Path, environment: Mapping[str, str]) -> Description:
         given = {**variables, "PORT": str(port)}
         place = f"{path}:{number}"
         try:
-            service = _service(name, split(command), root, given, environment, place)
+            service = _service(name, _split(command, place), root, given, environment, place)
         except ValueError as error:
             wrong.append(str(error))
             service = Service(name=name, command=(), folder="")
@@ -84,14 +91,23 @@ def read_command_line(words: Sequence[str], environment: Mapping[str, str]) -> D
     if not words:
         raise ValueError("no command: write it after --, as in: polyarch run -- uvicorn main:app --port 8000")
     line = words[0] if len(words) == 1 else shlex.join(words)
-    command = split(words[0]) if len(words) == 1 else tuple(words)
+    command = _split(words[0], line) if len(words) == 1 else tuple(words)
     root = Path.cwd()
-    first = next((word for word in shlex.split(line) if "=" not in word), "app")
+    first = next((word for word in line.split() if "=" not in word), "app")
     name = re.sub(r"[^a-z0-9-]+", "-", Path(first).stem.lower()).strip("-") or "app"
     service = _service(name, command, root, {}, environment, line)
     return Description(
         name=root.name.lower() or name, file=line, root=str(root), services=(service,), front=name
     )
+
+
+def _split(line: str, place: str) -> tuple[str, ...]:
+    try:
+        if "\0" in line or not line.strip():
+            raise ValueError("this is not a command")
+        return split(line)
+    except ValueError as error:
+        raise ValueError(f"{place}: {error}") from None
 
 
 def _service(

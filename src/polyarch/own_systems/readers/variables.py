@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import re
+from collections import ChainMap
 from collections.abc import Callable, Mapping
 from pathlib import Path
+
+from polyarch.core.limits import ENV_FILE
 
 __all__ = ["interpolate", "read_variables", "variables_of"]
 
 _REFERENCE = re.compile(
-    r"\$(?:(?P<dollar>\$)|(?P<plain>[A-Za-z_]\w*)|\{(?P<name>[A-Za-z_]\w*)(?P<operator>:?[-?+]|\}))"
+    r"\$(?:(?P<dollar>\$)|(?P<plain>[A-Za-z_]\w*)|\{(?:(?P<name>[A-Za-z_]\w*)(?P<operator>:?[-?+]|\}))?)",
+    re.ASCII,
 )
+_BRACE = re.compile(r"\{.?|\}|\n")
 
-_VARIABLE = re.compile(
-    r"""^[ \t]*(?:export[ \t]+)?(?P<name>[A-Za-z_][\w.-]*)[ \t]*
-    (?:(?P<given>[=:])[ \t]*(?:'(?P<literal>[^']*)'|"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>[^\n]*?)))?
-    [ \t]*(?:(?<!\S)\#[^\n]*)?$""",
-    re.MULTILINE | re.VERBOSE,
+_BLANK = r"[ \t\v\f\r\x85\xa0]"
+_BETWEEN = re.compile(r"(?:\s+|#[^\n]*)*+")
+_NAME = re.compile(
+    rf"(?:export{_BLANK}++)?(?P<name>[\w.\[\]-]++){_BLANK}*+(?:(?P<given>[=:]){_BLANK}*|$)", re.M
 )
-_ESCAPES = {"n": "\n", "r": "\r", "t": "\t"}
+_QUOTED = {quote: re.compile(rf"{quote}((?:[^{quote}\\]++|\\.)*+){quote}", re.DOTALL) for quote in "'\""}
+_LINE = re.compile(r"[^\n]*")
+_ESCAPE = re.compile(r'\\(?:0([0-3][0-7]{2})|([abfnrtv$"\\]))')
+_ESCAPES = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True)) | {"$": "$$"}
 
 
 def interpolate(
@@ -32,74 +39,145 @@ def interpolate(
     ``${X-default}``, ``${X:?message}``, ``${X:+instead}``; ``$$`` is a dollar sign.
 
     ``unset`` is called with each name that has neither a value nor a default; its value is empty.
-    ``ValueError`` if a required variable is missing or, if ``strict``, if a dollar sign does not begin a
-    variable.
+    ``ValueError`` if a required variable is missing or, if ``strict``, if ``${`` does not begin a variable.
     """
-    parts, position = [], 0
-    while (dollar := text.find("$", position)) >= 0:
-        parts.append(text[position:dollar])
-        found = _REFERENCE.match(text, dollar)
-        if found is None:
-            if strict:
-                raise ValueError(f"{text!r} has a $ that begins no variable: write $$ for a dollar sign")
-            parts.append("$")
-            position = dollar + 1
-            continue
-        position = found.end()
-        name, operator = found["plain"] or found["name"], found["operator"] or "}"
-        if found["dollar"]:
-            parts.append("$")
-            continue
-        value, other = variables.get(name), ""
-        if operator != "}":
-            end = _closing_brace(text, position)
-            other, position = text[position:end], end + 1
+
+    def replaced(text: str, depth: int) -> str:
+        ENV_FILE.check_depth(depth, "a variable")
+        parts, position, size = [], 0, 0
+        while found := _REFERENCE.search(text, position):
+            parts.append(text[position : found.start()])
+            name, operator, position = found["plain"] or found["name"], found["operator"] or "}", found.end()
+            end = position - 1 if operator == "}" else _closing_brace(text, position)
+            if found["dollar"]:
+                parts.append("$")
+            elif name and end >= 0:
+                parts.append(value_of(name, operator, text[position:end], depth))
+                position = end + 1
+            elif strict:
+                problem = "has a ${ without its }" if name else "has a ${ that begins no variable"
+                raise ValueError(f"{text[:80]!r} {problem}: write $$ for a dollar sign")
+            else:
+                parts.append(found[0])
+            ENV_FILE.check_size(size := size + len(parts[-1]), "a variable")
+        return "".join(parts) + text[position:]
+
+    def value_of(name: str, operator: str, other: str, depth: int) -> str:
+        value = variables.get(name)
         is_set = bool(value) if operator.startswith(":") else value is not None
         if operator[-1] == "+":
-            value = other if is_set else ""
-            parts.append(interpolate(value, variables, unset, strict=strict))
-        elif is_set:
-            parts.append(value or "")
-        elif operator[-1] == "-":
-            parts.append(interpolate(other, variables, unset, strict=strict))
-        elif operator[-1] == "?":
-            reason = interpolate(other, variables, unset, strict=strict) or "it is required"
-            raise ValueError(f"the variable {name} is not set: {reason}")
-        elif unset is not None:
+            return replaced(other, depth + 1) if is_set else ""
+        if is_set:
+            return value or ""
+        if operator[-1] == "-":
+            return replaced(other, depth + 1)
+        if operator[-1] == "?":
+            raise ValueError(
+                f"the variable {name} is not set: {replaced(other, depth + 1) or 'it is required'}"
+            )
+        if unset is not None:
             unset(name)
-    parts.append(text[position:])
-    return "".join(parts)
+        return ""
+
+    return replaced(text, 0)
 
 
 def _closing_brace(text: str, position: int) -> int:
-    """The position of the brace that closes the one before ``position``; nested references are skipped."""
-    depth = 1
-    for found in re.compile(r"\$\$|\$\{|\}").finditer(text, position):
-        depth += {"${": 1, "}": -1}.get(found[0], 0)
+    """The position of the brace that closes the one before ``position``, or else of the last one in its
+    line; -1 if there is none.  Like Compose, it skips the character after an opening brace."""
+    depth, end = 1, len(text)
+    for found in _BRACE.finditer(text, position):
+        if found[0] == "\n":
+            end = found.start()
+            break
+        depth += -1 if found[0] == "}" else 1
         if not depth:
             return found.start()
-    raise ValueError(f"{text!r} has a ${{ without its }}")
+    return text.rfind("}", position, end)
 
 
-def read_variables(path: Path, around: Mapping[str, str]) -> dict[str, str]:
+def read_variables(
+    path: Path,
+    around: Mapping[str, str],
+    *,
+    raw: bool = False,
+    earlier: Mapping[str, str] | None = None,
+    skip: Callable[[str], object] | None = None,
+) -> dict[str, str]:
     """The variables of an ``.env`` file.  ``around`` holds those that it may refer to, and provides the value
-    of a name without one."""
-    return variables_of(path.read_text(encoding="utf-8-sig", errors="replace"), around)
+    of a name without one; ``earlier``: those of the files before it.  ``raw``: values stay as they are
+    written.  ``ValueError`` names a line that cannot be read, unless ``skip`` takes that message."""
+    try:
+        text = ENV_FILE.text(path, errors="replace")  # comments may have any encoding
+    except OSError as error:
+        raise ValueError(f"{path}: {error.strerror}") from None
+    found = _raw(text, around) if raw else variables_of(text, around, str(path), earlier, skip)
+    for name, value in found.items():
+        if "\ufffd" in value and "\ufffd".encode() not in ENV_FILE.read(path):
+            raise ValueError(f"{path}: the value of {name} is not UTF-8 text; save the file as UTF-8")
+    return found
 
 
-def variables_of(text: str, around: Mapping[str, str]) -> dict[str, str]:
+def _raw(text: str, around: Mapping[str, str]) -> dict[str, str]:
+    found = {}
+    for line in text.split("\n"):
+        name, given, value = line.removesuffix("\r").lstrip().partition("=")
+        if name and not name.startswith("#") and (given or name in around):
+            found[name] = value if given else around[name]
+    return found
+
+
+def variables_of(
+    text: str,
+    around: Mapping[str, str],
+    file: str = ".env",
+    earlier: Mapping[str, str] | None = None,
+    skip: Callable[[str], object] | None = None,
+) -> dict[str, str]:
     """The variables in a text of that format."""
     found: dict[str, str] = {}
-    for line in _VARIABLE.finditer(text):
-        name = line["name"]
-        if line["given"] is None:
-            if name in around:
-                found[name] = around[name]
-        elif line["literal"] is not None:
-            found[name] = line["literal"]
+    known = ChainMap(dict(around), found, dict(earlier or {}))
+    position = size = counted = 0
+    line = 1
+    while (position := _end(_BETWEEN, text, position)) < len(text):
+        line, counted, head = (
+            line + text.count("\n", counted, position),
+            position,
+            _NAME.match(text, position),
+        )
+        try:
+            if head is None:
+                raise ValueError("write a variable as NAME=value, and begin a comment with #")
+            position = head.end()
+            if head["given"]:
+                found[head["name"]], position = _value(text, position, known, strict=skip is None)
+            elif head["name"] in around:
+                found[head["name"]] = around[head["name"]]
+        except ValueError as error:
+            if skip is None:
+                raise ValueError(f"{file}:{line}: {error}") from None
+            skip(f"{file}:{line}: {error}")
+            position = _end(_LINE, text, position)
         else:
-            value = line["plain"] or ""
-            if line["quoted"] is not None:
-                value = re.sub(r"\\([nrt\"\\])", lambda m: _ESCAPES.get(m[1], m[1]), line["quoted"])
-            found[name] = interpolate(value, {**found, **around}, strict=False)
+            ENV_FILE.check_size(size := size + len(found.get(head["name"], "")), f"{file}:{line}")
     return found
+
+
+def _end(pattern: re.Pattern[str], text: str, position: int) -> int:
+    found = pattern.match(text, position)
+    return found.end() if found else position
+
+
+def _value(text: str, position: int, known: Mapping[str, str], *, strict: bool) -> tuple[str, int]:
+    """The value at a position, and where it ends."""
+    quote = text[position : position + 1]
+    if quote not in _QUOTED:
+        end = _end(_LINE, text, position)
+        return interpolate(text[position:end].partition(" #")[0].rstrip(), known, strict=strict), end
+    quoted = _QUOTED[quote].match(text, position)
+    if quoted is None:
+        raise ValueError(f"the quote {quote} is not closed")
+    if quote == "'":
+        return re.sub(r"\\.", lambda m: "'" if m[0] == "\\'" else m[0], quoted[1], flags=re.S), quoted.end()
+    value = _ESCAPE.sub(lambda m: chr(int(m[1], 8)) if m[1] else _ESCAPES.get(m[2], m[2]), quoted[1])
+    return interpolate(value, known, strict=strict), quoted.end()
