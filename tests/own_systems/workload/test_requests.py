@@ -99,7 +99,7 @@ components:
         when: {type: string, example: now}
         note: {type: string}
     Line: {type: object, required: [count, parent], properties: {count: {type: number, minimum: 2},
-           parent: {$ref: '#/components/schemas/Line'}}}
+           parent: {nullable: true, allOf: [{$ref: '#/components/schemas/Line'}]}}}
 """
 
 
@@ -162,7 +162,6 @@ def test_a_browsers_recording_gives_the_systems_own_requests(tmp_path: Path) -> 
     assert order.headers == {"x-shop": "1"}
     assert (page.weight, order.weight) == (2 / 3, 1 / 3)
     assert "fonts.example.com" in notes[0].text
-    assert "cookies" in notes[1].text
 
 
 LOG = """\
@@ -180,7 +179,7 @@ def test_an_access_log_gives_shapes_with_their_share(tmp_path: Path) -> None:
     notes: list[Note] = []
     found = requests("access.log", tmp_path, notes)
     assert [(t.target, round(t.weight, 2)) for t in found] == [
-        ("/products/{7-9}", 0.67),
+        ("/products/{7,9}", 0.67),
         ("/products/12?page=2", 0.33),
     ]
     assert [note.text.split()[0] for note in notes] == ["1", "1", "1"]

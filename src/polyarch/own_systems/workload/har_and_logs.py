@@ -2,200 +2,209 @@
 
 from __future__ import annotations
 
-import json
+import base64
+import codecs
+import functools
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime
 from itertools import groupby
 from pathlib import Path
-from typing import Any, NamedTuple
-from urllib.parse import urlencode, urlsplit
+from typing import Any
+from urllib.parse import quote, urlencode, urlsplit
 
 import msgspec
 
 from polyarch.core.http import Request
+from polyarch.core.limits import LOG
+from polyarch.core.log_lines import Logged, logged
+from polyarch.core.printable import printable
+from polyarch.core.text import encoding_of
 from polyarch.own_systems.description import Note
 from polyarch.own_systems.workload.templates import Template
+from polyarch.runtimes.hints import say
 
-__all__ = ["arrivals", "from_har", "from_log", "is_log"]
+__all__ = ["arrivals", "from_har", "from_log", "is_log", "lines_of", "tell"]
 
-_LINE = re.compile(r'\[(?P<time>[^\]]+)\] "(?P<method>[A-Z]+) (?P<target>\S+)[^"]*" (?P<status>\d{3})')
-"""The common and the combined log format."""
-_VARIABLE = re.compile(
-    r"(?<=[/=,])(?:(?P<number>\d{1,15})|"
-    r"(?P<id>[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{24,64}))(?=[/?&,.]|$)"
-)
+_VARIABLE = re.compile(r"(?<=[/=,])([0-9]{1,15}|[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{24,64})(?=[/?&,.]|$)")
 _WITH_BODY = ("POST", "PUT", "PATCH")
 _MOST_SHAPES = 40
-_MOST_IDS = 20
-_KEPT = ("accept", "authorization", "content-type")
-"""Headers that are relevant to a service, in addition to those that begin with ``x-``."""
-
-
-class _Entry(NamedTuple):
-    time: float
-    method: str
-    target: str
-    status: int
+_MOST_VALUES, _MOST_TARGETS = 20, 5
+"""How many requests stand for a kind: if one part of it varies, and if several do."""
+_OF_THE_BROWSER = re.compile(
+    r"(:|sec-|proxy-|if-none-|if-modified-).*|host|cookie|origin|referer|connection|keep-alive|upgrade.*|te|expect"
+    r"|content-length|(accept|content|transfer)-encoding|priority|pragma|cache-control|dnt"
+)
+"""Headers that concern the browser's connection, its cache or the address at which it saw the system."""
+_IN_TARGETS = "!\"$%&'()*+,/:;<=>?@[\\]^`{|}"
 
 
 def from_har(document: dict[str, Any], notes: list[Note]) -> list[Template]:
     """The requests of a recording, unchanged.  The host of the first request is taken as the system's own."""
-    seen: dict[str, tuple[Template, int]] = {}
-    others: Counter[str] = Counter()
-    cookies = False
+    seen: dict[str, Template] = {}
+    counts, left_out = Counter[str](), Counter[tuple[str, str]]()
     host = ""
-    for entry in document["log"]["entries"]:
-        request = entry["request"]
-        url = urlsplit(request["url"])
-        host = host or url.netloc
-        if url.netloc != host:
-            others[url.netloc or url.scheme] += 1
-            continue
-        headers = {
-            str(header["name"]).lower(): str(header["value"]) for header in request.get("headers") or ()
-        }
-        cookies = cookies or "cookie" in headers
-        posted = request.get("postData") or {}
-        parameters = [(p["name"], p.get("value", "")) for p in posted.get("params") or ()]
-        made = Template(
-            method=request["method"],
-            target=(url.path or "/") + (f"?{url.query}" if url.query else ""),
-            body=posted.get("text") or urlencode(parameters),
-            headers={k: v for k, v in headers.items() if k in _KEPT or k.startswith("x-")},
-            is_literal=True,
-        )
-        seen[str(made)] = made, seen.get(str(made), (made, 0))[1] + 1
-    for other, count in others.most_common():
-        notes.append(Note(0, f"{count} requests to {other} are left out: they did not go to {host}"))
-    if cookies:
-        notes.append(Note(0, "cookies are left out: their sessions are over"))
-    total = sum(count for _, count in seen.values())
-    return [msgspec.structs.replace(made, weight=count / total) for made, count in seen.values()]
+    entries = document["log"].get("entries")
+    for number, entry in enumerate(entries if isinstance(entries, list) else (), 1):
+        try:
+            request = entry["request"]
+            url = urlsplit(request["url"])
+            host = host or (url.netloc if url.scheme in ("http", "https") else "")
+            if url.scheme not in ("http", "https"):
+                left_out["", f"they are not HTTP ({url.scheme}:)"] += 1
+            elif url.netloc != host:
+                left_out[
+                    f" to {url.netloc.rpartition('@')[2]}", f"they did not go to {host.rpartition('@')[2]}"
+                ] += 1
+            elif (
+                made := _recorded(request, (url.path or "/") + (f"?{url.query}" if url.query else ""))
+            ) is None:
+                left_out["", "their bodies are binary, or were not recorded"] += 1
+            else:
+                seen[str(made)] = made
+                counts[str(made)] += 1
+        except (AttributeError, KeyError, TypeError, ValueError):
+            raise ValueError(
+                f"entry {number} of the recording is not a request with a method and a URL"
+            ) from None
+    notes += [
+        Note(0, f"{n} requests{which} are left out: {why}") for (which, why), n in left_out.most_common()
+    ]
+    total = counts.total()
+    return [msgspec.structs.replace(made, weight=counts[key] / total) for key, made in seen.items()]
 
 
-def from_log(lines: Sequence[str], notes: list[Note]) -> list[Template]:
-    """The most frequent kinds of requests with their shares.  Numbers in them are replaced by the observed
-    range."""
-    shapes: Counter[tuple[str, str]] = Counter()
-    seen: dict[tuple[str, str, int], list[str]] = {}
+def _recorded(request: dict[str, Any], target: str) -> Template | None:
+    """None if its body cannot be sent again."""
+    pairs = ((str(one["name"]).lower(), str(one["value"])) for one in request.get("headers") or ())
+    headers = {k: v for k, v in pairs if not _OF_THE_BROWSER.fullmatch(k) and f"{k}{v}".isprintable()}
+    posted = request.get("postData") or {}
+    body, kind = posted.get("text") or "", posted.get("mimeType") or ""
+    if not isinstance(body + kind, str) or not re.fullmatch("[A-Za-z-]+", request["method"]):
+        raise TypeError
+    try:
+        body = (base64.b64decode(body) if posted.get("encoding") == "base64" else body.encode()).decode()
+    except ValueError:
+        return None
+    if not body and not kind.startswith("multipart/"):
+        body = urlencode([(one["name"], one.get("value", "")) for one in posted.get("params") or ()])
+    if not body and (kind.startswith("multipart/") or (request.get("bodySize") or 0) > 0):
+        return None
+    if body and kind and kind.isprintable():
+        headers.setdefault("content-type", kind)
+    target = quote(target, safe=_IN_TARGETS)
+    return Template(
+        method=request["method"].upper(), target=target, body=body, headers=headers, is_literal=True
+    )
+
+
+def from_log(lines: Iterable[str], notes: list[Note]) -> list[Template]:
+    """The most frequent kinds of requests with their shares.  Requests that differ only in numbers and ids
+    are of one kind; its templates give only requests that the log holds."""
+    targets: Counter[tuple[str, str]] = Counter()
     failed = 0
     for entry in _entries(lines, notes):
-        if entry.status >= 400:
-            failed += 1
-            continue
-        shape = entry.method, _VARIABLE.sub("\0", entry.target)
-        shapes[shape] += 1
-        for index, found in enumerate(_VARIABLE.finditer(entry.target)):
-            values = seen.setdefault((*shape, index), [])
-            if found["number"]:
-                values[:] = [str(f(map(int, [found[0], *values]))) for f in (min, max)]
-            elif found[0] not in values and len(values) < _MOST_IDS:
-                values.append(found[0])
-    if failed:
-        notes.append(Note(0, f"{failed} requests that had failed (status 400 and above) are left out"))
-    if len(shapes) > _MOST_SHAPES:
-        rare = sum(count for _, count in shapes.most_common()[_MOST_SHAPES:])
-        notes.append(Note(0, f"{rare} requests of {len(shapes) - _MOST_SHAPES} rare kinds are left out"))
-    common = shapes.most_common(_MOST_SHAPES)
-    total = sum(count for _, count in common)
-    made = []
-    for (method, pattern), count in common:
-        first, *rest = pattern.split("\0")
-        others = (_placeholder(seen[method, pattern, index]) + text for index, text in enumerate(rest))
-        target = first + "".join(others)
-        made.append(Template(method=method, target=target, weight=count / total))
+        failed += entry.status >= 400
+        if entry.status < 400:
+            targets[entry.method, entry.target] += 1
+    shapes: defaultdict[tuple[str, ...], Counter[tuple[str, ...]]] = defaultdict(Counter)
+    for (method, target), count in targets.items():
+        parts = _VARIABLE.split(target.replace("{", "%7B").replace("}", "%7D"))
+        shapes[method, *parts[::2]][tuple(parts[1::2])] = count
+    kinds = sorted(shapes.items(), key=lambda kind: -kind[1].total())
+    common, rare = kinds[:_MOST_SHAPES], kinds[_MOST_SHAPES:]
+    total, made, replaced = sum(values.total() for _, values in common), [], 0
+    for (method, first, *rest), values in common:
+        chosen = _chosen(values)
+        replaced += values.total() - chosen.total()
+        for fillers, count in chosen.items():
+            target = first + "".join(map("".join, zip(fillers, rest, strict=True)))
+            made.append(
+                Template(method=method, target=target, weight=count / chosen.total() * values.total() / total)
+            )
+    for count, text in (
+        (failed, "that had failed (status 400 and above) are left out"),
+        (sum(values.total() for _, values in rare), f"of {len(rare)} rare kinds are left out"),
+        (replaced, "for rare ids are left out: the most frequent of their kinds stand for them"),
+    ):
+        notes += [Note(0, f"{count} requests {text}")] if count else []
     return made
 
 
-def _placeholder(values: list[str]) -> str:
-    if len(set(values)) == 1:
-        return values[0]
-    is_range = all(value.isdigit() and len(value) <= 15 for value in values)
-    return f"{{{values[0]}-{values[1]}}}" if is_range else "{" + ",".join(values) + "}"
+def _chosen(values: Counter[tuple[str, ...]]) -> Counter[tuple[str, ...]]:
+    """The values or placeholders that stand for the variable parts of a kind, and for how many requests."""
+    varying = [at for at, column in enumerate(zip(*values, strict=True)) if len(set(column)) > 1]
+    if len(varying) != 1:
+        return Counter(dict(values.most_common(_MOST_TARGETS)))
+    (at,), first = varying, next(iter(values))
+    texts = sorted((one[at] for one in values), key=lambda text: (len(text), text))
+    low, width = texts[0], len(texts[0]) if texts[0].startswith("0") else 0
+    if low.isdigit() and all(text == str(int(low) + step).zfill(width) for step, text in enumerate(texts)):
+        placeholder, count = f"{{{low}-{texts[-1]}}}", values.total()
+    else:
+        most = values.most_common(_MOST_VALUES)
+        placeholder, count = "{" + ",".join(one[at] for one, _ in most) + "}", sum(n for _, n in most)
+    return Counter({(*first[:at], placeholder, *first[at + 1 :]): count})
 
 
 def is_log(lines: Sequence[str]) -> bool:
     """Whether these are lines of an access log."""
-    return any(_read(line) for line in lines[:20])
+    return any(map(logged, lines[:1000]))
+
+
+def lines_of(path: str | Path) -> Iterator[str]:
+    """The lines of a log or of a list of requests, which may be compressed."""
+    decoder, begun = None, list[str]()
+    for piece in LOG.pieces(path):
+        decoder = decoder or codecs.getincrementaldecoder(encoding_of(piece[:4]))("replace")
+        *whole, last = decoder.decode(piece).split("\n")
+        if whole:
+            whole[0], begun = "".join([*begun, whole[0]]), []
+        yield from whole
+        begun.append(last)
+    yield "".join(begun)
 
 
 def arrivals(path: str | Path, notes: list[Note] | None = None) -> Iterator[tuple[float, Request]]:
     """The requests of an access log with their times, in seconds since the first one.  Most logs have a
     resolution of one second: requests of the same second are spread over it.  ``notes`` is complete after the
-    last request."""
-    first = None
-    last = 0.0
-    with Path(path).open(encoding="utf-8", errors="replace") as lines:
-        for time, group in groupby(_entries(lines, [] if notes is None else notes), lambda entry: entry.time):
-            first = time if first is None else first
-            together = list(group)
-            spread = 0.0 if time % 1 else 1 / len(together)
-            for index, entry in enumerate(together):
-                last = max(last, time - first + index * spread)  # a log is sorted by the times of the answers
-                yield last, Request(entry.method, entry.target)
+    last request; without it, the user is told."""
+    first, last, found = None, 0.0, [] if notes is None else notes
+    for time, group in groupby(_entries(lines_of(path), found), lambda entry: entry.seconds):
+        first = time if first is None else first
+        together = list(group)
+        spread = 0.0 if time % 1 else 1 / len(together)
+        for index, entry in enumerate(together):
+            last = max(last, time - first + index * spread)  # a log is sorted by the times of the answers
+            yield last, Request(entry.method, entry.target)
+    if notes is None:
+        tell(path, found)
 
 
-def _entries(lines: Iterable[str], notes: list[Note]) -> Iterator[_Entry]:
+def tell(path: str | Path, notes: Iterable[Note]) -> None:
+    """Tell the user what was left out of a file, once."""
+    for note in notes:
+        _say_once(f"{Path(path).name}: {note.text}")
+
+
+@functools.lru_cache(maxsize=1000)
+def _say_once(text: str) -> None:
+    say(printable(text))
+
+
+def _entries(lines: Iterable[str], notes: list[Note]) -> Iterator[Logged]:
     """The entries that can be sent again."""
     without_body = unread = 0
     for line in lines:
-        entry = _read(line)
-        if entry is None:
-            unread += bool(line.strip())
+        entry = logged(line)
+        if entry is None or not entry.target.startswith("/"):
+            unread += bool(line.strip()) and not line.startswith("#")
         elif entry.method in _WITH_BODY:
             without_body += 1
-        elif entry.target.startswith("/"):
-            yield entry
+        else:
+            yield entry._replace(target=quote(entry.target, safe=_IN_TARGETS, errors="replace"))
     if without_body:
         what = f"{without_body} requests with a body (POST, PUT, PATCH)"
         notes.append(Note(0, f"{what} are left out: a log does not tell the body"))
     if unread:
         notes.append(Note(0, f"{unread} lines are left out: they are no requests"))
-
-
-def _read(line: str) -> _Entry | None:
-    """Parse a line of nginx, Apache, Caddy or Traefik."""
-    if found := _LINE.search(line):
-        return _Entry(_seconds(found["time"]), found["method"], found["target"], int(found["status"]))
-    start = line.find("{")
-    if start < 0:
-        return None
-    try:
-        told = json.loads(line[start:])
-    except ValueError:
-        return None
-    request = told.get("request")
-    fields = {**told, **request} if isinstance(request, dict) else told
-    method = _first(fields, "method", "request_method", "RequestMethod")
-    target = _first(fields, "uri", "request_uri", "RequestPath", "path", "url")
-    if isinstance(request, str) and request.count(" ") >= 1:  # nginx: "GET / HTTP/1.1"
-        method, target = request.split()[:2]
-    time = _first(
-        fields, "ts", "msec", "time_iso8601", "StartUTC", "time_local", "time", "timestamp", "@timestamp"
-    )
-    status = _first(fields, "status", "DownstreamStatus", "OriginStatus") or 200
-    if not method or not target or time is None:
-        return None
-    return _Entry(_seconds(time), str(method), str(target), int(status))
-
-
-def _first(fields: dict[str, Any], *names: str) -> Any:
-    return next((fields[name] for name in names if fields.get(name) is not None), None)
-
-
-def _seconds(time: Any) -> float:
-    """Seconds since 1970; 0 if the value is not a time."""
-    if isinstance(time, (int, float)):
-        return float(time)
-    for read in (
-        float,
-        lambda text: datetime.strptime(text, "%d/%b/%Y:%H:%M:%S %z").timestamp(),
-        lambda text: datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp(),
-    ):
-        try:
-            return read(str(time))
-        except ValueError:
-            continue
-    return 0.0

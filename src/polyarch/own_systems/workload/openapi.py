@@ -4,203 +4,189 @@ from __future__ import annotations
 
 import json
 import re
+from collections import defaultdict
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, urlsplit
 
 from polyarch.own_systems.description import Note
+from polyarch.own_systems.workload.documents import Documents, LeftOut
+from polyarch.own_systems.workload.schemas import Number, Values, Varying
 from polyarch.own_systems.workload.templates import Template
 
 __all__ = ["from_openapi"]
 
 _METHODS = ("get", "post", "put", "patch")
+_OTHERS = {"delete": "Polyarch sends no delete unless you name it"} | dict.fromkeys(
+    ("head", "options", "trace"), "HEAD, OPTIONS and TRACE are not sent"
+)
 _FORM = "application/x-www-form-urlencoded"
-_DEEPEST = 6
-"""Maximum nesting depth, because schemas may be recursive."""
-_OFTEN_UNIQUE = re.compile(r"user_?name|login|slug|sku|code|e-?mail", re.IGNORECASE)
-_PLAIN = re.compile(r"[\w.@+-]+")
-_RAW = re.compile(r'"\\u0000([^"]*)\\u0000"')
+_SEPARATORS = {"spaceDelimited": "%20", "ssv": "%20", "pipeDelimited": "%7C", "pipes": "%7C", "tsv": "%09"}
+_MOST_NOTES = 10
 
 
-def from_openapi(document: dict[str, Any], notes: list[Note]) -> list[Template]:
-    """A template for each operation, except those that delete."""
-    return list(_Reader(document, notes).templates())
+def from_openapi(document: dict[str, Any], notes: list[Note], path: Path | None = None) -> list[Template]:
+    """A template for each operation, except those that delete.  ``path``: the document's file, beside which
+    are those that it refers to."""
+    reader = _Reader(document, path)
+    made = list(reader.templates())
+    reasons = list(reader.left_out.items())
+    for reason, names in reasons[:_MOST_NOTES]:
+        which = f"{names[0]} is" if len(names) == 1 else f"{len(names)} operations, such as {names[0]}, are"
+        notes.append(Note(0, f"{which} left out: {reason}"))
+    if more := sum(len(names) for _, names in reasons[_MOST_NOTES:]):
+        notes.append(Note(0, f"{more} more operations are left out"))
+    if reader.values.unchecked:
+        notes.append(Note(0, f"requests may not satisfy: {', '.join(sorted(reader.values.unchecked))}"))
+    if reader.needs_credentials:
+        notes.append(Note(0, "it asks for credentials: add them with -H 'Authorization: …'"))
+    return made
 
 
 class _Reader:
-    def __init__(self, document: dict[str, Any], notes: list[Note]) -> None:
+    def __init__(self, document: dict[str, Any], path: Path | None) -> None:
         self.document = document
-        self.notes = notes
+        self.documents = Documents(document, path)
+        self.resolved, self.values = self.documents.resolved, Values(self.documents)
+        self.left_out: defaultdict[str, list[str]] = defaultdict(list)
+        """Operations by reason."""
+        self.needs_credentials = False
 
     def templates(self) -> Iterator[Template]:
-        deletes = 0
-        base = self.base()
-        for path, item in self.document["paths"].items():
-            item = self.resolved(item)
-            deletes += "delete" in item
-            for method in _METHODS:
-                operation = item.get(method)
-                if operation and not operation.get("deprecated"):
-                    shared = [self.resolved(p) for p in item.get("parameters") or ()]
-                    own = [self.resolved(p) for p in operation.get("parameters") or ()]
-                    parameters = {(p["name"], p["in"]): p for p in (*shared, *own)}
-                    made = self.template(method.upper(), base + path, operation, list(parameters.values()))
-                    if made:
-                        yield made
-        if deletes:
-            self.notes.append(
-                Note(0, f"{deletes} operations that delete are left out: name them if you want them")
-            )
-        if self.document.get("security"):
-            self.notes.append(Note(0, "it asks for credentials: add them with -H 'Authorization: …'"))
-
-    def base(self) -> str:
-        """The prefix of all paths."""
-        if "servers" not in self.document:
-            return str(self.document.get("basePath") or "").rstrip("/")
-        server = (self.document["servers"] or [{}])[0]
-        url = str(server.get("url", ""))
-        for name, variable in (server.get("variables") or {}).items():
-            url = url.replace(f"{{{name}}}", str(variable.get("default", "")))
-        return urlsplit(url).path.rstrip("/")
-
-    def template(
-        self, method: str, path: str, operation: dict[str, Any], parameters: list[dict[str, Any]]
-    ) -> Template | None:
-        query, headers, form = [], {}, {}
-        body = ""
-        for parameter in parameters:
-            name, place = parameter["name"], parameter["in"]
-            if place == "body":  # Swagger 2
-                body = _written(self.value(parameter.get("schema") or {}, name))
-                headers["content-type"] = "application/json"
+        for path, given in self.resolved(self.document["paths"]).items():
+            try:
+                item = self.resolved(given) if path.startswith("/") else {}
+            except LeftOut as reason:
+                self.left_out[str(reason)].append(path)
                 continue
-            value = self.text(parameter, name)
-            if place == "path":
-                path = path.replace(f"{{{name}}}", value)
+            for method in (method for method in (*_METHODS, *_OTHERS) if method in item):
+                name = f"{method.upper()} {path}"
+                try:
+                    yield self.template(method, path, item, self.resolved(item[method]))
+                except LeftOut as reason:
+                    self.left_out[str(reason)].append(name)
+                except (ArithmeticError, AttributeError, LookupError, TypeError):
+                    self.left_out["its description is not valid OpenAPI"].append(name)
+
+    def base(self, *holders: dict[str, Any]) -> str:
+        """The prefix of a path."""
+        servers = next((one["servers"] for one in (*holders, self.document) if one.get("servers")), None)
+        if servers is None:
+            return str(self.document.get("basePath") or "").rstrip("/")
+        url = str(servers[0].get("url", ""))
+        for name, variable in (servers[0].get("variables") or {}).items():
+            url = url.replace(f"{{{name}}}", str(variable.get("default", "")))
+        return f"/{urlsplit(url).path.lstrip('./')}".rstrip("/")
+
+    def template(self, method: str, path: str, item: dict[str, Any], operation: dict[str, Any]) -> Template:
+        if method in _OTHERS or operation.get("deprecated"):
+            raise LeftOut(_OTHERS.get(method, "deprecated"))
+        given = map(self.resolved, (*(item.get("parameters") or ()), *(operation.get("parameters") or ())))
+        fields: dict[str, list[str]] = {"query": [], "formData": [], "cookie": []}
+        body, headers, in_path = "", {}, {}
+        for (name, place), parameter in {(str(one["name"]), one["in"]): one for one in given}.items():
+            if place == "body":  # Swagger 2
+                body, headers["content-type"] = _json(self.value(parameter, name)), "application/json"
+            elif place == "path":
+                in_path[name] = _in_path(name, self.value(parameter, name), parameter)
+            elif parameter.get("required") and parameter.get("type") == "file":
+                raise LeftOut("it takes multipart/form-data")
+            elif parameter.get("required") and place == "header":
+                headers[name.lower()] = ",".join(_texts(self.value(parameter, name), quoted=False))
             elif parameter.get("required"):
-                if place == "query":
-                    query.append(f"{quote(name)}={value}")
-                elif place == "header":
-                    headers[name.lower()] = value
-                elif place == "formData":
-                    form[name] = value
-        content = self.resolved(operation.get("requestBody") or {}).get("content") or {}
-        kind = next((kind for kind in content if "json" in kind), _FORM if _FORM in content else "")
-        if kind:
-            media = content[kind]
-            value = self.example(media, media.get("schema") or {}, "")
-            if kind == _FORM:
-                form = value if isinstance(value, dict) else {}
-            else:
-                body, headers["content-type"] = _written(value), kind
-        elif content:
-            self.notes.append(Note(0, f"{method} {path} is left out: it takes {', '.join(content)}"))
-            return None
-        if form:
-            values = {name: str(value).replace("\0", "") for name, value in form.items()}
-            body, headers["content-type"] = urlencode(values, safe="{},-"), _FORM
-        if left := re.findall(r"\{([a-zA-Z_]\w*)\}", re.sub(r"\{(unique|word|email|uuid|date)\}", "", path)):
-            for name in left:  # parameters that the document does not declare
-                path = path.replace(f"{{{name}}}", "{1-100}")
-        target = path + ("?" + "&".join(query) if query else "")
-        return Template(method=method, target=target, body=body, headers=headers)
+                fields[place] += _pairs(name, self.value(parameter, name), parameter)
+        if fields["formData"]:
+            body, headers["content-type"] = "&".join(fields["formData"]), _FORM
+        if fields["cookie"]:
+            headers["cookie"] = "; ".join(fields["cookie"])
+        if content := self.resolved(operation.get("requestBody")).get("content"):
+            body, headers["content-type"] = self.body(content)
+        if not all(f"{name}{value}".isprintable() for name, value in headers.items()):
+            raise LeftOut("a header would hold a control character")
+        # The document may not declare all parameters.
+        parts = re.split(r"\{([^{}]*)\}", self.base(operation, item) + path)
+        parts[1::2] = [in_path.get(name, "{1-100}") for name in parts[1::2]]
+        parts[::2] = [quote(part, safe="/%:@!$&'()*+,;=?") for part in parts[::2]]
+        query = ("&" if "?" in path else "?") + "&".join(fields["query"]) if fields["query"] else ""
+        self.needs_credentials |= bool(operation.get("security", self.document.get("security")))
+        return Template(method=method.upper(), target="".join(parts) + query, body=body, headers=headers)
 
-    def text(self, parameter: dict[str, Any], name: str) -> str:
-        """The value of a parameter in a target or a header."""
-        value = self.example(parameter, parameter.get("schema") or parameter, name)
-        if isinstance(value, (list, dict)):
-            value = next(iter(value), "")
-        text = str(value).lower() if isinstance(value, bool) else str(value)
-        return text.strip("\0") if text.startswith("\0") else quote(text, safe="{},@")
+    def body(self, content: dict[str, Any]) -> tuple[str, str]:
+        """A body, and its type."""
+        for wanted in ("json", _FORM, "*/*", "text/plain"):
+            if kind := next((kind for kind in content if wanted in kind), ""):
+                value = self.value(self.resolved(content[kind]), "")
+                if wanted == _FORM:
+                    pairs = value.items() if isinstance(value, dict) else ()
+                    return "&".join(pair for name, one in pairs for pair in _pairs(name, one, {})), kind
+                if wanted == "text/plain":
+                    return ",".join(_texts(value, quoted=False)), kind
+                return _json(value), "application/json" if "*" in kind else kind
+        raise LeftOut(f"it takes {', '.join(content)}")
 
-    def example(self, holder: dict[str, Any], schema: dict[str, Any], name: str) -> Any:
+    def value(self, holder: dict[str, Any], name: str) -> Any:
         """The example next to a schema, or else a generated value."""
-        if "example" in holder and holder is not schema:
+        for media in self.resolved(holder.get("content")).values():  # a parameter that holds JSON
+            return Varying(
+                _json(self.value({"schema": {}} | {k: v for k, v in media.items() if k != "content"}, name))
+            )
+        if holder.get("example") is not None:
             return holder["example"]
-        for example in (
-            (holder.get("examples") or {}).values() if isinstance(holder.get("examples"), dict) else ()
-        ):
-            return self.resolved(example).get("value")
-        return self.value(schema, name)
-
-    def resolved(self, node: dict[str, Any]) -> dict[str, Any]:
-        """The target of a reference."""
-        for _ in range(20):
-            if "$ref" not in node:
-                return node
-            reference = str(node["$ref"])
-            if not reference.startswith("#/"):
-                self.notes.append(Note(0, f"{reference} is another document: it is not read"))
-                return {}
-            found: Any = self.document
-            for part in reference[2:].split("/"):
-                found = (
-                    found.get(part.replace("~1", "/").replace("~0", "~")) if isinstance(found, dict) else None
-                )
-            if not isinstance(found, dict):
-                raise ValueError(f"{reference} is not in the document")
-            node = found
-        raise ValueError(f"{node['$ref']} refers to itself")
-
-    def value(self, schema: dict[str, Any], name: str, depth: int = 0) -> Any:
-        """A value that matches a schema; placeholders are enclosed in NUL characters."""
-        schema = self.resolved(schema)
-        for key in "example", "const", "default":
-            if schema.get(key) is not None:
-                return schema[key]
-        if schema.get("examples"):
-            return schema["examples"][0]
-        if choices := [choice for choice in schema.get("enum") or () if choice is not None]:
-            plain = len(choices) > 1 and all(isinstance(c, str) and _PLAIN.fullmatch(c) for c in choices)
-            return "{" + ",".join(choices) + "}" if plain else choices[0]
-        if "allOf" in schema:
-            parts = [self.value(part, name, depth) for part in schema["allOf"]]
-            merged = {key: value for part in parts if isinstance(part, dict) for key, value in part.items()}
-            return merged or parts[0]
-        for key in "oneOf", "anyOf":
-            if options := [option for option in schema.get(key) or () if option.get("type") != "null"]:
-                return self.value(options[0], name, depth)
-        kind = schema.get("type")
-        kind = next((k for k in kind if k != "null"), "null") if isinstance(kind, list) else kind
-        if kind == "object" or "properties" in schema:
-            properties = schema.get("properties") or {}
-            wanted = schema.get("required") or ([] if depth else properties)
-            if depth >= _DEEPEST:
-                return {}
-            return {key: self.value(properties.get(key) or {}, key, depth + 1) for key in wanted}
-        if kind == "array":
-            count = 1 if depth < _DEEPEST else 0
-            return [self.value(schema.get("items") or {}, name, depth + 1)] * count
-        if kind in ("integer", "number"):
-            return f"\0{_range(schema)}\0"
-        return True if kind == "boolean" else _string(schema, name)
+        for example in map(self.resolved, self.resolved(holder.get("examples")).values()):
+            if "value" in example:
+                return example["value"]
+        return self.values.of(holder.get("schema", holder), name)
 
 
-def _range(schema: dict[str, Any]) -> str:
-    low = max(0, int(schema.get("minimum", 1)))
-    high = int(schema.get("maximum", max(low, 100)))
-    return f"{{{low}-{max(low, high)}}}"
+_PLACEHOLDER = re.compile(r"(\{[\w.@,-]+\})")
 
 
-def _string(schema: dict[str, Any], name: str) -> str:
-    kind = schema.get("format")
-    if kind == "email" or re.search("e-?mail", name, re.IGNORECASE):
-        return "{word}{unique}@example.com"
-    if kind in ("uuid", "date"):
-        return f"{{{kind}}}"
-    if kind == "date-time":
-        return "{date}T12:00:00Z"
-    if kind in ("uri", "url"):
-        return "https://example.com/{word}"
-    if _OFTEN_UNIQUE.search(name):
-        return "{word}{unique}"
-    if name.lower().endswith("id"):
-        return "{1-100}"
-    length = int(schema.get("minLength") or 0)
-    return "{word}" + "x" * max(0, length - 4) if length <= 1000 else "x" * length
+def _texts(value: Any, *, quoted: bool = True) -> list[str]:
+    """The items of a value, as they stand in a target or a header."""
+    if isinstance(value, list | dict):
+        items = [one for pair in value.items() for one in pair] if isinstance(value, dict) else value
+        return [text for item in items for text in _texts(item, quoted=quoted)]
+    text = value if isinstance(value, str) else "" if value is None else json.dumps(value, default=str)
+    if not quoted:
+        return [text]
+    parts = _PLACEHOLDER.split(text) if isinstance(value, Varying) else [text]
+    return ["".join(part if at % 2 else quote(part, safe="@") for at, part in enumerate(parts))]
 
 
-def _written(value: Any) -> str:
-    """JSON in which placeholders for numbers are not quoted."""
-    return _RAW.sub(r"\1", json.dumps(value, separators=(",", ":"), default=str))
+def _pairs(name: str, value: Any, parameter: dict[str, Any]) -> list[str]:
+    """A parameter of a query, a form or a cookie, in its style."""
+    style = (
+        parameter.get("style")
+        or parameter.get("collectionFormat")
+        or ("csv" if "type" in parameter else "form")
+    )
+    name, is_exploded = quote(name), parameter.get("explode", style in ("form", "multi", "deepObject"))
+    if isinstance(value, dict) and is_exploded:
+        keys = (f"{name}%5B{quote(key)}%5D" if style == "deepObject" else quote(key) for key in value)
+        return [f"{key}={','.join(_texts(one))}" for key, one in zip(keys, value.values(), strict=True)]
+    texts = _texts(value)
+    return [
+        f"{name}={text}" for text in (texts if is_exploded else [_SEPARATORS.get(style, ",").join(texts)])
+    ]
+
+
+def _in_path(name: str, value: Any, parameter: dict[str, Any]) -> str:
+    prefix = {"label": ".", "matrix": f";{quote(name)}="}.get(parameter.get("style", ""), "")
+    return prefix + ((parameter.get("explode") and prefix) or ",").join(_texts(value))
+
+
+def _json(value: Any) -> str:
+    """JSON in which placeholders for numbers are not quoted, and no other text is taken for a placeholder."""
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{_json(str(key))}:{_json(one)}" for key, one in value.items()) + "}"
+    if isinstance(value, list):
+        return "[" + ",".join(map(_json, value)) + "]"
+    text = json.dumps(value, default=str)
+    return (
+        value
+        if isinstance(value, Number)
+        else text
+        if isinstance(value, Varying)
+        else text.replace("{", "\\u007b")
+    )

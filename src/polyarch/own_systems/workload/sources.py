@@ -3,69 +3,88 @@ log, or the routes in the system's source code."""
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
 
-import msgspec
-import yaml
-
+from polyarch.core.limits import HAR, LOG, OPENAPI, decoded
+from polyarch.core.log_lines import FORMATS, logged
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.har_and_logs import arrivals, from_har, from_log, is_log
+from polyarch.own_systems.workload.documents import parsed
+from polyarch.own_systems.workload.har_and_logs import arrivals, from_har, from_log, is_log, lines_of, tell
 from polyarch.own_systems.workload.openapi import from_openapi
 from polyarch.own_systems.workload.routes import guessed
 from polyarch.own_systems.workload.templates import Asked, Template, template
 
 __all__ = ["Asked", "Template", "arrivals", "guessed", "requests", "template"]
 
+_MOST_LINES = 100_000
+_UNKNOWN = f"this is neither a list of requests (GET /path), OpenAPI, a HAR file nor a log in {FORMATS}"
+
 
 def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -> list[Template]:
     """The requests in ``source``: a template, or a file in ``folder`` with templates (one per line), an
     OpenAPI or Swagger document, a browser's recording (HAR) or an access log.  Requests that cannot be sent
-    are reported in ``notes``.  ``ValueError`` for any other source."""
-    notes = [] if notes is None else notes
+    are reported in ``notes``; without it, the user is told.  ``ValueError`` for any other source."""
     path = Path(folder, source.strip())
     try:
         is_file = path.is_file()
     except (OSError, ValueError):  # too long for a name
         is_file = False
     if not is_file:
-        if re.fullmatch(r"[\w./-]+\.(json|ya?ml|har|log|txt)", source.strip()):
+        if re.fullmatch(r"[\w./-]+\.(json|ya?ml|har|log|txt|gz)", source.strip()):
             raise ValueError(f"no such file: {path}")
         return [template(source)]
-    text = path.read_text(encoding="utf-8-sig", errors="replace")
-    document = _document(path, text)
+    left_out: list[Note] = []
     try:
-        if isinstance(document, dict) and "paths" in document:
-            found = from_openapi(document, notes)
-        elif isinstance(document, dict) and isinstance(document.get("log"), dict):
-            found = from_har(document, notes)
-        elif isinstance(document, dict) and document.keys() & {"openapi", "swagger", "info"}:
-            raise ValueError("it has no paths")
-        else:
-            lines = [line for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#")]
-            found = from_log(lines, notes) if is_log(lines) else [template(line) for line in lines]
+        found = _read(path, left_out)
+    except OSError as error:
+        raise ValueError(f"{error.filename}: {error.strerror}") from None
     except ValueError as error:
-        raise ValueError(f"{path}: {error}") from None
-    except (AttributeError, KeyError, TypeError) as error:
-        raise ValueError(f"{path}: not of the form that it seems to have ({error!r})") from None
+        raise ValueError(str(error) if str(error).startswith(str(path)) else f"{path}: {error}") from None
     if not found:
-        raise ValueError(f"{path}: no requests in it")
+        raise ValueError("; ".join([f"{path}: no requests in it", *(note.text for note in left_out[:3])]))
+    if notes is None:
+        tell(path, left_out)
+    else:
+        notes += left_out
     return found
 
 
-def _document(path: Path, text: str) -> object:
-    """The value in a JSON or YAML file; None for other files, including JSON lines."""
-    if path.suffix in (".yaml", ".yml"):
-        try:
-            return yaml.load(text, Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader))
-        except yaml.YAMLError as error:
-            raise ValueError(f"{path}: this is not YAML: {' '.join(str(error).split())}") from None
-    try:
-        return msgspec.json.decode(text) if text.lstrip().startswith("{") else None
-    except msgspec.DecodeError:
-        try:
-            json.loads(text.lstrip().splitlines()[0])
-        except ValueError as error:
-            raise ValueError(f"{path}: this is not JSON: {error}") from None
-        return None
+def _read(path: Path, notes: list[Note]) -> list[Template]:
+    is_har = ".har" in map(str.lower, path.suffixes)
+    begin = decoded(next((HAR if is_har else LOG).pieces(path)), path, "replace").lstrip()
+    if {".yaml", ".yml"} & set(path.suffixes[-2:]) or is_har:
+        return _of_document(path, is_har, notes)
+    if begin.startswith("{") and not _is_json_log(begin):
+        return _of_document(path, re.match(r'\{\s*"log"', begin) is not None, notes)
+    if is_log(begin.split("\n")):
+        return from_log(lines_of(path), notes)
+    found = []
+    for number, line in enumerate(lines_of(path), 1):
+        if line.strip() and not line.lstrip().startswith("#"):
+            try:
+                if len(found) == _MOST_LINES:
+                    raise ValueError(f"too many requests: the limit is {_MOST_LINES:,}")
+                found.append(template(line))
+            except ValueError as error:
+                problem = str(error)[-300:] if found or "/" in line[:12] else _UNKNOWN
+                raise ValueError(f"{path}:{number}: {problem}") from None
+    return found
+
+
+def _is_json_log(begin: str) -> bool:
+    """Whether a file that begins with a brace has a JSON object on each line."""
+    first, *others = begin.split("\n", 2)
+    has_more = first.rstrip().endswith("}") and "".join(others).lstrip().startswith("{")
+    return has_more or logged(first) is not None
+
+
+def _of_document(path: Path, is_har: bool, notes: list[Note]) -> list[Template]:
+    document = parsed(path, HAR if is_har else OPENAPI)
+    if isinstance(document, dict) and "paths" in document:
+        return from_openapi(document, notes, path)
+    if isinstance(document, dict) and isinstance(document.get("log"), dict):
+        return from_har(document, notes)
+    if isinstance(document, dict) and document.keys() & {"openapi", "swagger", "info"}:
+        raise ValueError("it has no paths")
+    raise ValueError(_UNKNOWN)

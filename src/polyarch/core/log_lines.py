@@ -1,0 +1,89 @@
+"""A line of a web server's access log, in any of the formats that Polyarch reads."""
+
+from __future__ import annotations
+
+import functools
+import json
+import math
+import re
+from datetime import datetime
+from typing import Any, NamedTuple
+
+FORMATS = "the Common Log Format, that of AWS load balancers, or JSON lines (nginx, Caddy, Traefik)"
+
+_REQUEST = r'"(?P<method>[A-Z]{1,20}) (?P<target>\S++)[^"]*+"'
+_COMMON = re.compile(rf"\[(?P<time>[^\]]{{1,64}})\] {_REQUEST} (?P<status>\d{{3}})(?: (?P<size>\d{{1,15}}))?")
+_BALANCER = re.compile(
+    rf"(?:\w+ )?(?P<time>\d{{4}}-\S+Z)(?: \S++){{6}} (?P<status>\d{{3}}) "
+    rf"\S+ \d+ (?P<size>\d{{1,15}}) {_REQUEST}"
+)
+_HOST = re.compile(r"^https?://[^/?]*/?")
+_TIMES = ("ts", "msec", "time_iso8601", "StartUTC", "time_local", "time", "timestamp", "@timestamp")
+
+
+class Logged(NamedTuple):
+    """A request, and its answer."""
+
+    time: str
+    """As it is written."""
+    method: str
+    target: str
+    status: int
+    size: int
+    """Bytes of the answer; 0 if unknown."""
+
+    @property
+    def seconds(self) -> float:
+        """Its time in seconds since 1970; 0 if that cannot be read."""
+        return _seconds(self.time)
+
+
+def logged(line: str) -> Logged | None:
+    """The request in a line; None if it holds none."""
+    found = _BALANCER.match(line) or _COMMON.search(line[:20_000])
+    if found is None:
+        return _of_json(line[start:]) if (start := line.find("{")) >= 0 else None
+    target = _HOST.sub("/", found["target"])
+    return Logged(found["time"], found["method"], target, int(found["status"]), int(found["size"] or 0))
+
+
+def _of_json(text: str) -> Logged | None:
+    try:
+        told = json.loads(text)
+    except (ValueError, RecursionError):
+        return None
+    request = told.get("request")
+    fields = {**told, **request} if isinstance(request, dict) else told
+    method = _first(fields, "method", "request_method", "RequestMethod")
+    target = _first(fields, "uri", "request_uri", "RequestPath", "path", "url")
+    if isinstance(request, str) and len(words := request.split()) > 1:  # nginx: "GET / HTTP/1.1"
+        method, target = words[:2]
+    elif target and target == fields.get("uri"):  # nginx's $uri lacks the query
+        target = _first(fields, "request_uri") or target
+    time, status = (
+        _first(fields, *_TIMES),
+        _first(fields, "status", "DownstreamStatus", "OriginStatus") or "200",
+    )
+    size = _first(fields, "size", "body_bytes_sent", "bytes_sent", "DownstreamContentSize")
+    if not (re.fullmatch("[A-Z]+", method) and target and time and re.fullmatch("[0-9]{1,3}", status)):
+        return None
+    sent = int(size) if re.fullmatch("[0-9]{1,15}", size) else 0
+    return Logged(time, method, _HOST.sub("/", target), int(status), sent)
+
+
+def _first(fields: dict[str, Any], *names: str) -> str:
+    return next((str(fields[name]) for name in names if isinstance(fields.get(name), str | int | float)), "")
+
+
+@functools.lru_cache(maxsize=64)
+def _seconds(time: str) -> float:
+    for read in (
+        float,
+        lambda text: datetime.strptime(text, "%d/%b/%Y:%H:%M:%S %z").timestamp(),
+        lambda text: datetime.fromisoformat(text).timestamp(),
+    ):
+        try:
+            return seconds if math.isfinite(seconds := read(time)) else 0.0
+        except (ValueError, OverflowError):
+            continue
+    return 0.0
