@@ -67,7 +67,7 @@ def as_variable(value: Any, place: Place) -> Any:
 def command_words(line: str) -> tuple[tuple[str, ...], str]:
     """The words into which Compose splits a command, and the rest that it drops.  No shell is involved:
     ``$`` and ``*`` stay, and the command ends at the first ``;``, ``&``, ``|``, ``<`` or ``>``."""
-    words, word, is_word, closing, at = [], [], False, "", 0
+    words, word, is_word, closing, at = list[str](), list[str](), False, "", 0
     while at < len(line) and (closing or line[at] not in ";&|<>"):
         character, at = line[at], at + 1
         if character == "\\" and closing != "'":

@@ -117,7 +117,7 @@ class Words:
     def _until(self, text: str, at: int, stop: str, depth: int, *, quoted: bool = False) -> tuple[str, int]:
         """The value of the text before a closing character, and the position after that."""
         DOCKERFILE.check_depth(depth, "a variable")
-        parts = []
+        parts: list[str] = []
         while at < len(text):
             character, at = text[at], at + 1
             if character == stop:

@@ -44,7 +44,7 @@ def read_procfile(path: Path, environment: Mapping[str, str]) -> Description:
     if not re.fullmatch(r"[0-9]{1,5}", first):
         raise ValueError(f"{path}: PORT is {first!r}, which is no number")
     services: dict[str, Service] = {}
-    notes, wrong = [Note(0, f"{problem}; the line is left out") for problem in skipped[:10]], []
+    notes, wrong = [Note(0, f"{problem}; the line is left out") for problem in skipped[:10]], list[str]()
     for number, line in enumerate(lines, 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue

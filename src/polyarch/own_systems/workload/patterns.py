@@ -47,7 +47,7 @@ class _Writer:
             self.more -= extra * len(once)
             if (least + extra) * len(once) > _LONGEST:
                 raise OverflowError
-            return once * (least + extra)
+            return once * int(least + extra)
         if kind == "IN":
             return _one_of([(str(name), item) for name, item in value])
         if kind in ("SUBPATTERN", "BRANCH"):

@@ -59,7 +59,7 @@ def _read(path: Path, notes: list[Note]) -> list[Template]:
         return _of_document(path, re.match(r'\{\s*"log"', begin) is not None, notes)
     if is_log(begin.split("\n")):
         return from_log(lines_of(path), notes)
-    found = []
+    found: list[Template] = []
     for number, line in enumerate(lines_of(path), 1):
         if line.strip() and not line.lstrip().startswith("#"):
             try:
