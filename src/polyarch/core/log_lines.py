@@ -6,7 +6,7 @@ import functools
 import json
 import math
 import re
-from datetime import datetime
+from calendar import timegm
 from typing import Any, NamedTuple
 
 FORMATS = "the Common Log Format, that of AWS load balancers, or JSON lines (nginx, Caddy, Traefik)"
@@ -17,6 +17,12 @@ _BALANCER = re.compile(
     rf"(?:\w+ )?(?P<time>\d{{4}}-\S+Z)(?: \S++){{6}} (?P<status>\d{{3}}) "
     rf"\S+ \d+ (?P<size>\d{{1,15}}) {_REQUEST}"
 )
+_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+_TIME = re.compile(
+    r"(?:(\d{4})-(\d\d)-(\d\d)[T ]|(\d\d)/(\w{3})/(\d{4}):)(\d\d):(\d\d):(\d\d(?:\.\d+)?)"
+    r" ?(?:Z|([+-])(\d\d):?(\d\d)?)?"
+)
+"""ISO 8601, or the form of the Common Log Format."""
 _HOST = re.compile(r"^https?://[^/?]*/?")
 _TIMES = ("ts", "msec", "time_iso8601", "StartUTC", "time_local", "time", "timestamp", "@timestamp")
 
@@ -77,13 +83,13 @@ def _first(fields: dict[str, Any], *names: str) -> str:
 
 @functools.lru_cache(maxsize=64)
 def _seconds(time: str) -> float:
-    for read in (
-        float,
-        lambda text: datetime.strptime(text, "%d/%b/%Y:%H:%M:%S %z").timestamp(),
-        lambda text: datetime.fromisoformat(text).timestamp(),
-    ):
-        try:
-            return seconds if math.isfinite(seconds := read(time)) else 0.0
-        except (ValueError, OverflowError):
-            continue
-    return 0.0
+    found = _TIME.fullmatch(time)
+    try:
+        if found is None:
+            return seconds if math.isfinite(seconds := float(time)) else 0.0
+        date = found.group(1, 2, 3) if found[1] else (found[6], _MONTHS.index(found[5]) + 1, found[4])
+        whole = timegm((*map(int, date), int(found[7]), int(found[8]), 0))
+    except ValueError:
+        return 0.0
+    zone = 3600 * int(found[11] or 0) + 60 * int(found[12] or 0)
+    return whole + float(found[9]) + (zone if found[10] == "-" else -zone)
