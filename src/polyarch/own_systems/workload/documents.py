@@ -51,7 +51,7 @@ class LeftOut(Exception):
 
 def parsed(path: Path, limit: Limit) -> Any:
     """The value in a YAML file, or else in a JSON file.  ``ValueError`` names the line of a mistake."""
-    if {".yaml", ".yml"} & set(path.suffixes[-2:]):
+    if {".yaml", ".yml"} & set(map(str.lower, path.suffixes[-2:])):
         text = limit.text(path)
         limit.check_yaml(text, path)
         try:

@@ -53,7 +53,7 @@ def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -
 def _read(path: Path, notes: list[Note]) -> list[Template]:
     is_har = ".har" in map(str.lower, path.suffixes)
     begin = decoded(next((HAR if is_har else LOG).pieces(path)), path, "replace").lstrip()
-    if {".yaml", ".yml"} & set(path.suffixes[-2:]) or is_har:
+    if {".yaml", ".yml"} & set(map(str.lower, path.suffixes[-2:])) or is_har:
         return _of_document(path, is_har, notes)
     if begin.startswith("{") and not _is_json_log(begin):
         return _of_document(path, re.match(r'\{\s*"log"', begin) is not None, notes)
