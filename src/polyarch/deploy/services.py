@@ -20,6 +20,7 @@ from polyarch.deploy.own_secrets import Secrets
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
+from polyarch.own_systems.readers.compose_values import command_words
 
 _LARGE = 500_000
 """Maximum size of a file in a ConfigMap, in bytes."""
@@ -111,7 +112,7 @@ class OwnManifests:
         variables = list(self._variables(name, told))
         for ours, theirs in ("command", "entrypoint"), ("args", "command"):
             if words := told.get(theirs):
-                split = [*map(_text, words)] if isinstance(words, list) else shlex.split(str(words))
+                split = [*map(_text, words)] if isinstance(words, list) else [*command_words(str(words))[0]]
                 container[ours] = self.secrets.command(name, split, variables)
         container["env"] = variables
         ports = part.ports if part else ()

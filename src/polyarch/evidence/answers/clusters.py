@@ -18,7 +18,9 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         beside("shop", "replicated", "three_tier").saying("With several logic servers, {pro}, but {con}."),
     ),
     "highly_available": (
-        beside("shop", "highly_available", "three_tier").saying("With every part replicated, {pro}, but {con}."),
+        beside("shop", "highly_available", "three_tier").saying(
+            "With every part replicated, {pro}, but {con}."
+        ),
     ),
     "application_switch": (
         beside("compute", "application_switch", "transport_switch").saying(

@@ -1,7 +1,7 @@
 """A web server's log as a workload: which objects were requested, and when.
 
-Two formats are read: the Common Log Format that Apache and nginx write (also *combined*), and CSV with the
-columns second, method, path, status and bytes.
+It reads the formats of ``core/log_lines.py``, such as the Common Log Format that Apache and nginx write, and
+CSV with the columns second, method, path, status and bytes.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from collections.abc import Iterator
 from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
+
+from polyarch.core.log_lines import FORMATS, logged
 
 COLUMNS = ("second", "method", "path", "status", "bytes")
 _LINE = re.compile(
@@ -44,8 +46,11 @@ def requests(path: Path) -> Iterator[Requested]:
             lines = _common(path, chain([first], file))
         elif set(COLUMNS) <= set(names):
             lines = _columns(path, csv.DictReader(file, names))
+        elif logged(first):
+            entries = filter(None, map(logged, chain([first], file)))  # such logs hold other messages too
+            lines = ((one.seconds, one.method, one.target, one.status, one.size) for one in entries)
         else:
-            wanted = f"the Common Log Format, or the columns {', '.join(COLUMNS)}"
+            wanted = f"{FORMATS}, or the columns {', '.join(COLUMNS)}"
             raise ValueError(f"{path}, line 1: this is not {wanted}")
         begin: float | None = None
         latest = 0.0
