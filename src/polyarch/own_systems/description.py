@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.core.records import Record
+from polyarch.own_systems.products import is_side_tool
 
-__all__ = ["WEB_SERVERS", "Description", "Health", "Note", "Project", "Service", "Volume", "front_of"]
+__all__ = [
+    "WEB_SERVERS",
+    "Description",
+    "Health",
+    "Note",
+    "Project",
+    "Service",
+    "Volume",
+    "chosen_front",
+    "front_of",
+    "is_dashboard",
+    "members_with",
+    "possible_fronts",
+]
 
 
 class Health(Record, frozen=True, kw_only=True):
@@ -147,22 +162,60 @@ WEB_SERVERS = ("nginx", "Caddy", "Traefik")
 
 
 def front_of(description: Description) -> str:
-    """The service that receives the users' requests, unless the file specifies it: a published service on
-    which no other depends, preferably a web server; or ``web``; or the first on which no other depends.
-    Databases are excluded."""
+    """The service that receives the users' requests."""
+    return chosen_front(description)[0]
+
+
+def chosen_front(description: Description) -> tuple[str, str]:
+    """The service that receives the users' requests, and the reason.  Databases and dashboards come last."""
     services = [service for service in description.services if not service.completes]
+    if any(service.name == description.front for service in services):
+        return description.front, "the settings name it"
+    services = [service for service in services if not is_dashboard(service)] or services
     needed = {name for service in services for name in service.needs}
-    tests: tuple[Callable[[Service], object], ...] = (
-        lambda s: s.name == description.front,
-        lambda s: s.published and s.what in WEB_SERVERS and s.name not in needed,
-        lambda s: s.published and not s.what and s.name not in needed,
-        lambda s: s.published and s.what in WEB_SERVERS,
-        lambda s: s.name == "web",
-        lambda s: not s.what and s.name not in needed,
-        lambda s: s.what in ("", *WEB_SERVERS),
-    )
-    for test in tests:
-        for service in services:
-            if test(service):
-                return service.name
-    return services[0].name if services else ""
+    tests: dict[str, Callable[[Service], object]] = {
+        "it is a web server with a published port, and nothing depends on it": lambda s: (
+            s.published and s.what in WEB_SERVERS and s.name not in needed
+        ),
+        "it has a published port, and nothing depends on it": lambda s: (
+            s.published and not s.what and s.name not in needed
+        ),
+        "it is a web server with a published port": lambda s: s.published and s.what in WEB_SERVERS,
+        "of its name": lambda s: s.name == "web",
+        "it has a published port": lambda s: s.published and not s.what,
+        "it is the first on which nothing depends": lambda s: not s.what and s.name not in needed,
+        "it is the first that is not a store": lambda s: s.what in ("", *WEB_SERVERS),
+        "it is the first": lambda s: True,
+    }
+    return next(((s.name, why) for why, test in tests.items() for s in services if test(s)), ("", ""))
+
+
+def is_dashboard(service: Service) -> bool:
+    """Whether a service is for the system's operators, not for its users."""
+    words = (service.name, *service.command)
+    return service.name in ("monitor", "monitoring") or any(map(is_side_tool, words))
+
+
+def possible_fronts(description: Description) -> list[str]:
+    """The services with a published port, except for stores and dashboards."""
+    return [
+        s.name
+        for s in description.services
+        if s.published and s.what in ("", *WEB_SERVERS) and not s.completes and not is_dashboard(s)
+    ]
+
+
+def members_with(description: Description, name: str) -> list[str]:
+    """A service, and the other members of its cluster: they run the same program, and each is configured with
+    the name of the other."""
+
+    def names(service: Service, other: Service) -> bool:
+        settings = " ".join((*service.command[1:], *service.environment.values()))
+        return bool(re.search(rf"(?<![\w.-]){re.escape(other.name)}(?![\w-])", settings))
+
+    def program(service: Service) -> list[str]:
+        return [word for word in service.command[:2] if not word.startswith("-")]
+
+    own = next(service for service in description.services if service.name == name)
+    others = (s for s in description.services if s is not own and program(s) == program(own))
+    return [name, *(s.name for s in others if s.ports == own.ports and names(s, own) and names(own, s))]

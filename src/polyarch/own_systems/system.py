@@ -14,19 +14,22 @@ import msgspec
 import psutil
 
 from polyarch.components.base import Component as LiveComponent
+from polyarch.components.base import ComponentError
 from polyarch.core import Architecture, Env, Http, Job, Node, System, Verdict, parameter
 from polyarch.core.messages import schema_of
 from polyarch.core.redaction import redacted
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
-from polyarch.own_systems.description import Description, Service, front_of
+from polyarch.own_systems.description import WEB_SERVERS, Description, Service, front_of, members_with
 from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system_file
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
-from polyarch.own_systems.workload.job import Requests, User
+from polyarch.own_systems.workload.job import Requests
+from polyarch.own_systems.workload.user import User
+from polyarch.runtimes.base import SessionError
 
 if TYPE_CHECKING:
     from polyarch.own_systems.sandbox.interface import Sandbox
@@ -88,7 +91,9 @@ class OwnSystem(Architecture):
             programs[service.name] = system.component(service.name, program, count=service.replicas)
         if front not in programs:
             raise ValueError(f"no service is called {front!r}; there are {', '.join(programs)}")
-        system.clients(User(front=cast("Http", programs[front])))
+        addresses = {name: program.address for name, program in programs.items()}
+        members = tuple(members_with(description, front))
+        system.clients(User(front=cast("Http", programs[front]), addresses=addresses, members=members))
 
     async def observe(self, x: Any) -> tuple[dict[str, Any], list[Verdict]]:
         return await x.control.figures(), []
@@ -258,6 +263,17 @@ class RunningProgram(LiveComponent):
         if self.declared.front and not isinstance(self.port, str):
             tcp = self.port if self.public else None
             self.port = await self.wires.door(self.declared.service.name, tcp=tcp)
+        elif not self.port and self.declared.service.what in ("", "Elasticsearch", *WEB_SERVERS):
+            await self._open_side_door()
+
+    async def _open_side_door(self) -> None:
+        """Let users reach a service that is not the front, without waiting for one that never listens."""
+        service, listening = self.declared.service, self.started.ports
+        declared = (*service.published, *service.ports)
+        ports = [*(port for port in declared if port in listening), *listening, *service.published]
+        if ports and self.started.wired:
+            with contextlib.suppress(ComponentError, SessionError):  # it has no network of its own
+                self.port = await self.wires.door(service.name, ports[0])
 
     async def figures(self) -> dict[str, Any]:
         return await self.wires.figures() if self.declared.front else {}

@@ -1,126 +1,101 @@
-"""The users of one's own system: their HTTP requests, and checks of the answers."""
+"""The users of one's own system: what they do, and checks of the answers."""
 
 from __future__ import annotations
 
+import asyncio
 import bisect
 import functools
-import hashlib
 import itertools
-import re
+import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from polyarch.core import Http, Job, Node, Operation, Request, Verdict, parameter, rpc
-from polyarch.core.errors import failure_from_wire
+import msgspec
+
+from polyarch.core import Failure, Job, Verdict, parameter
+from polyarch.core.errors import Refused
 from polyarch.core.job import Done, Visit
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.jobs.pay_per_use import MEASURES
+from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.workload.sources import Template, arrivals, guessed, requests
+from polyarch.own_systems.settings import read_settings
+from polyarch.own_systems.workload.read_back import key_of
+from polyarch.own_systems.workload.sources import Template, arrivals, guessed
+from polyarch.own_systems.workload.statuses import words_of
+from polyarch.own_systems.workload.user import KEPT, Answer, Asking, User, confirms
+from polyarch.own_systems.workload.visits import (
+    SETUP,
+    Manner,
+    Script,
+    label,
+    operation,
+    scripts_in,
+    scripts_of,
+)
 
 __all__ = [
+    "ACCEPTED",
     "CONFIRMED",
     "KEPT",
     "ONCE",
     "Answer",
     "Asking",
+    "Audit",
     "Requests",
     "User",
-    "names_of",
+    "is_confirmed",
+    "label",
     "refusal",
+    "write_of",
 ]
 
-UNIQUE = re.compile(r"(?<!\d)[1-9]\d{15}(?!\d)")
-"""Values of ``{unique}`` in requests."""
+ACCEPTED = "requests are accepted"
 CONFIRMED, ONCE = "what was confirmed is there", "nothing is done twice"
 """Verdicts of an audit."""
-_PATIENCE = 10.0
-"""The users' timeout in seconds."""
-KEPT = 4_000
-"""Maximum number of characters of a body in histories."""
+_PAUSE, _STARTING = 0.25, 120
+"""Seconds between two attempts, and their number for a setup while the system is still starting."""
+_IN_VAIN = 12
+"""Number of read-backs without progress, after which missing work is not expected to appear."""
 
 
-def asked(text: str, file: str, engine: bool = False) -> list[Template]:
-    """The users' requests: the given ones, or those in the system's file, or those derived from its
-    source."""
-    description = described(file, engine) if file else None
-    lines = text.splitlines() or (description.ask if description else ()) or ()
-    if not lines and description is not None:
-        return [found for line in guessed(description) for found in requests(line, description.root)]
-    folder = description.root if description and not text else "."
-    return [found for line in lines if line.strip() for found in requests(line, folder)]
+def _manner(done: Done) -> Manner:
+    return msgspec.convert(done.arguments[4], Manner)
 
 
-def label(template: Template) -> str:
-    """The label of a kind of request."""
-    return " ".join(filter(None, (template.method, template.target, template.body)))
+def write_of(done: Done) -> str:
+    """What identifies a request whose work can be looked for; empty for any other."""
+    how = done.arguments[4]
+    return key_of(_manner(done)) if how.get("listed") or how.get("read_back") else ""
 
 
-def names_of(done: Done) -> list[str]:
-    """The values of ``{unique}`` in a request."""
-    return UNIQUE.findall(f"{done.arguments[1]} {done.arguments[3]}")
+def is_confirmed(done: Done) -> bool:
+    """Whether the user was told that the work is done."""
+    return done.outcome == "ok" and confirms(_manner(done), done.value["status"])
 
 
-def operation(request: Request, kind: str) -> Operation:
-    """A request as an operation of its kind."""
-    arguments = (request.method, request.target, request.headers, request.body.decode())
-    return Operation("ask", arguments, kind)
+class Audit(Record, frozen=True, kw_only=True):
+    """The work that the system has."""
 
+    listing: str | None = None
+    """The answer to the request that lists all of it."""
+    read: dict[str, int] = {}
+    """How often each write was found by its read-back."""
 
-class Answer(Record):
-    """The answer that a user received."""
-
-    status: int
-    body: str
-    """Its beginning."""
-    digest: str
-    """Hash of the whole body."""
-
-
-class Asking:
-    """The operations of users."""
-
-    @rpc
-    async def ask(self, method: str, target: str, headers: dict[str, str], body: str) -> Answer:
-        """Send an HTTP request.  A status of 500 or above is a failure, after which the work may have been
-        done, except for 503."""
-        raise NotImplementedError
-
-    @rpc
-    async def whole(self, method: str, target: str) -> str:
-        """The whole body of an answer; Refused unless its status is 200."""
-        raise NotImplementedError
-
-
-class User(Node, Asking):
-    """Sends requests to the service that receives the users' requests."""
-
-    front: Http
-
-    async def start(self) -> None:
-        self.server = self.at(self.front, Http, timeout=_PATIENCE)
-
-    async def ask(self, method: str, target: str, headers: dict[str, str], body: str) -> Answer:
-        if body[:1] in ("{", "[") and not any(name.lower() == "content-type" for name in headers):
-            headers = {**headers, "content-type": "application/json"}
-        response = await self.server.http(Request(method, target, body.encode(), headers))
-        text = response.body[: 2 * KEPT].decode(errors="replace")[:KEPT]
-        if response.status >= 500:
-            words = " ".join(re.sub(r"<[^>]*>", " ", text).split())[:200]
-            raise failure_from_wire(f"http-{response.status}", words, response.status == 503)
-        return Answer(response.status, text, hashlib.blake2b(response.body, digest_size=8).hexdigest())
-
-    async def whole(self, method: str, target: str) -> str:
-        response = await self.server.http(Request(method, target))
-        if response.status != 200:
-            raise failure_from_wire(f"http-{response.status}", f"{method} {target}", True)
-        return response.body.decode(errors="replace")
+    def times(self, done: Done) -> int | None:
+        """How often the work of a request is there; None if that is unknown."""
+        how = done.arguments[4]
+        read = self.read.get(write_of(done)) if how.get("read_back") else None
+        if self.listing is None or not how.get("listed"):
+            return read
+        listed = self.listing.count(how["unique"])
+        return listed if read is None else read and max(read, listed)
 
 
 class Requests(Job):
-    """HTTP requests of the users of your own system."""
+    """Requests of the users of your own system."""
 
     name = "requests"
     port = Asking
@@ -133,35 +108,117 @@ class Requests(Job):
     ask: str = parameter("", "requests, one a line: GET /order/{1-100}; or a file that has them")
     final: str = parameter("", "a request whose answer names all that has been done")
 
+    @property
+    def _description(self) -> Description | None:
+        return described(self.file, self.engine) if self.file else None
+
     @functools.cached_property
+    def _written(self) -> tuple[Script, list[Script]]:
+        """The setup and the visits in the system's settings."""
+        if not self.file or self.file.startswith("$ "):
+            return Script(steps=()), []
+        return scripts_in(read_settings(Path(self.file), os.environ))
+
+    def scripts_for(self, lines: Sequence[str], folder: str = ".") -> list[Script]:
+        """The scripts of lines such as those of ``ask``."""
+        captured = [name for step in self._written[0].steps for name in step.capture]
+        return self._placed(
+            [one for line in lines if line.strip() for one in scripts_of(line, folder, captured)]
+        )
+
+    def _placed(self, scripts: Sequence[Script]) -> list[Script]:
+        services = [service.name for service in self._description.services] if self._description else []
+        return [script.among(services) for script in scripts]
+
+    @property
+    def is_guessed(self) -> bool:
+        """Whether nobody has said what users do."""
+        return not (self.ask or self._written[1] or (self._description and self._description.ask))
+
+    @functools.cached_property
+    def scripts(self) -> list[Script]:
+        """What users do: given, from the system's settings, or derived from its source."""
+        description = self._description
+        if self.ask or description is None:
+            return self.scripts_for(self.ask.splitlines())
+        lines = guessed(description) if self.is_guessed else description.ask
+        return [*self.scripts_for(lines, description.root), *self._placed(self._written[1])]
+
+    @property
     def templates(self) -> list[Template]:
-        """The users' requests: given, from the system's file, or derived from its source."""
-        return asked(self.ask, self.file, self.engine)
+        """Each kind of request once, with its frequency."""
+        found: dict[str, Template] = {}
+        for script in self.scripts:
+            for request in (step.request for step in script.steps):
+                before = found[label(request)].weight if label(request) in found else 0.0
+                found[label(request)] = msgspec.structs.replace(request, weight=before + script.weight)
+        return list(found.values())
 
     @property
     def kinds(self) -> list[str]:
         """The kinds of requests, by their names in histories."""
         return [label(template) for template in self.templates]
 
+    @property
+    def mean_visit(self) -> float:  # type: ignore[override]
+        """Mean number of requests in a visit."""
+        return sum(s.weight * len(s.steps) for s in self.scripts) / sum(s.weight for s in self.scripts)
+
+    async def prepare(self, client: Any) -> None:
+        """Perform the setup.  Its first request is repeated while the system is still starting."""
+        (setup,) = self._placed([self._written[0]])
+        for at, step in enumerate(setup.visit(Random(0), SETUP, SETUP)):
+            for left in reversed(range(1 if at else _STARTING)):
+                try:
+                    answer = await client.ask(*step.arguments)
+                    break
+                except Failure as failure:
+                    if not left or failure.code.startswith(("http-2", "http-3", "http-4", "no-capture")):
+                        raise Refused(f"setup: {step.kind} fails: {failure.code} {failure.detail}") from None
+                    await asyncio.sleep(_PAUSE)
+            if answer.status >= 400 and not setup.steps[at].status:
+                raise Refused(f"setup: {step.kind} gets {answer.status}: {words_of(answer.body)}")
+
     def visits(self, random: Random) -> Iterator[Visit]:
-        wanted = self.templates
-        weights = list(itertools.accumulate(template.weight for template in wanted))
+        wanted = self.scripts
+        weights = list(itertools.accumulate(script.weight for script in wanted))
         while True:
-            chosen = wanted[bisect.bisect_right(weights, random.random() * weights[-1])]
-            yield (operation(chosen.concrete(random, "load"), label(chosen)),)
+            yield wanted[bisect.bisect_right(weights, random.random() * weights[-1])].visit(random, "load")
 
     def trace(self, path: Path) -> Iterator[tuple[float, Visit]]:
         for at, request in arrivals(path):
-            yield at, (operation(request, f"{request.method} {request.target}"),)
+            yield at, (operation(request, Manner(kind=f"{request.method} {request.target}", user="0")),)
+
+    @functools.cached_property
+    def listing(self) -> Template | None:
+        """The request whose answer lists all completed work."""
+        line = self.final or (self._description.audit if self._description else "")
+        return self.scripts_for([line])[0].steps[0].request if line else None
+
+    @functools.cached_property
+    def is_audited(self) -> bool:
+        """Whether there is a way to look for completed work."""
+        return bool(self.listing or any(step.read_back for script in self.scripts for step in script.steps))
+
+    async def look(self, client: Any, *, everything: bool) -> Audit:
+        """The work that the system has now.  ``everything``: also read back what was found before."""
+        listing = None
+        if self.listing is not None:
+            made = self.listing.concrete(Random(0), "audit")
+            sent = made.method, made.target, made.headers, made.body.decode(), self.listing.host
+            listing = await client.whole(*sent)
+        return Audit(listing=listing, read=await client.read_back(everything))
 
     async def audit(self, client: Any) -> Any:
-        """The system's report of completed work; None if there is no request for it."""
-        request = self.final or (described(self.file, self.engine).audit if self.file else "")
-        if not request:
+        """The work that the system has when its queues are done; None if there is no way to look for it."""
+        if not self.is_audited:
             return None
-        made = asked(request, self.file, self.engine)[0].concrete(Random(0), "audit")
-        answer = await client.whole(made.method, made.target)
-        return answer
+        found, in_vain = await self.look(client, everything=True), 0
+        while 0 in found.read.values() and in_vain < _IN_VAIN:
+            await asyncio.sleep(_PAUSE)
+            before, found = found, await self.look(client, everything=False)
+            in_vain = in_vain + 1 if found.read == before.read else 0
+        return found
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         """Checks that not all requests of a kind are refused, and that all confirmed work with a unique name
@@ -169,35 +226,37 @@ class Requests(Job):
         refused = [
             f"{kind} always gets {reason}"
             for kind in self.kinds
-            if (reason := refusal([done for done in history if done.name == kind]))
+            if (reason := refusal([done for done in history if done.name == kind], redirects=False))
         ]
         learnt = len(refused) < len(self.kinds) or None  # a few wrongly derived requests do no harm
-        accepted = Verdict("requests are accepted", learnt, "; ".join(refused))
+        accepted = Verdict(ACCEPTED, learnt, "; ".join(refused))
         if audit is None:
             return [accepted]
-        lost, twice = [], []
-        for done in history:
-            for name in names_of(done):
-                there = audit.count(name)
-                if done.outcome == "ok" and done.value["status"] < 300 and not there:
-                    lost.append(name)
-                if there > 1:
-                    twice.append(name)
-        named = any(map(names_of, history))
+        known = [(done, times) for done in history if (times := audit.times(done)) is not None]
+        confirmed = [(done, times) for done, times in known if is_confirmed(done)]
+        lost = [_manner(done).unique for done, times in confirmed if not times]
+        twice = [_manner(done).unique for done, times in known if times > 1]
+        checked = f"{len(confirmed)} confirmed writes were checked"
         return [
             accepted,
-            Verdict(CONFIRMED, not lost if named else None, _some(lost, "is missing")),
-            Verdict(ONCE, not twice if named else None, _some(twice, "is there twice")),
+            Verdict(CONFIRMED, not lost if known else None, _some(lost, "is missing") or checked),
+            Verdict(ONCE, not twice if known else None, _some(twice, "is there twice")),
         ]
 
 
-def refusal(history: Sequence[Done]) -> str:
-    """The common answer, if no request was successful: ``404: Not Found``."""
-    answers = [done.value for done in history if done.outcome == "ok"]
-    if not answers or any(answer["status"] < 400 for answer in answers):
+def refusal(history: Sequence[Done], *, redirects: bool = True) -> str:
+    """The common answer, if all requests were refused (``404: Not Found``) or redirected to one place,
+    without that being expected."""
+    answered = [done for done in history if done.outcome == "ok"]
+    if not answered or any(is_confirmed(done) or _manner(done).status for done in answered):
         return ""
-    words = " ".join(re.sub(r"<[^>]*>", " ", answers[-1]["body"]).split())
-    return f"{answers[-1]['status']}: {words[:100]}"
+    last = answered[-1].value
+    places = {done.value.get("place") for done in answered if done.value["status"] < 400}
+    if not places:
+        return f"{last['status']}: {words_of(last['body'])[:100]}".removesuffix(": ")
+    if redirects and len(places) == 1 and (place := places.pop()):
+        return f"{last['status']}: redirected to {place}"
+    return ""
 
 
 def _some(names: Sequence[str], what: str) -> str:

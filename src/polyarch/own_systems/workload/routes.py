@@ -29,10 +29,11 @@ _REQUIRED = re.compile(
 _LOCATION = re.compile(r"\blocation\s+(?:=\s+)?(/[\w./-]*)\s*\{")
 
 
-def guessed(description: Description) -> list[str]:
+def guessed(description: Description, name: str = "") -> list[str]:
     """Requests without side effects that the system probably supports: the routes of the service that
-    receives the users' requests, or of the services behind it; ``GET /`` if none is found."""
-    front = next(s for s in description.services if s.name == front_of(description))
+    receives the users' requests, or of the one with this name, or of the services behind it; ``GET /`` if
+    none is found."""
+    front = next(s for s in description.services if s.name == (name or front_of(description)))
     if front.what in WEB_SERVERS:
         locations = _LOCATION.findall(" ".join(word for command in front.prepare for word in command))
         routes = [path for path in locations if path != "/"]
@@ -70,11 +71,39 @@ def _routes(service: Service, description: Description) -> list[str]:
     if not service.folder or not folder.is_dir():
         return []
     files = _files(service, folder)
+    texts = {path: path.read_text(errors="replace") for path in files}
+    trees = {path: _tree(text) for path, text in texts.items() if path.suffix == ".py"}
+    mounts = {key: mount for path, tree in trees.items() for key, mount in _mounts(path, tree)}
     routes: list[str] = []
-    for path in files:
-        text = path.read_text(errors="replace")
-        routes += _python(text) if path.suffix == ".py" else _javascript(path, text)
+    for path, text in texts.items():
+        routes += _python(path, trees[path], mounts) if path in trees else _javascript(path, text)
     return routes
+
+
+def _module(path: Path) -> str:
+    """The name by which a file is imported; for Django's ``urls.py`` that of its application."""
+    return path.parent.name if path.stem in ("__init__", "urls") else path.stem
+
+
+def _mounts(path: Path, tree: ast.Module) -> Iterator[tuple[tuple[str, str], tuple[str, bool]]]:
+    """Where a file mounts blueprints, routers and lists of URLs.  By module and variable: the prefix, and
+    whether it replaces their own."""
+    origins = {
+        alias.asname or alias.name: ((node.module or "").rpartition(".")[2], alias.name)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+    }
+    for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call) and node.args):
+        function, first = ast.unparse(call.func).rpartition(".")[2], ast.unparse(call.args[0])
+        if function in ("register_blueprint", "include_router"):
+            module, _, name = first.rpartition(".")
+            key = (module.rpartition(".")[2], name) if module else origins.get(name, (_module(path), name))
+            if prefix := _keyword(call, "url_prefix") or _keyword(call, "prefix"):
+                yield key, (prefix.rstrip("/"), function == "register_blueprint")
+        elif function == "path" and isinstance(inner := call.args[-1], ast.Call) and inner.args:
+            application = _text(inner.args[0]).removesuffix(".urls").rpartition(".")[2]
+            yield (application, "urlpatterns"), (_text(call.args[0]), True)
 
 
 def _files(service: Service, folder: Path) -> list[Path]:
@@ -131,9 +160,8 @@ def _tree(text: str) -> ast.Module:
         return ast.Module(body=[], type_ignores=[])
 
 
-def _python(text: str) -> list[str]:
+def _python(path: Path, tree: ast.Module, mounts: dict[tuple[str, str], tuple[str, bool]]) -> list[str]:
     """The decorators of Flask and FastAPI, and Django's ``path(…)``."""
-    tree = _tree(text)
     prefixes = {}
     for node in ast.walk(tree):
         if (
@@ -142,7 +170,10 @@ def _python(text: str) -> list[str]:
             and isinstance(node.targets[0], ast.Name)
         ):
             prefix = _keyword(node.value, "prefix") or _keyword(node.value, "url_prefix")
-            prefixes[node.targets[0].id] = prefix
+            name = node.targets[0].id
+            outer, replaces = mounts.get((_module(path), name), ("", False))
+            prefixes[name] = outer if replaces else outer + prefix
+    included, _ = mounts.get((_module(path), "urlpatterns"), ("", True))
     routes = []
     for node in ast.walk(tree):
         if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
@@ -163,7 +194,7 @@ def _python(text: str) -> list[str]:
         elif isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "path":
             route = _text(node.args[0]) if node.args else ""
             if len(node.args) > 1 and "include" not in ast.unparse(node.args[1]) and "admin" not in route:
-                routes.append(f"/{route}")
+                routes.append(f"/{included}{route}")
     return routes
 
 

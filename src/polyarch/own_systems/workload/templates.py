@@ -2,6 +2,7 @@
 
     GET /products/{1-500}
     POST /orders {"id": "{unique}", "product": {1-500}, "size": "{s,m,l}"} -H 'X-Shop: {north,south}'
+    tcp: Hello
 
 Braces that do not enclose a valid placeholder remain unchanged, so JSON needs no escapes.
 """
@@ -9,20 +10,24 @@ Braces that do not enclose a valid placeholder remain unchanged, so JSON needs n
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from polyarch.core.http import Request
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 
-__all__ = ["Asked", "Template", "template"]
+__all__ = ["KINDS", "TCP", "Asked", "Template", "template", "unique_value"]
 
+TCP = "tcp:"
+"""In place of a method: the target is a line of text for a plain TCP server."""
+KINDS = ("unique", "word", "email", "uuid", "date")
+"""The names of placeholders."""
 _PLACEHOLDER = re.compile(
     r"\{(?:(?P<low>\d+)-(?P<high>\d+)|(?P<kind>unique|word|email|uuid|date)|(?P<choice>[\w.@+-]+(?:,[\w.@+-]+)+))\}"
 )
 _WEIGHT = re.compile(r"(\d+(?:\.\d+)?)% +")
 _REQUEST = re.compile(
-    r"(?:(?P<method>[A-Z]+) +)?(?:https?://[^/\s]+)?(?P<target>/\S*)(?:\s+(?P<rest>.*))?", re.DOTALL
+    r"(?:(?P<method>[A-Z]+) +)?(?:https?://(?P<host>[^/\s]+))?(?P<target>/\S*)(?:\s+(?P<rest>.*))?", re.DOTALL
 )
 _HEADER = r"-H\s*(?:'([^']*)'|\"([^\"]*)\")"
 _FIRST_HEADER = re.compile(rf"{_HEADER}\s*")
@@ -53,13 +58,21 @@ class Template(Record, frozen=True, kw_only=True):
     """Its frequency relative to the other templates."""
     is_literal: bool = False
     """Whether braces have no special meaning, as in a recorded request."""
+    host: str = ""
+    """The host of its URL, which matters only if it is the name of a service."""
 
-    def concrete(self, random: Random, load: str) -> Asked:
+    @property
+    def placeholders(self) -> set[str]:
+        """The kinds of its placeholders: ``unique``, ``word``, …, and ``""`` for ranges and choices."""
+        text = "" if self.is_literal else str(self)
+        return {found["kind"] or "" for found in _PLACEHOLDER.finditer(text)}
+
+    def concrete(self, random: Random, load: str, unique: str = "") -> Asked:
         """Generate a request.  ``load`` names the load that it belongs to: the same seed gives the same
-        requests, except for ``{unique}``, whose values are never repeated in another load."""
+        requests, except for ``{unique}``, whose values are never repeated in another load, unless
+        ``unique`` gives it."""
         if self.is_literal:
             return Asked(self.method, self.target, self.body.encode(), self.headers)
-        unique = ""
 
         def value(found: re.Match[str]) -> str:
             nonlocal unique
@@ -70,7 +83,7 @@ class Template(Record, frozen=True, kw_only=True):
             if choice := found["choice"]:
                 return str(random.choice(choice.split(",")))
             if found["kind"] == "unique":
-                unique = unique or _unique(random, load)
+                unique = unique or unique_value(random, load)
                 return unique
             return _KINDS[found["kind"]](random)
 
@@ -84,7 +97,7 @@ class Template(Record, frozen=True, kw_only=True):
         return " ".join(part for part in (self.method, self.target, self.body, *headers) if part)
 
 
-def _unique(random: Random, load: str) -> str:
+def unique_value(random: Random, load: str) -> str:
     """Sixteen digits, which are valid as a number (also exact in JavaScript) and as a text."""
     random.bits64()
     return str(10**15 + random.fork(load).below(8 * 10**15))
@@ -103,15 +116,20 @@ _KINDS: dict[str, Callable[[Random], str]] = {
 }
 
 
-def template(text: str) -> Template:
+def template(text: str, captured: Collection[str] = ()) -> Template:
     """The template in a line: ``METHOD PATH [BODY] [-H 'Name: value']``, by default with ``GET``, preceded by
-    its share, if any, such as ``30%``.  ``ValueError`` for anything else."""
+    its share, if any, such as ``30%``.  ``captured``: further names that may stand in braces.
+    ``ValueError`` for anything else."""
     text = text.strip()
     share = _WEIGHT.match(text)
-    found = _REQUEST.fullmatch(text[share.end() :] if share else text)
+    line, weight = (text[share.end() :], float(share[1]) / 100) if share else (text, 1.0)
+    if line.lower().startswith(TCP):
+        return Template(method=TCP, target=line[len(TCP) :].strip(), weight=weight)
+    found = _REQUEST.fullmatch(line)
     if found is None:
         raise ValueError(f"{text!r} is no request; write METHOD PATH [BODY], as in GET /products/{{1-100}}")
-    if wrong := re.search(r"\{[^}]*\}?", _PLACEHOLDER.sub("", found["target"])):
+    braces = re.findall(r"\{[^}]*\}?", _PLACEHOLDER.sub("", found["target"]))
+    if wrong := [one for one in braces if one[1:-1] not in captured]:
         raise ValueError(
             f"{text!r}: {wrong[0]} is no placeholder; write {{1-100}}, {{a,b}}, {{word}} or {{unique}}"
         )
@@ -130,5 +148,6 @@ def template(text: str) -> Template:
         target=found["target"],
         body=body,
         headers=headers,
-        weight=float(share[1]) / 100 if share else 1.0,
+        weight=weight,
+        host=found["host"] or "",
     )

@@ -1,0 +1,115 @@
+"""Finds out whether writes are still there, by sending the request that reads each of them back."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections import Counter
+from collections.abc import Awaitable, Callable
+
+from polyarch.core import Failure, Response
+from polyarch.own_systems.workload.sessions import Session
+from polyarch.own_systems.workload.visits import Manner
+
+__all__ = ["ReadBacks", "key_of"]
+
+Send = Callable[[Session, str, str, dict[str, str], str, str], Awaitable[Response]]
+_GONE = (404, 410)
+_NEVER_WRITTEN = ("9100000000000001", "9200000000000002")
+"""Beyond the values of ``{unique}``."""
+_GIVE_UP = 5
+"""Number of unanswered read-backs in a row after which the system is taken to be down."""
+
+
+def key_of(how: Manner) -> str:
+    """What identifies a write."""
+    return f"{how.unique} {how.kind}"
+
+
+@dataclasses.dataclass
+class _Write:
+    how: Manner
+    session: Session
+    confirmed: bool
+    answer: tuple[int, bytes, int] | None = None
+    """The latest answer to its read-back, as from ``_look``."""
+    times: int | None = None
+    """How often its work is there; None: unknown."""
+
+
+class ReadBacks:
+    """The writes that name a read-back.  Many systems answer 200 for what they do not have, so answers are
+    compared with those for names that were never written."""
+
+    def __init__(self, send: Send) -> None:
+        self._send = send
+        self._writes: list[_Write] = []
+        self._absent: dict[str, list[tuple[int, bytes, int]]] = {}
+        """By kind: the answers for names that were never written."""
+        self._mentions: dict[str, int] = {}
+        """By kind: how often the answer usually contains the name, if that shows that the work is there."""
+
+    def add(self, how: Manner, session: Session, *, confirmed: bool) -> None:
+        """Remember a write, unless its read-back needs a value from an answer that did not come."""
+        if how.read_back is not None and (confirmed or not how.capture):
+            self._writes.append(_Write(how, session.copy(), confirmed))
+
+    async def read(self, latest: Session, *, everything: bool) -> dict[str, int]:
+        """How often the work of each write is there, as far as can be told.  Without ``everything``, what was
+        found before is not read again.  ``latest``: a session to try if the writer's has ended."""
+        unanswered = 0
+        for write in list(self._writes):
+            if everything or write.times is None or (write.confirmed and not write.times):
+                write.answer = await self._answer(write, latest) if unanswered < _GIVE_UP else None
+                unanswered = 0 if write.answer else unanswered + 1
+        self._learn()
+        for write in self._writes:
+            write.times = self._times(write.how.kind, write.answer)
+        blind = {kind for kind, answers in self._absent.items() if answers and self._times(kind, answers[1])}
+        return {
+            key_of(write.how): write.times
+            for write in self._writes
+            if write.times is not None and write.how.kind not in blind
+        }
+
+    async def _answer(self, write: _Write, latest: Session) -> tuple[int, bytes, int] | None:
+        how = write.how
+        with contextlib.suppress(Failure):
+            session = write.session
+            answer = await self._look(how, session, how.unique)
+            if answer[0] >= 300 and answer[0] not in _GONE:
+                session = Session(latest.cookies, session.values)
+                answer = await self._look(how, session, how.unique)
+                if answer[0] >= 300:  # another user may not be allowed to see it
+                    return None
+            if how.kind not in self._absent:
+                names = _NEVER_WRITTEN if how.unique in str(how.read_back) else ()
+                self._absent[how.kind] = [await self._look(how, session, name) for name in names]
+            return answer
+        return None
+
+    async def _look(self, how: Manner, session: Session, name: str) -> tuple[int, bytes, int]:
+        """The status, the beginning of the body without the name, and how often it has the name."""
+        assert how.read_back is not None
+        method, target, headers, body, service = how.read_back
+        target, body = target.replace(how.unique, name), body.replace(how.unique, name)
+        headers = {key: value.replace(how.unique, name) for key, value in headers.items()}
+        response = await self._send(session, method, target, headers, body, service)
+        rest = response.body.replace(name.encode(), b"")
+        return response.status, rest[:1000], response.body.count(name.encode())
+
+    def _learn(self) -> None:
+        for kind, absent in self._absent.items():
+            echoed = absent[0][2] if absent and absent[0][0] < 300 else 0
+            answers = (w.answer for w in self._writes if w.how.kind == kind and w.answer)
+            counts = Counter(count for status, _, count in answers if status < 300 and count > echoed)
+            if counts and kind not in self._mentions:
+                self._mentions[kind] = min(counts)
+
+    def _times(self, kind: str, answer: tuple[int, bytes, int] | None) -> int | None:
+        if answer is None:
+            return None
+        if answer[0] >= 300 or answer in self._absent[kind][:1]:
+            return 0
+        usual = self._mentions.get(kind)
+        return 1 if usual is None else (answer[2] >= usual) + (answer[2] > usual)

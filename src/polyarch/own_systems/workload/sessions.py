@@ -1,0 +1,143 @@
+"""What a user remembers between requests: cookies, and values captured from answers."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import json
+import re
+from collections.abc import Callable, Mapping
+from email.utils import parsedate_to_datetime
+from html.parser import HTMLParser
+from urllib.parse import quote, quote_plus
+
+from polyarch.core import Request, Response
+
+__all__ = ["Session", "check_capture"]
+
+_NAME = re.compile(r"\{(\w+)\}")
+_FORM = re.compile(r"[\w.%\[\]-]+=[^&\s]*(&[\w.%\[\]-]+=[^&]*)*")
+_FORM_TYPE = "application/x-www-form-urlencoded"
+_LONG_AGO = 2020
+"""A server deletes a cookie by letting it expire before this year."""
+
+
+@dataclasses.dataclass
+class Session:
+    """One user's cookies and values."""
+
+    cookies: dict[str, str] = dataclasses.field(default_factory=dict)
+    values: dict[str, str] = dataclasses.field(default_factory=dict)
+
+    def copy(self) -> Session:
+        """A session that begins like this one."""
+        return Session(dict(self.cookies), dict(self.values))
+
+    def request(self, method: str, target: str, headers: Mapping[str, str], body: str) -> Request:
+        """A request with the cookies, and with values in place of their names."""
+        sent = {name.lower(): self._filled(value, str) for name, value in headers.items()}
+        if body[:1] in ("{", "["):
+            sent.setdefault("content-type", "application/json")
+        elif _FORM.fullmatch(body):
+            sent.setdefault("content-type", _FORM_TYPE)
+        if self.cookies:
+            own = sent.get("cookie", "")
+            named = {pair.partition("=")[0].strip() for pair in own.split(";")}
+            pairs = (f"{name}={value}" for name, value in self.cookies.items() if name not in named)
+            sent["cookie"] = "; ".join(filter(None, (own, *pairs)))
+        kind = sent.get("content-type", "")
+        body = self._filled(body, quote_plus if _FORM_TYPE in kind else _in_json if "json" in kind else str)
+        return Request(method, self._filled(target, quote), body.encode(), sent)
+
+    def _filled(self, text: str, escape: Callable[[str], str]) -> str:
+        values = self.values
+        return _NAME.sub(lambda m: escape(values[m[1]]) if m[1] in values else m[0], text) if values else text
+
+    def keep_cookies(self, response: Response) -> None:
+        """Set and delete cookies.  Their paths and domains are ignored."""
+        for line in response.cookies:
+            pair, *attributes = (part.strip() for part in line.split(";"))
+            name, _, value = pair.partition("=")
+            self.cookies[name] = value
+            if any(map(_has_expired, attributes)):
+                del self.cookies[name]
+
+    def capture(self, wanted: Mapping[str, str], response: Response) -> str:
+        """Keep values from an answer.  Returns the place of one that it lacks."""
+        for name, where in wanted.items():
+            source, _, key = where.partition(":")
+            value = _SOURCES[source](self, response, key.strip())
+            if value is None:
+                return where
+            self.values[name] = value
+        return ""
+
+
+def _in_json(value: str) -> str:
+    return json.dumps(value)[1:-1]
+
+
+def _has_expired(attribute: str) -> bool:
+    name, _, value = attribute.partition("=")
+    with contextlib.suppress(ValueError):
+        if name.lower() == "max-age":
+            return int(value) <= 0
+        if name.lower() == "expires":
+            return parsedate_to_datetime(value).year < _LONG_AGO
+    return False
+
+
+def _json(_: Session, response: Response, path: str) -> str | None:
+    try:
+        value = json.loads(response.body)
+        for key in re.findall(r"[^.\[\]]+", path.removeprefix("$")):
+            value = value[int(key)] if isinstance(value, list) else value[key]
+    except (ValueError, LookupError, TypeError, RecursionError):
+        return None
+    return value if value is None or isinstance(value, str) else json.dumps(value)
+
+
+class _Fields(HTMLParser):
+    """The values of a page's ``input`` and ``meta`` elements, by name."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.found: dict[str | None, str | None] = {}
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        if tag in ("input", "meta"):
+            named = dict(attrs)
+            self.found.setdefault(named.get("name"), named.get("value", named.get("content")))
+
+
+def _field(_: Session, response: Response, name: str) -> str | None:
+    fields = _Fields()
+    fields.feed(response.body.decode(errors="replace"))
+    return fields.found.get(name)
+
+
+def _matched(_: Session, response: Response, pattern: str) -> str | None:
+    found = re.search(pattern, response.body.decode(errors="replace"))
+    return found and found[1 if found.re.groups else 0]
+
+
+_SOURCES: dict[str, Callable[[Session, Response, str], str | None]] = {
+    "json": _json,
+    "field": _field,
+    "header": lambda _, response, name: response.headers.get(name.lower()),
+    "cookie": lambda session, _, name: session.cookies.get(name),
+    "regex": _matched,
+}
+
+
+def check_capture(where: str) -> None:
+    """``ValueError`` unless this names a place in an answer."""
+    source, colon, key = where.partition(":")
+    if source not in _SOURCES or not colon:
+        raise ValueError(
+            f"capture: write json:PATH, field:NAME, header:NAME, cookie:NAME or regex:PATTERN, not {where!r}"
+        )
+    try:
+        re.compile(key.strip() if source == "regex" else "")
+    except re.error as error:
+        raise ValueError(f"capture: {key!r} is not a regular expression: {error}") from None

@@ -1,0 +1,58 @@
+"""Tells failures from right answers by the statuses that each kind of request usually gets."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from urllib.parse import urlsplit
+
+__all__ = ["Statuses", "place_of", "words_of"]
+
+_ENOUGH = 10
+"""Number of answers from which a kind's usual statuses are known, unless an experiment decides."""
+_OF_THE_VALUES = (404, 409, 410)
+"""Statuses that random values in a request can cause."""
+_MOST_TARGETS = 100_000
+
+
+class Statuses:
+    """A request that usually succeeds has failed if it is refused, or redirected to a new place."""
+
+    def __init__(self, learning: bool | None = None) -> None:
+        self.learning = learning
+        """None: each kind's first answers are the usual ones."""
+        self._usual: defaultdict[str, Counter[tuple[int, str]]] = defaultdict(Counter)
+        self._found: set[str] = set()
+        """The targets of successful GETs."""
+
+    def is_unusual(
+        self, kind: str, status: int, place: str = "", got: str = "", varies: bool = False
+    ) -> bool:
+        """``place``: where it is redirected.  ``got``: its target, if it is a GET.  ``varies``: whether it
+        has random values."""
+        usual = self._usual[kind]
+        if status < 300 and got and varies and len(self._found) < _MOST_TARGETS:
+            self._found.add(got)
+        if self.learning or (self.learning is None and usual.total() < _ENOUGH):
+            usual[status, place] += 1
+            return False
+        if status < 300 or status == 304 or not any(known < 400 for known, _ in usual):
+            return False
+        if varies and status in _OF_THE_VALUES:
+            return got in self._found and all(known != status for known, _ in usual)
+        return (status, place) not in usual and sum(known == status for known, _ in usual) < 2
+
+
+def place_of(location: str) -> str:
+    """The path of a redirection, without the values that differ between requests."""
+    try:
+        path = urlsplit(location).path
+    except ValueError:
+        path = location
+    return re.sub(r"(?<=/)[^/]*\d[^/]*", "N", path) or "/" * bool(location)
+
+
+def words_of(body: str) -> str:
+    """The beginning of an answer's text, on one line."""
+    text = re.sub(r"<[^>]*>", " ", re.sub(r"(?is)<(style|script)\b.*?(</\1>|$)", " ", body))
+    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:200]

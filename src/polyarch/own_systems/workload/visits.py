@@ -1,0 +1,254 @@
+"""What users do, as scripts: single requests (``ask``), or the steps of a visit in order (``visits`` in
+``polyarch.yaml``, or a browser's recording)."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Collection, Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import msgspec
+
+from polyarch.core import Operation, Random, Record, Request
+from polyarch.core.job import Visit
+from polyarch.own_systems.readers.located_yaml import Map, Place, place_of
+from polyarch.own_systems.workload.har_and_logs import from_har
+from polyarch.own_systems.workload.sessions import check_capture
+from polyarch.own_systems.workload.sources import requests
+from polyarch.own_systems.workload.templates import KINDS, Template, template, unique_value
+
+__all__ = ["SETUP", "USERS", "Manner", "Script", "Step", "label", "operation", "scripts_in", "scripts_of"]
+
+SETUP = "setup"
+"""The user who performs the setup, and whose cookies and values all others begin with."""
+USERS = 4
+"""Number of users who send the single requests."""
+_READ_BACK = re.compile(r"\s+=>\s+(?=[A-Z]+ +(?:/|http))")
+_FIELDS = ("ask", "status", "capture", "read_back")
+_REDIRECTS = (301, 302, 303, 307, 308)
+
+
+class Manner(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """How a request is sent, and how its answer is treated."""
+
+    kind: str = ""
+    user: str = ""
+    """Whose cookies and values it uses; empty: those of the latest user."""
+    last: bool = False
+    """Whether the user leaves afterwards."""
+    cookies: dict[str, str] = {}
+    """Those with which a new user begins."""
+    service: str = ""
+    """Where it is sent; empty: to the front."""
+    status: tuple[int, ...] = ()
+    """The right statuses; none: those that it usually gets."""
+    capture: dict[str, str] = {}
+    varies: bool = False
+    """Whether it has random values, for which "not found" may be the right answer."""
+    unique: str = ""
+    """The value of ``{unique}``."""
+    listed: bool = False
+    """Whether an audit should list that value once this request is confirmed."""
+    read_back: tuple[str, str, dict[str, str], str, str] | None = None
+    """Method, target, headers, body and service."""
+
+
+class Step(Record, frozen=True, kw_only=True):
+    """A request, and what to do with its answer."""
+
+    request: Template
+    status: tuple[int, ...] = ()
+    capture: dict[str, str] = {}
+    """By name, where its value is in the answer: ``json:token``."""
+    read_back: Template | None = None
+    """A request that succeeds if and only if this one's work is there."""
+
+
+class Script(Record, frozen=True, kw_only=True):
+    """A kind of visit."""
+
+    steps: tuple[Step, ...]
+    weight: float = 1.0
+    new_user: bool = False
+    """Whether each visit is made by a new user, or by one of ``USERS`` who keep their cookies."""
+    cookies: dict[str, str] = {}
+
+    def visit(self, random: Random, load: str, user: str = "") -> Visit:
+        """The operations of one visit, in all of which ``{unique}`` has the same value."""
+        named = [step for step in self.steps if "unique" in step.request.placeholders]
+        wanted = named or self.new_user or any(step.read_back for step in self.steps)
+        unique = unique_value(random, load) if wanted else ""
+        writes = [step for step in named if step.request.method != "GET" or len(self.steps) == 1]
+        deletes = len(self.steps) > 1 and any(step.request.method == "DELETE" for step in self.steps)
+        user = user or (unique if self.new_user else str(random.below(USERS)))
+        operations = []
+        for at, step in enumerate(self.steps, 1):
+            back = None
+            if step.read_back is not None:
+                made = step.read_back.concrete(random, load, unique)
+                back = made.method, made.target, made.headers, made.body.decode(), step.read_back.host
+            how = Manner(
+                kind=label(step.request), user=user, last=user == unique and at == len(self.steps),
+                cookies=self.cookies, service=step.request.host, status=step.status, capture=step.capture,
+                varies=bool(step.request.placeholders - {"unique"}), unique=unique,
+                listed=bool(writes) and step is writes[-1] and not deletes, read_back=back,
+            )  # fmt: skip
+            operations.append(operation(step.request.concrete(random, load, unique), how))
+        return tuple(operations)
+
+    def among(self, services: Collection[str]) -> Script:
+        """The script, in which only the names of services remain as hosts."""
+
+        def placed(request: Template) -> Template:
+            host = request.host.partition(":")[0]
+            return msgspec.structs.replace(request, host=host if host in services else "")
+
+        steps = (
+            msgspec.structs.replace(
+                s, request=placed(s.request), read_back=s.read_back and placed(s.read_back)
+            )
+            for s in self.steps
+        )
+        return msgspec.structs.replace(self, steps=tuple(steps))
+
+
+def label(request: Template) -> str:
+    """The label of a kind of request."""
+    target = f"http://{request.host}{request.target}" if request.host else request.target
+    return " ".join(filter(None, (request.method, target, request.body)))
+
+
+def operation(request: Request, how: Manner) -> Operation:
+    """A request as an operation of its kind."""
+    body = request.body.decode()
+    return Operation("ask", (request.method, request.target, request.headers, body, _plain(how)), how.kind)
+
+
+def _plain(how: Manner) -> dict[str, Any]:
+    plain: dict[str, Any] = msgspec.to_builtins(how)
+    return plain
+
+
+def scripts_of(line: str, folder: str | Path, captured: Collection[str] = ()) -> list[Script]:
+    """The scripts of a line of ``ask``: a request, perhaps with ``=>`` and its read-back, or a file."""
+    if line.strip().lower().endswith(".har") and Path(folder, line.strip()).is_file():
+        requests(line, folder)  # says what is wrong with it
+        return [_recorded(Path(folder, line.strip()))]
+    if _READ_BACK.search(line) or any(f"{{{name}}}" in line for name in captured):
+        step = _written(line, captured)
+        return [Script(steps=(step,), weight=step.request.weight)]
+    return [Script(steps=(Step(request=one),), weight=one.weight) for one in requests(line, folder)]
+
+
+def _written(line: str, captured: Collection[str]) -> Step:
+    request, *back = _READ_BACK.split(line, 1)
+    return Step(request=template(request, captured), read_back=template(back[0], captured) if back else None)
+
+
+def _recorded(path: Path) -> Script:
+    """A browser's recording as one visit.  Of its cookies, those remain that it did not get from the server
+    during the recording."""
+    entries = msgspec.json.decode(path.read_text("utf-8-sig", "replace"))["log"]["entries"]
+    entries.sort(key=lambda entry: str(entry.get("startedDateTime", "")))
+    host = urlsplit(entries[0]["request"]["url"]).netloc
+    steps, cookies, given = [], dict[str, str](), set[str]()
+    for entry in (one for one in entries if urlsplit(one["request"]["url"]).netloc == host):
+        response = entry.get("response") or {}
+        for name, value in _cookies(entry["request"], "cookie"):
+            if name not in given:
+                cookies.setdefault(name, value)
+        given.update(name for name, _ in _cookies(response, "set-cookie"))
+        status = (response["status"],) if response.get("status") in _REDIRECTS else ()
+        steps += [Step(request=one, status=status) for one in from_har({"log": {"entries": [entry]}}, [])]
+    return Script(steps=tuple(steps), new_user=True, cookies=cookies)
+
+
+def _cookies(message: dict[str, Any], header: str) -> Iterator[tuple[str, str]]:
+    yield from ((str(one["name"]), str(one.get("value", ""))) for one in message.get("cookies") or ())
+    for line in (str(one["value"]) for one in message.get("headers") or () if one["name"].lower() == header):
+        for pair in line.split(";")[: None if header == "cookie" else 1]:
+            name, _, value = pair.strip().partition("=")
+            yield name, value
+
+
+# -- polyarch.yaml ------------------------------------------------------------------------------------------
+
+
+def scripts_in(settings: Map) -> tuple[Script, list[Script]]:
+    """The setup and the visits.  ``ValueError`` names the line of a mistake."""
+    setup = Script(steps=_steps(settings.get("setup") or [], settings.at("setup"), set()))
+    shared = {name for step in setup.steps for name in step.capture}
+    given, place = settings.get("visits") or [], settings.at("visits")
+    if isinstance(given, Map):
+        visits = list(given.values())
+    elif isinstance(given, list):
+        several = all(isinstance(one, list) or (isinstance(one, Map) and "steps" in one) for one in given)
+        visits = given if several else [given]
+    else:
+        raise ValueError(f"{place}: visits takes names, each with a list of steps")
+    return setup, [_visit(one, place_of(one, place), shared) for one in visits]
+
+
+def _visit(given: Any, place: Place, shared: set[str]) -> Script:
+    weight = "1"
+    if isinstance(given, Map):
+        _check_fields(given, ("name", "steps", "weight"))
+        given, weight = given.get("steps"), str(given.get("weight", "1"))
+    if not re.fullmatch(r"\d{1,9}(\.\d+)?", weight) or not float(weight):
+        raise ValueError(f"{place}: weight takes a number above 0, not {weight!r}")
+    if not given:
+        raise ValueError(f"{place}: a visit needs a list of steps")
+    return Script(steps=_steps(given, place, set(shared)), weight=float(weight), new_user=True)
+
+
+def _steps(given: Any, place: Place, captured: set[str]) -> tuple[Step, ...]:
+    steps = []
+    for one in given if isinstance(given, list) else [given]:
+        if isinstance(one, Map):
+            _check_fields(one, _FIELDS)
+        try:
+            steps.append(_step(one if isinstance(one, Map) else {"ask": one}, captured))
+        except ValueError as error:
+            raise ValueError(f"{place_of(one, place)}: {error}") from None
+    return tuple(steps)
+
+
+def _check_fields(given: Map, known: Collection[str]) -> None:
+    for key in given:
+        if " /" in key or key == "tcp":
+            raise ValueError(f"{given.at(key)}: put the request in quotes, because it contains a colon")
+        if key not in known:
+            near = difflib.get_close_matches(key, known, 1)
+            hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(known)}"
+            raise ValueError(f"{given.at(key)}: unknown field {key}; {hint}")
+
+
+def _step(given: dict[str, Any], captured: set[str]) -> Step:
+    """``captured``: the names that have values; this step's are added."""
+    line, capture, back = given.get("ask"), given.get("capture") or {}, given.get("read_back")
+    if not isinstance(line, str) or not isinstance(back, str | None):
+        raise ValueError("a step is a request, or has one under ask: GET /products")
+    if not isinstance(capture, dict):
+        raise ValueError("capture takes names with their places, such as {token: 'json:token'}")
+    for name, where in capture.items():
+        if name in KINDS or not name.isidentifier():
+            raise ValueError(f"capture: {name!r} cannot be the name of a value")
+        check_capture(str(where))
+    step = _written(str(line), captured)
+    for name in re.findall(r"\{([A-Za-z_]\w*)\}", " ".join(step.request.headers.values())):
+        if name not in captured and name not in KINDS:
+            raise ValueError(f"no earlier step captures {{{name}}}")
+    captured.update(capture)
+    status = given.get("status") or []
+    statuses = [str(one) for one in (status if isinstance(status, list) else [status])]
+    if not all(re.fullmatch(r"[1-5]\d\d", one) for one in statuses):
+        raise ValueError("status takes a number such as 201, or a list of them")
+    return Step(
+        request=step.request,
+        status=tuple(map(int, statuses)),
+        capture={str(name): str(where) for name, where in capture.items()},
+        read_back=template(str(back), captured) if back else step.read_back,
+    )
