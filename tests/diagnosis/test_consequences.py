@@ -7,6 +7,7 @@ from typing import Any
 
 from polyarch.core.job import Done
 from polyarch.diagnosis.consequences import Answers, Work
+from polyarch.own_systems.workload.job import Audit
 
 NAMES = ("1000000000000001", "1000000000000002", "1000000000000003", "1000000000000004")
 
@@ -20,7 +21,7 @@ def got(body: Any, target: str = "/cart", status: int = 200) -> Done:
 
 def put(name: str, outcome: Any = "ok") -> Done:
     value = {"status": 201, "body": "", "digest": ""} if outcome == "ok" else None
-    arguments = ("POST", "/orders", {}, json.dumps({"name": name}))
+    arguments = ("POST", "/orders", {}, json.dumps({"name": name}), {"unique": name, "listed": True})
     return Done(0, "POST /orders", arguments, 0.0, 0.0, 0.1, outcome, value, "", "")
 
 
@@ -51,6 +52,8 @@ def test_what_was_created_meanwhile_is_no_other_answer():
 def test_work_is_held_against_what_users_were_told():
     work = Work()
     history = [put(NAMES[0]), put(NAMES[1]), put(NAMES[2], "info"), put(NAMES[3], "fail")]
-    audit = f"{NAMES[1]} {NAMES[1]} {NAMES[2]}"
-    assert work.judge(history, audit) == {"lost": 1, "twice": 1, "unreported": 1}
-    assert work.judge(history, audit) == {}  # each is told once
+    audit = Audit(listing=f"{NAMES[1]} {NAMES[1]} {NAMES[2]}")
+    work.blame(history, audit, 0)
+    work.blame(history, audit, 1)  # each is blamed on the first failure only
+    assert work.totals(history, audit) == {0: {"lost": 1, "twice": 1, "unreported": 1}}
+    assert "lost" not in work.totals(history, Audit(listing=" ".join(NAMES)))[0], "it was only late"

@@ -70,7 +70,10 @@ def test_each_part_is_killed_and_the_worst_is_named(shop: Path):
         "web": ("GET /user/{1-9}",),
         "users": ("GET /user/{1-9}",),
     }
-    assert "is down for 1 s, the site is down for" in found.sentences[0]
+    assert "the site is down for" in found.sentences[0]
+    assert [(one.kind, one.fault) for one in found.findings] == [("down", "crash")] * 2
+    assert found.findings[0].repeat.endswith("--ask 'GET /user/{1-9}' --parts web --fault-kinds crash")
+    assert [part["exercised"] for part in found.to_dict()["parts"]] == [True, True]
     assert sorted(path.name for path in shop.parent.iterdir()) == ["Procfile", "shop.py", "users.py"]
 
 
@@ -199,3 +202,37 @@ def test_an_answer_that_is_another_while_a_part_is_down_is_noticed(shop: Path):
     assert card.consequences.changed["GET /user/1"] > 0
     assert "other answers" in found.text()
     assert any("While users is down, GET /user/1 answers something else" in s for s in found.sentences)
+
+
+ECHO = """
+import socket
+server = socket.create_server(("127.0.0.1", 7000))
+while True:
+    line, _ = server.accept()
+    line.sendall(line.recv(1024).upper())
+    line.close()
+"""
+
+
+def test_a_plain_tcp_server_is_examined_and_an_unused_part_is_not_called_fine(shop: Path):
+    (shop.parent / "shop.py").write_text(ECHO)
+    found = pa.run(shop, ask="tcp: Hello", quick=True, parts="web")
+    assert [(card.role, card.stopped) for card in found.failures] == [("web", ("tcp: Hello",))]
+    assert "users was not exercised: no request reached it." in found.sentences
+    assert found.exit_code == 3
+
+
+@pytest.mark.parametrize(
+    ("options", "complaint"),
+    [
+        ({"parts": "db"}, "--parts: there is no 'db'; there are web, users"),
+        ({"fault_kinds": "fire"}, "there are crash, pause"),
+        ({"time_limit": "soon"}, "takes a duration"),
+        ({"fix": True, "duration": 1}, "--fix needs your own system"),
+        ({"save_fix": __file__}, "exists: name a new file"),
+        ({"baseline": __file__}, "is not a Diagnosis"),
+    ],
+)
+def test_options_are_checked_before_anything_starts(shop: Path, options, complaint):
+    with pytest.raises(ValueError, match=complaint):
+        pa.run(shop, **options)

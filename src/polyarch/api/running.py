@@ -7,13 +7,15 @@ from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.api.background import Progress, performed, reporting
+from polyarch.api.examining import Examination
 from polyarch.api.own_system import choosing_the_sandbox
 from polyarch.api.watching import recorded, say_where
-from polyarch.api.wording import diagnosed, held_against, in_words
+from polyarch.api.wording import held_against, in_words
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
+from polyarch.diagnosis.baseline import expectations
 from polyarch.diagnosis.calibrate import OwnCalibration
-from polyarch.diagnosis.diagnose import Costs, Diagnosis, diagnose
+from polyarch.diagnosis.diagnose import Costs, Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.recording.format import command_line
 from polyarch.experiment.results import targets
@@ -53,6 +55,15 @@ def run(
     record: str | Path | None = None,
     view: bool | Callable[[str], None] = False,
     quick: bool = False,
+    parts: str | Sequence[str] = (),
+    fault_kinds: str | Sequence[str] = (),
+    time_limit: float | str | None = None,
+    traffic: str | None = None,
+    baseline: str | Path | None = None,
+    fix: bool = False,
+    save_fix: str | Path | None = None,
+    junit: str | Path | None = None,
+    summary: str | Path | None = None,
     expect: str | Sequence[str] = (),
     progress: Progress | None = None,
     early: Callable[[Costs], None] | None = None,
@@ -75,7 +86,11 @@ def run(
     Given a Compose file or a Procfile, it starts the described services unmodified, measures the cost of a
     request, and breaks one part after another (``quick``: only kills them).  With a duration, clients, a
     trace or faults it runs only these.  ``ask`` specifies the users' requests.  ``early`` is called with the
-    costs of requests as soon as they are known, before any fault.
+    costs of requests as soon as they are known, before any fault.  ``parts`` and ``fault_kinds`` choose the
+    experiments, of which none begins after ``time_limit`` (30 minutes).  ``traffic``: a command that sends
+    requests to ``$POLYARCH_URL``.  ``baseline``: an earlier record; only findings that it lacks fail the run.
+    ``fix`` tries the remedies that are configuration, and ``save_fix`` keeps them as an override file.
+    ``junit`` and ``summary`` (Markdown, appended) are files for the page of a CI.
     """
     with one_line():
         conditions = Conditions.among(locals())
@@ -84,6 +99,10 @@ def run(
         own = isinstance(question.architecture, OwnSystem) and question.runtime != "sim"
         if quick and not own:
             raise BadUse("--quick needs your own system: a Compose file or a Procfile")
+        examined = own and not any((duration, clients, trace, faults, record, view))
+        asked = Examination.among(locals())
+        asked.check(question, examined=examined)
+        of_findings, expect = expectations(expect) if examined else ([], expect)
         wanted = targets.parse(expect, type(question.job), [type(question.architecture)])
     line = command_line(
         "run", question.called, type(question.job).name, options=conditions, parameters=parameters
@@ -91,11 +110,8 @@ def run(
 
     def work(tell: Progress | None) -> RunRecord | Diagnosis:
         watched = reporting([question], tell)
-        if own and not any((duration, clients, trace, faults, record, view)):
-            return in_words(
-                lambda: diagnose(*watched, quick=quick, early=early),
-                lambda found: diagnosed(held_against(wanted, found)),
-            )
+        if examined:
+            return asked.run(watched[0], wanted, of_findings, early)
         with recorded([question], line, record) as recording:
             if view:
                 recording.steered(question, conditions, parameters, say_where if view is True else view)

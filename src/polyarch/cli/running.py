@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -17,6 +18,31 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.options import profile as read_profile
+
+
+@Option(name="*", group="Your own system")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Examination:
+    """The options of a diagnosis."""
+
+    parts: Annotated[str, Option(help="Break only these services: redis,db.", show_default=False)] = ""
+    fault_kinds: Annotated[
+        str, Option(help="Use only some of crash,pause,delay,partition,mute.", show_default=False)
+    ] = ""
+    time_limit: Annotated[
+        str | None, Option(help="Begin no experiment after this time.  [default: 30min]")
+    ] = None
+    traffic: Annotated[
+        str | None,
+        Option(help="Your own tool, which sends the requests to $POLYARCH_URL: 'pytest tests/e2e'."),
+    ] = None
+    baseline: Annotated[
+        str | None, Option(help="An earlier --json record: fail only for findings that are new or worse.")
+    ] = None
+    fix: Annotated[bool, Option(help="Try the remedies that are configuration.", negative=())] = False
+    save_fix: Annotated[str | None, Option(help="Try them, and write them to this new override file.")] = None
+    junit: Annotated[str | None, Option(help="Write the experiments as JUnit XML to this file.")] = None
+    summary: Annotated[str | None, Option(help="Append the findings as Markdown to this file.")] = None
 
 
 def run_(
@@ -39,6 +65,7 @@ def run_(
         ),
     ] = (),
     quick: Annotated[bool, Option(help="Your own system: only kill its parts.", negative=())] = False,
+    examination: Examination = Examination(),
     allow: Annotated[
         str | None,
         Option(help="Containers: consent to some of privileged,network,processes,devices,socket,mounts."),
@@ -63,9 +90,9 @@ def run_(
     own = {"ask": "\n".join(ask), "allow": allow, "logs": logs}
     parameters = {**parameters, **{name: value for name, value in own.items() if value}}
     if serve:
-        for name, given in ("record", record), ("view", view):
+        for name, given in ("record", record), ("view", view), *vars(examination).items():
             if given:
-                raise BadUse(f"--{name} goes with a load, not with --serve")
+                raise BadUse(f"--{name.replace('_', '-')} goes with a load, not with --serve")
 
         def served(chosen: dict[str, str]) -> int:
             conditions = Conditions.among({**vars(load), "on": load.on or "local", **chosen})
@@ -98,6 +125,7 @@ def run_(
             "record": record,
             "view": view and show_address,
             "quick": quick,
+            **vars(examination),
         },
         parameters=parameters,
         json=json,

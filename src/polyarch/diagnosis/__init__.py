@@ -1,8 +1,9 @@
 """Experiments on a user's own system.
 
-``diagnose`` breaks one part after another.  ``costs`` reads the cost of a request from the traffic between
-services, ``consequences`` finds lost work and changed answers, and ``calibrate`` learns a model for the
-simulator.
+``diagnose`` leads through them.  ``proof`` and ``reach`` show what the ``users`` (or the user's own tool,
+``traffic``) exercise, and ``costs`` what a request costs.  ``breaking`` breaks one part, ``stores`` and
+``consequences`` find lost data and changed answers, and ``findings`` says what follows.  ``baseline``
+compares with an earlier ``record``, and ``fix`` tries remedies.
 
-The model says what each kind of request makes the services do, and nodes replace the programs
-(``own_systems/model.py``)."""
+``calibrate`` learns a model for the simulator, which says what each kind of request makes the services do;
+nodes replace the programs (``own_systems/model.py``)."""

@@ -25,7 +25,7 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.model import name_of
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.system import OwnSystem, modelled
-from polyarch.own_systems.workload.job import Requests, label, operation
+from polyarch.own_systems.workload.job import Requests, label
 from polyarch.own_systems.workload.templates import Template
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.calibrated import GUESS, Costs
@@ -95,12 +95,21 @@ def _alone(trial: Trial, template: Template) -> tuple[RequestCost, set[tuple[str
 
     async def ask(x: Experimenter) -> tuple[list[tuple[float, float]], int, dict[str, float]]:
         random, done, asked = Random(trial.question.seed), list[tuple[float, float]](), 0
+        script, at = next(
+            (script, at)
+            for script in subject.job.scripts
+            for at, step in enumerate(script.steps)
+            if label(step.request) == label(template)
+        )
+        with contextlib.suppress(Failure):  # it may need a login, or values from earlier answers
+            for earlier in script.visit(random, f"{x.now}", "measured")[:at]:
+                await x.client.ask(*earlier.arguments)
         before, end = await _spent(x), x.now + _ALONE
         while x.now < end or (asked < _FEWEST and x.now < end + _WARM_UP):
-            request = template.concrete(random, f"{x.now}")
+            request = script.visit(random, f"{x.now}", "measured")[at]
             asked, begin = asked + 1, x.now
             with contextlib.suppress(Failure):
-                await x.client.ask(*operation(request, "").arguments)
+                await x.client.ask(*request.arguments)
                 done.append((begin, x.now))
         return done, asked, {n: s - before.get(n, 0.0) for n, s in (await _spent(x)).items()}
 

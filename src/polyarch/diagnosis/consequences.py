@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from polyarch.core.job import Done
-from polyarch.own_systems.workload.job import KEPT, names_of
+from polyarch.own_systems.workload.job import KEPT, Audit, is_confirmed, write_of
 
 Fields = dict[str, Any]
 
@@ -57,7 +57,7 @@ class Answers:
 
 def _got(history: Sequence[Done]) -> Iterator[tuple[tuple[str, str], Fields]]:
     for done in history:
-        if done.outcome == "ok" and done.arguments[0] == "GET":
+        if done.outcome == "ok" and done.arguments[0] == "GET" and "{" not in done.arguments[1]:
             answer = done.value
             fields = {"status": answer["status"]}
             try:
@@ -88,24 +88,39 @@ def _place(name: str) -> str:
 
 
 class Work:
-    """Requests with a unique name (``{unique}``), and what the system's audit reports about them."""
+    """The writes that can be looked for, and the failure after which each was lost or repeated."""
 
     def __init__(self) -> None:
-        self._seen: set[tuple[str, str]] = set()
+        self._blamed: dict[tuple[str, str], int] = {}
+        """By write and what is wrong with it: the number of the failure."""
 
-    def judge(self, history: Sequence[Done], audit: str) -> dict[str, int]:
-        """The numbers of requests that are ``lost`` although they were confirmed, done ``twice``, or
-        ``unreported``: done although the user got an error or no answer.  Each request counts only once."""
-        found: Counter[str] = Counter()
-        for done in history:
-            for name in names_of(done):
-                there, confirmed = audit.count(name), done.outcome == "ok"
-                for what, true in (
-                    ("lost", confirmed and done.value["status"] < 300 and not there),
-                    ("twice", there > 1),
-                    ("unreported", not confirmed and there > 0),
-                ):
-                    if true and (name, what) not in self._seen:
-                        self._seen.add((name, what))
-                        found[what] += 1
-        return dict(found)
+    def missing(self, history: Sequence[Done], audit: Audit) -> int:
+        """The number of confirmed writes that are not there, apart from those that were missed before."""
+        return sum(key[1] == "lost" and key not in self._blamed for key in _wrong(history, audit))
+
+    def blame(self, history: Sequence[Done], audit: Audit, failure: int, *, lost: bool = True) -> None:
+        """Attribute what is newly wrong to a failure; what is missing only with ``lost``."""
+        for key in _wrong(history, audit):
+            if lost or key[1] != "lost":
+                self._blamed.setdefault(key, failure)
+
+    def totals(self, history: Sequence[Done], audit: Audit) -> dict[int, Counter[str]]:
+        """By failure, the numbers of requests that are ``lost`` although they were confirmed, done ``twice``,
+        or ``unreported``: done although the user got an error.  Work that has appeared late is not lost."""
+        late = {write_of(done) for done in history if audit.times(done)}
+        found: dict[int, Counter[str]] = defaultdict(Counter)
+        for (write, what), failure in self._blamed.items():
+            if what != "lost" or write not in late:
+                found[failure][what] += 1
+        return found
+
+
+def _wrong(history: Sequence[Done], audit: Audit) -> Iterator[tuple[str, str]]:
+    for done in history:
+        if (times := audit.times(done)) is not None:
+            if not times and is_confirmed(done):
+                yield write_of(done), "lost"
+            if times > 1:
+                yield write_of(done), "twice"
+            if times and done.outcome != "ok":
+                yield write_of(done), "unreported"

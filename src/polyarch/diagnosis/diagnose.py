@@ -1,297 +1,131 @@
-"""Diagnoses a user's own system: its weak points, the cost of a request, and where time is spent.
+"""Diagnoses a user's own system: what its requests exercise and cost, and what each failure does.
 
-First the system gets one request at a time, which shows the cost of each.  Then it gets a steady load, which
-shows its normal behaviour; and then the same load while one part after another is killed, paused, slowed
-down, disconnected and muted.  After each fault the diagnosis waits until everything works as before, so that
-no failure is attributed to the next part.
+First the experiment is proved.  Then the system gets a steady load while one part after another is killed,
+paused, slowed down, disconnected and muted.  After each fault the diagnosis looks for lost work, and repairs
+what is still broken, so that no failure is attributed to the next part.
 """
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import dataclasses
+import math
 import time
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from collections import Counter, defaultdict
+from collections.abc import Callable, Sequence
 
 import msgspec
 
-from polyarch.components.ledger import Exchange
+from polyarch.core import Failure, Verdict
 from polyarch.core.control import Experimenter
-from polyarch.core.errors import Failure
-from polyarch.core.job import Done
-from polyarch.core.records import Record
-from polyarch.diagnosis.calibrate import warm_up
+from polyarch.diagnosis.baseline import is_new, weaker_than
+from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.consequences import Answers, Work
-from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.costs import service_of
+from polyarch.diagnosis.findings import Findings, Repeat
+from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
+from polyarch.diagnosis.stores import Stores, held
+from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.traffic import Traffic
+from polyarch.diagnosis.users import Scripted, Users
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.load.generator import Load, LoadResult
-from polyarch.experiment.results.base import ResultRecord
-from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord
-from polyarch.experiment.studies.outage import WAYS, broken
-from polyarch.experiment.studies.timing import Pace
-from polyarch.experiment.trial.aggregate import latency_of, never_done
-from polyarch.experiment.trial.judge import patiently
+from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
+from polyarch.experiment.studies.outage import WAYS, card_of
+from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
-from polyarch.own_systems.sandbox.messages import Ended
-from polyarch.own_systems.workload.job import CONFIRMED, ONCE, refusal
+from polyarch.own_systems.description import is_dashboard
+from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, Audit, is_confirmed
 from polyarch.runtimes.base import SessionError
 
-_ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
-"""Seconds in which requests are sent one at a time, for each kind of request and for all together."""
-_CALM = 3.0
-"""Seconds at a steady rate with all parts in order."""
-_SHARE = 0.3
-"""Maximum load while parts are broken, relative to the rate of sequential requests."""
-_LONG = 3.0
-"""Seconds after a repair from which on its effects are unexpected."""
-_REMEMBERED = 12.0
-"""Seconds after which programs have forgotten an earlier failure of another one."""
-_AGAIN = 1.0
-"""Seconds of requests that show whether answers remain different."""
-_ENOUGH = 3
-"""Number of requests of each kind that should start while a part is broken."""
-_LONGEST = 5.0
-"""Maximum seconds for which a part is broken, however slow the system is."""
-T = TypeVar("T")
-_PACE = Pace(down=1.0, after=0.5, patience=40.0, long=1.0)
+__all__ = ["Costs", "Diagnosis", "Part", "Scope", "SessionError", "diagnose"]
+
+_IN_VAIN, _DRAINING = 4.0, 30.0
+"""Seconds for which missing work is awaited: without any progress, and at most."""
+_REPETITIONS = 2
+"""Number of times that a finding must come again before it counts as new, unless it is about data."""
 
 
-class Costs(ResultRecord, frozen=True, kw_only=True):
-    """The costs of a system's requests: the first results of a diagnosis."""
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Scope:
+    """What a diagnosis does."""
 
-    system: str
-    requests: tuple[RequestCost, ...]
-
-
-class Part(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """One service."""
-
-    name: str
-    what: str = ""
-    """The product, if recognised."""
-    processes: int
-    ports: tuple[int, ...]
-    """The ports on which it listens."""
-    datagrams: tuple[int, ...] = ()
-    """UDP ports, which are not connected: their functions are unavailable."""
-    start_s: float
-    """Seconds until it was ready."""
-    memory_mb: float | None = None
-
-
-class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
-    """A user's own system: its requests, its parts, and the effect of each failure on its users."""
-
-    system: str
-    """Its file."""
-    front: str
-    """The service that users call."""
-    sentences: tuple[str, ...] = ()
-    """The answer in words, beginning with the conclusion."""
-    requests: tuple[RequestCost, ...]
-    parts: tuple[Part, ...]
-    run: RunRecord
-    """The steady load before any fault."""
-    down_s: float = _PACE.down
-    """Seconds for which each part was broken."""
-    failures: tuple[BlastRadius, ...] = ()
-    remarks: tuple[str, ...] = ()
-    """Requests that always fail, and failures that are severe only shortly after others."""
-    notes: tuple[str, ...] = ()
-    """Differences from the user's file, and what could not be observed."""
-    runtime: str = ""
-    """``local``, ``docker`` or ``cluster``."""
-    logs: str = ""
-    """The folder with the services' logs."""
-    interrupted: bool = False
-
-    @property
-    def exit_code(self) -> int:
-        """The exit code of the steady load: effects of faults are the purpose of the diagnosis."""
-        return 130 if self.interrupted else self.run.exit_code
-
-    @property
-    def lost(self) -> int:
-        """Requests of the steady load that failed, or whose outcome is unknown."""
-        return self.run.operations.lost
-
-    def _rows(self) -> Iterable[Any]:
-        return self.failures
+    parts: Sequence[str] = ()
+    """The services to break; none: all."""
+    ways: Sequence[str] = tuple(WAYS)
+    only: Sequence[tuple[str, str]] = ()
+    """The pairs of part and way, if not all of them."""
+    seconds: float = math.inf
+    """After which no further experiment begins."""
+    traffic: str = ""
+    """The command that sends the requests, in place of the job."""
+    baseline: Diagnosis | None = None
+    repeat: Repeat = lambda part, way: ""
 
 
 def diagnose(
-    question: Question, *, quick: bool = False, early: Callable[[Costs], None] | None = None
+    question: Question,
+    *,
+    quick: bool = False,
+    early: Callable[[Costs], None] | None = None,
+    scope: Scope = Scope(),
 ) -> Diagnosis:
     """Determine what happens to a user's own system when each of its parts fails.  ``quick``: parts are only
     killed.  ``early`` is called with the first results.  ``Interrupted``: Ctrl-C ended it early."""
-    trial = Trial(question)
+    trial, users = Trial(question), None
     try:
-        return _Examination(trial, quick).run(early)
+        users = Traffic(trial, scope.traffic) if scope.traffic else Scripted(trial)
+        scope = dataclasses.replace(scope, ways=("crash",)) if quick else scope
+        return _Examination(trial, users, scope).run(early)
     finally:
         trial.close()
+        if users is not None:
+            users.close()
 
 
 class _Examination:
     """The steps of a diagnosis, and their results."""
 
-    def __init__(self, trial: Trial, quick: bool) -> None:
-        self.trial = trial
-        self.subject = subject = Subject(trial)
-        self.sandbox = subject.sandbox
-        self.ways = ("crash",) if quick else tuple(WAYS)
-        description = subject.system.description
-        self.services = {service.name: service for service in description.services}
-        self.roles = _twins_last(
-            [role for role in trial.system.roles.values() if not self.is_task(role.name)],
-            lambda role: self.services[role.name].command,
-        )
-        self.failures: list[BlastRadius] = []
+    def __init__(self, trial: Trial, users: Users, scope: Scope) -> None:
+        self.trial, self.users, self.scope = trial, users, scope
+        self.subject = Subject(trial)
+        self.stores = Stores(self.subject)
+        self.prover = Prover(trial, users)
+        self.observed: list[Observed] = []
         self.remarks: list[str] = []
+        self.undecided: list[str] = []
         self.answers, self.work = Answers(), Work()
-        self.names_all = True
-        """Whether the audit is reliable, as far as known."""
-        self.history: list[Done] = []
-        self.pace = _PACE
-        self.ended: list[Ended] = []
-        self.broken_at: dict[tuple[str, ...], float] = {}
-        """For each command, the monotonic time at which a service with it was last broken."""
-        self.never: dict[str, str] = {}
-        """The kinds of request that always fail, and how."""
-
-    def is_task(self, service: str) -> bool:
-        """Whether a service does its work and ends, so that there is nothing to break."""
-        return self.services[service].completes or self.subject.programs[f"{service}-0"].started.completed
+        self.audit: Audit | None = None
+        """The latest look at the completed work, as long as that is reliable."""
+        self.audit_failure = ""
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
-        trial = self.trial
-        costs = self.costs()
-        if early is not None and costs:
-            early(Costs(system=trial.question.called, requests=tuple(costs)))
-        single = max((cost.latency_ms for cost in costs), default=1.0) / 1e3
-        rate = trial.question.rate or min(trial.question.job.rate, max(1.0, _SHARE / single))
-        load = Load(duration=_CALM, rate=rate, name="calm")
-        results = [trial.load(load, phase="all parts in order")]
+        trial, prover = self.trial, self.prover
+        self.proof = prover.run()
+        if early is not None:
+            early(Costs(system=trial.question.called, requests=tuple(prover.costs), proof=self.proof))
         self.check_machines()
-        footprint = trial.footprint()
-        usual = {name: latency.max * 1e-3 for name, latency in latency_of(results)[1].items()}
-        trial.question.rate = rate
-        few = _ENOUGH * len(usual) / rate
-        down = min(_LONGEST, max(self.pace.down, few, 2 * max(usual.values(), default=0.0)))
-        self.pace = dataclasses.replace(self.pace, down=round(down, 1), long=round(down, 1))
-        self.answers.learn(self.since_then())
-        if missing := self.judge_work().get("lost"):
-            self.names_all = False
-            self.remarks.append(
-                "even with all parts in order, the audit does not list all completed work "
-                f"({missing} missing), so lost work cannot be determined"
-            )
-        self.never = never_done(self.history)
-        self.remarks += [f"{kind} always fails: {how}" for kind, how in self.never.items()]
+        self.footprint, self.memory = trial.footprint(), self.used_memory()
+        self.answers.learn(self.users.history[prover.first :])
+        self.remarks += [f"{kind} always fails: {how}" for kind, how in prover.never.items()]
         if trial.question.runtime == "cluster":
             self.remarks.append(
                 "each new connection between machines needs a TLS handshake, which counts as time in the "
                 "service that is called"
             )
-        interrupted = False
+        self.breaker = Breaker(prover, self.stores)
+        self.findings = Findings(self.subject, self.scope.repeat, list(prover.fronts), prover.links)
         try:
-            for role in (
-                self.roles if usual else ()
-            ):  # if nothing works normally, faults have no visible effect
-                wired = self.subject.programs[f"{role.name}-0"].started.wired
-                for way in (way for way in self.ways if wired or way in ("crash", "pause")):
-                    self.failures.append(self.broken(role.name, way, usual))
+            if prover.usual:  # if nothing works normally, faults have no visible effect
+                self.subject.wait(self.stores.watch)
+                trial.perform(self.prove_the_audit)
+                self.subject.wait(self.stores.watch)
+                self.break_all()
         except KeyboardInterrupt:
-            trial.stop()
-            interrupted = True
-        record = msgspec.structs.replace(
-            self.record(costs, load, results, footprint), interrupted=interrupted
-        )
-        if interrupted:
-            raise Interrupted(record)
-        return record
-
-    # -- what a request costs ---------------------------------------------------------------------------
-
-    def costs(self) -> list[RequestCost]:
-        """Send one request at a time, and observe the traffic between services."""
-        trial = self.trial
-        kinds = len(self.subject.job.kinds)
-        whole = min(_FIRST_FIGURES, _ONE_BY_ONE * kinds)
-        warm_up(trial, 0.2 * whole)
-        self.exchanges()
-        before = self.subject.wait(self.sandbox.used)
-        load = Load(duration=whole, clients=1, account=0)
-        result = trial.load(load, phase="one request at a time")
-        after = self.subject.wait(self.sandbox.used)
-        exchanges = self.exchanges()
-        done = [d for d in trial.history(result.first) if d.outcome == "ok"]
-        spent: dict[str, float] = defaultdict(float)
-        for name, usage in after.items():
-            if name in before:
-                spent[service_of(name)] += 1e3 * (usage.cpu_s - before[name].cpu_s) / max(1, result.attempted)
-        epoch = self.subject.epoch
-        samples: dict[str, list[tuple[float, list[Exchange]]]] = defaultdict(list)
-        place = 0
-        exchanges.sort(key=lambda e: e.start)
-        for d in sorted(done, key=lambda d: d.start):
-            while place < len(exchanges) and exchanges[place].start < d.start + epoch:
-                place += 1
-            since = place
-            while place < len(exchanges) and exchanges[place].start <= d.end + epoch:
-                place += 1
-            if those := exchanges[since:place]:
-                samples[d.name].append((d.end - d.start, those))
-        alone = len(samples) == 1
-        return [
-            msgspec.structs.replace(
-                cost_of(kind, those, spent if alone else {}),
-                refused=refusal([d for d in done if d.name == kind]),
-            )
-            for kind, those in sorted(samples.items())
-        ]
-
-    def exchanges(self) -> list[Exchange]:
-        """The traffic between services since the last call."""
-        return self.subject.wait(self.sandbox.exchanges)
-
-    # -- what failures do -------------------------------------------------------------------------------
-
-    def broken(self, role: str, way: str, usual: dict[str, float]) -> BlastRadius:
-        """Break one process of a service, and restart other services that ended because of that."""
-        process = f"{role}-0"
-        since = time.monotonic() - self.broken_at.get(self.services[role].command, -_REMEMBERED)
-        if way == self.ways[0] and since < _REMEMBERED:  # one of two equivalent services must be working
-            rest = Load(duration=_REMEMBERED - since, rate=self.trial.question.rate, account=0, name=process)
-            self.trial.load(rest, phase="waiting until no failure is remembered")
-        card = broken(self.trial, role, process, self.pace, usual, way, self.never, self.hopeless)
-        if self.failures and card.role != self.failures[-1].role and self.lasts(card):
-            # Other programs may remember the previous failure: nginx avoids a server for 10 s.
-            calm = Load(
-                duration=_REMEMBERED, rate=self.trial.question.rate, account=0, name=f"after {process}"
-            )
-            self.trial.load(calm, phase="waiting until no failure is remembered")
-            again = broken(self.trial, role, process, self.pace, usual, way, self.never, self.hopeless)
-            if not self.lasts(again):
-                before = self.failures[-1].role
-                self.remarks.append(
-                    f"If {role} fails within seconds after {before}, users notice it for "
-                    f"{card.recovery_s or card.window_s:.2g} s"
-                )
-                card = again
-        self.broken_at[self.services[role].command] = time.monotonic()
-        return msgspec.structs.replace(card, consequences=self.consequences())
-
-    async def hopeless(self) -> bool:
-        """Whether a service has ended that nothing restarts."""
-        if self.trial.session.losses:
-            return True
-        self.ended += await asyncio.ensure_future(self.sandbox.ended())
-        return any(not self.services[service_of(ended.process)].restarts for ended in self.ended)
+            trial.stopped = True
+            self.users.close()
+            raise Interrupted(msgspec.structs.replace(self.record(), interrupted=True)) from None
+        return self.record()
 
     def check_machines(self) -> None:
         """``SessionError`` if a machine was lost: its effects would be attributed to the broken part."""
@@ -300,106 +134,259 @@ class _Examination:
                 "a machine of the cluster was lost, which invalidates the diagnosis: run it again"
             )
 
-    def revive(self) -> dict[str, str]:
-        """Restart services that ended although another one was broken; returns the causes by service."""
-        self.check_machines()
-        self.subject.wait(self.hopeless)
-        ended, self.ended = {one.process: one.cause for one in self.ended}, []
-        for process in ended:
-            self.subject.wait(self.subject.programs[process].revive)
-        return {service_of(process): cause for process, cause in sorted(ended.items())}
+    # -- experiments --------------------------------------------------------------------------------------
 
-    def lasts(self, card: BlastRadius) -> bool:
-        """Whether users are affected long after the process is back."""
-        back = self.pace.down + (card.restart_s or 0.0)
-        return card.recovery_s is None or card.recovery_s > back + _LONG
+    def experiments(self) -> list[tuple[str, str]]:
+        """All kills come first, and those of stores last among them: what they lose may end the diagnosis."""
+        scope, reached = self.scope, self.prover.reach.services
+        wired = {name for name in self.subject.parts if self.subject.programs[f"{name}-0"].started.wired}
+        parts = sorted(self.subject.parts, key=lambda name: name in self.stores.names)
+        return [
+            (part, way)
+            for way in scope.ways
+            for part in parts
+            if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
+            and (way in ("crash", "pause") or part in wired)
+            and (way == scope.ways[0] or part in reached or part not in wired)
+        ]  # fmt: skip
 
-    def consequences(self) -> Consequences | None:
-        """Other effects of the latest failure, besides failed requests."""
-        ended = self.revive()
-        changed, lasting = self.answers.changed(self.since_then()), []
-        if changed:
-            again = Load(duration=_AGAIN, clients=1, account=0)
-            self.trial.load(again, phase="comparing answers with those before")
-            lasting = self.answers.lasting(self.since_then())
-        work = self.judge_work()
-        if not ended and not changed and not work:
-            return None
-        down = tuple(name for name in ended if not self.services[name].restarts)
-        return Consequences(ended=ended, stay_down=down, changed=changed, lasting=tuple(lasting), **work)
-
-    def since_then(self) -> list[Done]:
-        """The operations since the last call."""
-        new = self.trial.history(len(self.history))
-        self.history += new
-        return new
-
-    def judge_work(self) -> dict[str, int]:
-        """The changes in the system's state, if it can be queried."""
-
-        async def ask(x: Experimenter) -> Any:
-            with contextlib.suppress(Failure):
-                return await patiently(x, lambda: self.trial.question.job.audit(x.client))
-
-        audit = self.trial.perform(ask)
-        return {} if audit is None or not self.names_all else self.work.judge(self.history, audit)
-
-    # -- the record -------------------------------------------------------------------------------------
-
-    def record(
-        self,
-        costs: Sequence[RequestCost],
-        load: Load,
-        results: Sequence[LoadResult],
-        footprint: tuple[int | None, float | None],
-    ) -> Diagnosis:
-        """The results so far."""
-        q, architecture = self.trial.question, self.subject.system
-        description = architecture.description
-        memory = self.memory()
-        parts = []
-        for role in self.roles:
-            running = [self.subject.programs[name] for name in role.process_names()]
-            parts.append(
-                Part(
-                    name=role.name,
-                    what=self.services[role.name].what,
-                    processes=role.count,
-                    ports=running[0].started.ports,
-                    datagrams=running[0].started.datagrams,
-                    start_s=round(max(one.started.seconds for one in running), 2),
-                    memory_mb=memory.get(role.name),
+    def break_all(self) -> None:
+        waiting = self.experiments()
+        while waiting and self.breaker.usual and time.monotonic() < self.trial.began + self.scope.seconds:
+            before = self.breaker.usual
+            self.observed.append(seen := self.broken(*waiting.pop(0)))
+            self.look_for_work(seen)
+            for _ in range(_REPETITIONS):
+                if not self.breaker.usual or not self.may_be_chance(self.observed[-1]):
+                    break
+                again = self.broken(seen.part, seen.way)
+                self.look_for_work(again)
+                if not self.may_be_chance(again) and not again.loss:
+                    self.remarks.append(
+                        f"{seen.way} of {seen.part} had a new effect once, but not when repeated"
+                    )
+                    self.observed[-1] = dataclasses.replace(again, loss=seen.loss)
+            given_up = ", ".join(kind for kind in before if kind not in self.breaker.usual)
+            if given_up and waiting and self.breaker.usual:
+                self.undecided.append(
+                    f"{given_up} never worked again after the {seen.way} of {seen.part}, so later "
+                    "experiments could not use it"
                 )
-            )
-        run = record_of(self.trial, load, results, footprint)
-        if not self.names_all:
-            verdicts = (v for v in run.verdicts if v.name not in (CONFIRMED, ONCE))
-            run = msgspec.structs.replace(run, verdicts=tuple(verdicts))
-        notes = [f"line {note.line}: {note.text}" if note.line else note.text for note in description.notes]
-        return Diagnosis(
+        if waiting:
+            why = "the time limit was reached" if self.breaker.usual else "no request works any more"
+            left = ", ".join(f"{way} of {part}" for part, way in waiting[:3])
+            more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
+            self.undecided.append(f"{why}, so these were not tried: {left}{more}")
+
+    def broken(self, part: str, way: str) -> Observed:
+        """One experiment, and the answers that it has changed."""
+        first = len(self.users.history)
+        seen = self.breaker.broken(part, way)
+        self.check_machines()
+        seen.changed = self.answers.changed(self.users.history[first:])
+        if seen.changed:
+            first = len(self.users.history)
+            self.trial.phase("comparing answers with those before")
+            self.trial.perform(self.once_more)
+            seen.lasting = self.answers.lasting(self.users.history[first:])
+        return seen
+
+    async def once_more(self, x: Experimenter) -> None:
+        await self.users.begin(x)
+        await x.sleep(self.breaker.down)
+        await self.users.end(x)
+
+    def may_be_chance(self, seen: Observed) -> bool:
+        """Whether an experiment has a finding that the baseline lacks, and that a busy machine can cause."""
+        found = self.compared(self.findings.of(seen, Counter(), 0), seen)
+        return any(one.new and one.kind != "lost" for one in found)
+
+    def compared(self, findings: Sequence[Finding], seen: Observed | None) -> list[Finding]:
+        """The findings, which say whether they are new if there is a baseline."""
+        baseline, stopped = self.scope.baseline, bool(seen and seen.outage.dead)
+        if baseline is None:
+            return list(findings)
+        return [msgspec.structs.replace(one, new=is_new(one, stopped, baseline)) for one in findings]
+
+    # -- completed work -----------------------------------------------------------------------------------
+
+    async def settled_work(self, x: Experimenter, *, everything: bool) -> tuple[Audit | None, bool]:
+        """The completed work, when no more of it appears; and whether that point was reached."""
+        job, history = self.subject.job, self.users.history
+        audit, state, begin, progress = None, (0, dict[str, int]()), x.now, x.now
+        while x.now < begin + _DRAINING:
+            try:
+                audit = await job.look(x.client, everything=everything and audit is None)
+            except Failure as failure:
+                self.audit_failure = f"{failure.code} {failure.detail}"
+                if x.now > begin + _IN_VAIN and failure.code.startswith("http-4"):
+                    break
+            else:
+                if not (missing := self.work.missing(history, audit)):
+                    return audit, True
+                before, state = state, (missing, await awaited(self.stores.waiting()))
+                progress = progress if state == before else x.now
+                if x.now > progress + _IN_VAIN:
+                    return audit, True
+            await x.sleep(0.25)
+        return audit, False
+
+    async def prove_the_audit(self, x: Experimenter) -> None:
+        """Use the audit and the read-backs only if they find the work while all parts are in order."""
+        if not self.subject.job.is_audited or self.scope.traffic:
+            return
+        self.trial.phase("looking for the confirmed writes")
+        audit, settled = await self.settled_work(x, everything=True)
+        found = [audit.times(done) for done in self.users.history if is_confirmed(done)] if audit else []
+        if audit is None:
+            why = f"the audit fails ({self.audit_failure})"
+        elif 0 in found and (settled or not any(found)):
+            why = f"{found.count(0)} confirmed writes are not found"
+        elif not any(found):
+            why = "no write can be found by its {unique} value, or told from one that was never made"
+        else:
+            self.audit = audit
+            self.work.blame(self.users.history, audit, -1, lost=False)
+            return
+        self.undecided.append(f"lost writes cannot be noticed: even with all parts in order, {why}")
+
+    def look_for_work(self, seen: Observed) -> None:
+        """Attribute lost and repeated work to the latest experiment."""
+        if self.audit is None:
+            return
+        self.trial.phase("looking for the confirmed writes")
+        audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=seen.way == "crash"))
+        if audit is not None:
+            self.audit = audit
+            self.work.blame(self.users.history, audit, len(self.observed) - 1, lost=settled)
+
+    def final_work(self) -> tuple[dict[int, Counter[str]], int | None]:
+        """What is wrong with the writes, by experiment; and how many confirmed ones were checked."""
+        if self.audit is None or not self.observed:
+            return {}, None
+        history, audit, settled = self.users.history, None, False
+        if not self.trial.stopped:
+            audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=True))
+        if audit is not None:
+            self.work.blame(history, audit, len(self.observed) - 1, lost=settled)
+        wanted = [
+            d
+            for d in history
+            if is_confirmed(d) and (d.arguments[4].get("read_back") or self.audit.times(d) is not None)
+        ]
+        pending = self.work.missing(history, audit) if audit else 0
+        checked = sum(audit.times(done) is not None for done in wanted) - pending if audit else 0
+        if checked < len(wanted) and not self.trial.stopped:
+            why = "are still on their way" if pending else "could not be read back at the end"
+            self.undecided.append(f"{len(wanted) - checked} of {len(wanted)} confirmed writes {why}")
+        return self.work.totals(history, audit or self.audit), checked if audit else len(wanted)
+
+    # -- the record ---------------------------------------------------------------------------------------
+
+    def record(self) -> Diagnosis:
+        """The results so far."""
+        subject, prover, q = self.subject, self.prover, self.trial.question
+        work, checked = self.final_work()
+        findings: list[Finding] = []
+        for at, seen in enumerate(self.observed):
+            findings += self.compared(self.findings.of(seen, work.get(at, Counter()), checked or 0), seen)
+        for name in (seen.part for seen in self.observed if seen.way == self.scope.ways[0]):
+            if contents := next((s.before for s in self.observed if s.part == name and s.before), None):
+                findings += self.compared(list(self.findings.of_store(name, contents)), None)
+        exercised = prover.reach.services | {f.part for f in findings if f.kind == "down"}
+        exercised |= {s.part for s in self.observed if s.outage.dead}
+        behind = [
+            n for n in subject.parts if n not in prover.fronts and not is_dashboard(subject.services[n])
+        ]
+        if prover.usual and behind and not exercised & {*behind}:
+            self.undecided.append("no request reached any of the services behind the front")
+        if not prover.usual:
+            self.undecided.append("no request was accepted, even with all parts in order")
+        self.remarks += [
+            f"{name} could not be looked into: {why}" for name, why in self.stores.unread.items()
+        ]
+        self.remarks += [
+            f"no request reached {s.process} just before its {s.way}, so that experiment shows little"
+            for s in self.observed
+            if s.process in prover.busy and not s.reached and not s.outage.bad
+        ]
+        notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
+        found = Diagnosis(
             system=q.called,
-            front=architecture.front_service,
-            requests=tuple(costs),
-            parts=tuple(parts),
-            run=run,
-            down_s=self.pace.down,
-            failures=tuple(self.failures),
+            front=prover.members[0],
+            requests=tuple(prover.costs),
+            parts=tuple(self.part(name, name in exercised) for name in subject.parts),
+            run=self.steady_load(work, checked, findings),
+            down_s=self.breaker.down,
+            failures=tuple(self.card(seen, work.get(at, Counter())) for at, seen in enumerate(self.observed)),
             remarks=tuple(self.remarks),
-            notes=(*notes, *self.sandbox.limits),
+            notes=(*notes, *subject.sandbox.limits),
             runtime=q.runtime,
-            logs=self.sandbox.description.logs,
+            logs=subject.sandbox.description.logs,
+            proof=self.proof,
+            findings=tuple(sorted(findings, key=lambda one: one.rank)),
+            writes_checked=checked,
+            stores_checked={s.part: held(s.before) for s in self.observed if s.before and s.compared},
+        )
+        weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
+        return msgspec.structs.replace(found, undecided=(*self.undecided, *weaker))
+
+    def steady_load(
+        self, work: dict[int, Counter[str]], checked: int | None, findings: Sequence[Finding]
+    ) -> RunRecord:
+        """The record of the load before any fault, with the verdicts about all writes."""
+        prover = self.prover
+        self.subject.job.is_audited = False  # the work has been looked for
+        run = record_of(self.trial, prover.load, [prover.result], self.footprint)
+        refused = "; ".join(f"{kind} always gets {how}" for kind, how in prover.refused.items())
+        verdicts = [Verdict(ACCEPTED, bool(prover.usual) or None, refused)]
+        if checked is not None:
+            total = sum(work.values(), Counter[str]())
+            known = all(one.new is False for one in findings if one.kind == "lost")
+            said = f"{total['lost']} of {checked} confirmed writes are missing"
+            verdicts.append(
+                Verdict(CONFIRMED, not total["lost"], said, promised=not (total["lost"] and known))
+            )
+            calm = bool(work.get(-1, Counter())["twice"])  # under a fault it is a finding like others
+            said = f"{total['twice']} are there twice"
+            verdicts.append(Verdict(ONCE, not total["twice"], said, promised=calm or not total["twice"]))
+        others = (verdict for verdict in run.verdicts if verdict.name != ACCEPTED)
+        return msgspec.structs.replace(
+            run, verdicts=(*verdicts, *others), operations=operations_of(prover.calm),
+            operations_by_kind=by_kind(prover.calm), never_done=never_done(prover.calm),
+        )  # fmt: skip
+
+    def card(self, seen: Observed, work: Counter[str]) -> BlastRadius:
+        outage, services = seen.outage, self.subject.services
+        where = seen.part, seen.process, seen.way
+        card = card_of(self.trial.question, outage, outage.kinds, *where, self.users.rate, seen.seconds)
+        consequences = Consequences(
+            ended=seen.ended, stay_down=tuple(name for name in seen.ended if not services[name].restarts),
+            changed=seen.changed, lasting=tuple(seen.lasting), lost=work["lost"], twice=work["twice"],
+            unreported=work["unreported"],
+        )  # fmt: skip
+        return msgspec.structs.replace(
+            card,
+            consequences=None if consequences == Consequences() else consequences,
+            recovery_s=card.recovery_s if seen.recovered else None,
         )
 
-    def memory(self) -> dict[str, float]:
+    def part(self, name: str, exercised: bool) -> Part:
+        running = [one for process, one in self.subject.programs.items() if service_of(process) == name]
+        return Part(
+            name=name,
+            what=self.subject.services[name].what,
+            processes=len(running),
+            ports=running[0].started.ports,
+            datagrams=running[0].started.datagrams,
+            start_s=round(max(one.started.seconds for one in running), 2),
+            memory_mb=self.memory.get(name),
+            exercised=exercised,
+        )
+
+    def used_memory(self) -> dict[str, float]:
         """The memory of each service in MB."""
         used: dict[str, float] = defaultdict(float)
-        for name, usage in self.subject.wait(self.sandbox.used).items():
+        for name, usage in self.subject.wait(self.subject.sandbox.used).items():
             used[service_of(name)] += usage.memory_mb
         return {name: round(mb, 1) for name, mb in used.items()}
-
-
-def _twins_last(roles: list[T], command: Callable[[T], Any]) -> list[T]:
-    """Move roles with the same command as an earlier one to the end, so that the earlier failure is
-    forgotten."""
-    first = {command(role): role for role in reversed(roles)}
-    return sorted(roles, key=lambda role: role is not first[command(role)])

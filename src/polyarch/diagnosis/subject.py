@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar, cast
 
@@ -11,7 +12,7 @@ from polyarch.own_systems.system import OwnSystem, RunningProgram
 from polyarch.own_systems.workload.job import Requests
 from polyarch.runtimes.local.session import LocalSession
 
-__all__ = ["Subject"]
+__all__ = ["Subject", "awaited"]
 
 T = TypeVar("T")
 
@@ -28,7 +29,26 @@ class Subject:
         """By process."""
         self.epoch = self.session.process.epoch * 1e-9
         """The monotonic time at which the history's clock was 0."""
+        self.description = self.system.description
+        self.services = {service.name: service for service in self.description.services}
+        self.parts = [
+            name
+            for name, service in self.services.items()
+            if not service.completes and not self.programs[f"{name}-0"].started.completed
+        ]
+        """The services that keep running."""
+
+    def name(self, service: str) -> str:
+        """``Redis``, or ``Redis (cache)`` if there are several, or its name in the file."""
+        what = self.services[service].what
+        several = sum(other.what == what for other in self.services.values()) > 1
+        return f"{what} ({service})" if what and several else what or service
 
     def wait(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Call the sandbox between two experiments."""
         return self.session.outside(call())
+
+
+async def awaited(call: Coroutine[Any, Any, T]) -> T:
+    """Call the sandbox during an experiment."""
+    return await asyncio.ensure_future(call)

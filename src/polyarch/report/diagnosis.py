@@ -1,66 +1,82 @@
-"""The report on a user's own system: its most severe failures first, then the costs of requests."""
+"""The report on a user's own system: what was exercised, what requests cost, and the findings."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from polyarch.diagnosis.costs import RequestCost
-from polyarch.diagnosis.diagnose import Costs, Diagnosis
+from polyarch.diagnosis.findings import PHRASES
+from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
 from polyarch.report.verdict import targets
 
-_WAYS = {
-    "crash": ("killed", "is down", "was down"),
-    "pause": ("paused", "hangs", "hung"),
-    "delay": ("slow", "answers late", "answered late"),
-    "partition": ("cut off", "cannot be reached", "could not be reached"),
-    "mute": ("muted", "does its work but its answers are lost", "did its work but its answers were lost"),
-}
-"""The column title and the phrases for each way to break a part."""
+WAYS = {"crash": "killed", "pause": "paused", "delay": "slow", "partition": "cut off", "mute": "muted"}
+"""The column title for each way to break a part."""
 _BAR = 28
+_SHOWN = 6
+"""Number of findings that are shown without ``--full``."""
 
 
 def diagnosis_sentences(found: Diagnosis) -> tuple[str, ...]:
     """The conclusion, and further important results."""
-    return tuple(_sentences(found))
+    first = list(conclusion(found))
+    rest = [*(one.evidence for one in found.findings or ()), *_asides(found)]
+    return tuple(dict.fromkeys((*first, *rest)))
 
 
-def _sentences(found: Diagnosis) -> Iterator[str]:
-    if found.run.exit_code == 1 and not found.run.operations.ok:
+def conclusion(found: Diagnosis) -> Iterator[str]:
+    """The worst finding, and the limits of the experiment."""
+    if found.findings is None:
+        yield from found.sentences[:3]
+        return
+    if not found.run.operations.ok:
         yield "No request succeeded, even with all parts in order; so nothing can be said about failures."
         return
-    refused = [
-        f"{cost.request} is always refused, so its figures say little ({cost.refused})."
-        for cost in found.requests
-        if cost.refused
-    ]
-    if len(refused) == len(found.requests):
-        yield from refused
-    if found.failures:
-        worst = max(found.failures, key=_severity)
-        yield _effect(worst, found)
-        single = [_name(card.role, found) for card in found.failures if card.way == "crash" and card.stopped]
-        if len(single) > 1:
-            yield f"{several(single)} are single points of failure."
-        yield from _consequences(found)
-        lasting = [c for c in found.failures if c.recovery_s is None and c is not worst]
-        yield from (_effect(card, found) for card in lasting[:3])
-        if harmless := _harmless(found):
-            yield f"Users notice nothing when {several(harmless, 'or')} is killed."
-        for part in found.parts:
-            if part.datagrams:
-                ports = several(map(str, part.datagrams))
-                yield (
-                    f"{_name(part.name, found)} waits for UDP on port {ports}, which is not connected here: "
-                    "what it does with that is not part of this."
-                )
-    if len(refused) < len(found.requests):
-        yield from refused
+    new = [one for one in found.findings if one.new]
+    yield from (one.evidence for one in (new or found.findings)[:1])
+    if found.failures and not found.findings and not found.undecided:
+        yield "No experiment showed a weakness."
+    if found.baseline:
+        some = f"{len(new)} findings are" if new[1:] else "1 finding is" if new else "Nothing is"
+        yield f"{some} new or worse than in {found.baseline}."
+    single = [_name(card.role, found) for card in found.failures if card.way == "crash" and card.stopped]
+    if single:
+        yield f"{several(single)} {'are single points' if single[1:] else 'is a single point'} of failure."
+    if unreached := [_name(part.name, found) for part in found.parts if not part.exercised]:
+        were, them = ("were", "them") if unreached[1:] else ("was", "it")
+        yield f"{several(unreached)} {were} not exercised: no request reached {them}."
+    if found.writes_checked:
+        lost = sum(card.consequences.lost for card in found.failures if card.consequences)
+        some = f"{lost} were" if lost > 1 else f"{lost or 'none'} was"
+        yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost."
+    elif found.failures and found.writes_checked is None and not found.undecided:
+        yield "No write was read back."
+    yield from (f"Undecided: {reason}." for reason in found.undecided)
     for verdict in found.run.verdicts:
-        if verdict.holds is False:
-            yield f"Violated: {verdict.name}: {verdict.detail}"
+        if verdict.broken and verdict.name != CONFIRMED:
+            yield f"Violated: {verdict.name}: {verdict.detail}."
+
+
+def _asides(found: Diagnosis) -> Iterator[str]:
+    """Results that are not findings."""
+    for asked in found.proof.asked if found.proof else ():
+        if asked.no_verdict:
+            yield f"{asked.request} gives no verdict: {asked.no_verdict}."
+    yield from _side_effects(found)
+    if harmless := _harmless(found):
+        yield f"Users notice nothing when {several(harmless, 'or')} is killed."
+    if stores := [f"{_name(name, found)} ({held})" for name, held in found.stores_checked.items()]:
+        yield (
+            f"Compared before and after a kill: {several(stores)}. A kill keeps the page cache, so a missing "
+            "fsync does not show."
+        )
+    for part in (part for part in found.parts if part.datagrams):
+        yield (
+            f"{_name(part.name, found)} waits for UDP on port {several(map(str, part.datagrams))}, which "
+            "is not connected here: what it does with that is not part of this."
+        )
     for cost in sorted(found.requests, key=lambda cost: -cost.latency_ms)[:1]:
         longest = max(cost.steps, key=lambda step: step.own_ms, default=None)
         where = (
@@ -69,62 +85,19 @@ def _sentences(found: Diagnosis) -> Iterator[str]:
         yield f"{cost.request} takes {cost.latency_ms:.3g} ms{where}."
 
 
-def _severity(card: BlastRadius) -> tuple[bool, bool, float, int]:
-    """Sort key for severity: the worst failure is the one whose effects last longest."""
-    outage = card.recovery_s if card.recovery_s is not None else card.window_s or 0.0
-    return card.recovery_s is None, bool(card.stopped), outage, card.lost + card.unknown
-
-
-def _effect(card: BlastRadius, found: Diagnosis) -> str:
-    """The visible effects of a failure."""
-    kinds = len(found.run.operations_by_kind)
-    when = f"When {_name(card.role, found)} {_WAYS[card.way][1]} for {found.down_s:g} s"
-    bad = card.lost + card.unknown
-    if not bad:
-        if not card.recovery_s:
-            return f"{when}, users notice nothing."
-        return f"{when}, no request fails, but they are slow for {card.recovery_s:.2g} s."
-    if card.stopped:
-        what = "the site is" if len(card.stopped) == kinds else f"{several(card.stopped)} is"
-        if card.recovery_s is None:
-            return f"{when}, {what} still down {card.window_s or 0.0:.2g} s later."
-        return f"{when}, {what} down for {card.recovery_s:.2g} s."
-    rest = "" if card.recovery_s is None else f" within {card.recovery_s:.2g} s"
-    return f"{when}, {bad} of {card.attempted} requests fail{rest}."
-
-
-def _consequences(found: Diagnosis) -> Iterator[str]:
-    """Effects of failures other than failed requests."""
+def _side_effects(found: Diagnosis) -> Iterator[str]:
     for card in found.failures:
         if (one := card.consequences) is None:
             continue
-        name, (_, now, then) = _name(card.role, found), _WAYS[card.way]
-        causes: dict[tuple[str, bool], list[str]] = {}
+        name, (now, then) = _name(card.role, found), PHRASES[card.way]
         for service, cause in one.ended.items():
-            causes.setdefault((cause, service in one.stay_down), []).append(_name(service, found))
-        for (cause, down), services in causes.items():
-            fate = "nothing starts {} again" if down else "{} started again"
-            crash, them = (
-                ("crash", "them" if down else "they are")
-                if len(services) > 1
-                else ("crashes", "it" if down else "it is")
-            )
-            yield f"{several(services)} {crash} when {name} {now}, and {fate.format(them)}: {cause}."
-        if one.lost:
-            yield f"After {name} {then}, the work of {counted(one.lost, 'confirmed request')} is lost."
-        if one.twice:
-            yield f"The work of {counted(one.twice, 'request')} was done twice when {name} {then}."
+            if service not in one.stay_down:
+                yield f"{_name(service, found)} crashes when {name} {now}, and it is started again: {cause}."
         if one.unreported:
             yield (
                 f"The work of {counted(one.unreported, 'request')} was done although users got an error when "
                 f"{name} {then}."
             )
-        for kind, times in one.changed.items():
-            often = "once" if times == 1 else f"{times} times"
-            if kind in one.lasting:
-                yield f"After {name} {then}, {kind} answers something else than before ({often})."
-            else:
-                yield f"While {name} {now}, {kind} answers something else than before ({often})."
 
 
 def _name(role: str, found: Diagnosis) -> str:
@@ -134,37 +107,62 @@ def _name(role: str, found: Diagnosis) -> str:
     return f"{what} ({role})" if what and products.count(what) > 1 else what or role
 
 
-def _unused(found: Diagnosis) -> list[str]:
-    """Parts that are used only over UDP, and therefore not at all."""
-    return [part.name for part in found.parts if part.datagrams and not part.ports]
-
-
 def _harmless(found: Diagnosis) -> list[str]:
-    """Parts whose failure costs no request."""
-    kills = [card for card in found.failures if card.way == "crash" and card.role not in _unused(found)]
-    return [
-        _name(card.role, found)
-        for card in kills
-        if not card.lost + card.unknown and not card.recovery_s and card.consequences is None
-    ]
+    """The exercised parts whose kill has no effect."""
+    kills = (card for card in found.failures if card.way == "crash")
+    return [_name(card.role, found) for card in kills if outcome(card, found).text == "fine"]
 
 
 def costs_document(found: Costs) -> Document:
-    """The costs of requests, before any fault."""
-    title = f"{found.system}: what a request costs"
-    return Document(title=title, brief=[*map(_cost, found.requests)])
+    """What is known before any fault."""
+    title = f"{found.system}: what is exercised, and what a request costs"
+    return Document(title=title, brief=[*_proof(found.proof), *map(_cost, found.requests)])
 
 
 def diagnosis_document(found: Diagnosis) -> Document:
-    """The conclusion, the costs, and the visible effects of each failure."""
-    first, rest = found.sentences[:3], found.sentences[3:]
+    """The conclusion, the costs, and the effects of each failure."""
+    answer, findings = list(conclusion(found)), found.findings or ()
+    rest = [line for line in found.sentences if line not in {*answer, *(one.evidence for one in findings)}]
+    ordered = sorted(findings, key=lambda one: not one.new)
+    distinct = list({(one.kind, one.cause, one.service): one for one in reversed(ordered)}.values())
+    shown = [one for one in ordered if one in distinct][:_SHOWN]
+    others = [one for one in ordered if one not in shown]
+    more = f"{len(others)} more, lesser or alike: --full shows them" if others else ""
     return Document(
         title=f"{found.system}: what breaks it{', and what a request costs' if found.requests else ''}",
-        answer=(*targets({found.system: found.run.targets}), *first),
+        answer=(*targets({found.system: (*found.run.targets, *found.expected)}), *answer, *_fixed(found.fix)),
         warnings=found.remarks,
-        brief=[*map(_cost, found.requests), _failures(found), Grid("", [""], [[line] for line in rest])],
+        brief=[
+            *(_proof(found.proof) if found.requests else ()),
+            *map(_cost, found.requests),
+            failures_grid(found),
+            Grid("", [""], [[line] for line in rest]),
+            _findings("Findings, the worst first", shown, more),
+            *_fix(found.fix),
+        ],
+        details=[_findings("Further findings", others)],
         notes=(*found.notes, *([f"The services' logs are in {found.logs}"] if found.logs else [])),
     )
+
+
+def _proof(proof: Proof | None) -> Iterator[Grid]:
+    if proof is None:
+        return
+    rows: list[Row] = []
+    for asked in proof.asked:
+        statuses = ", ".join(f"{n} × {status}" for status, n in asked.statuses.items())  # noqa: RUF001
+        reaches = (
+            Cell(f"no verdict: {asked.no_verdict}", "bad") if asked.no_verdict else ", ".join(asked.reaches)
+        )
+        rows.append([_short(asked.request), statuses, reaches])
+    told = [f"{name} gets work through {other}" for name, other in proof.indirect.items()]
+    told += [f"not exercised: {', '.join(proof.unreached)}"] if proof.unreached else []
+    title = "\n".join(f"Requests go to {name}, because {why}" for name, why in proof.fronts.items())
+    yield Grid(title, ["request", "answers", "reaches"], rows, words=True, note="\n".join(told))
+
+
+def _short(request: str) -> str:
+    return request if len(request) <= 36 else f"{request[:35]}…"
 
 
 def _cost(cost: RequestCost) -> Grid:
@@ -185,27 +183,79 @@ def _cost(cost: RequestCost) -> Grid:
     return Grid(title, ["", "", "", ""], rows, words=True, note="\n".join(told))
 
 
-def _failures(found: Diagnosis) -> Grid:
+def failures_grid(found: Diagnosis) -> Grid:
+    """The outcome of each experiment."""
     ways = dict.fromkeys(card.way for card in found.failures)
     rows: list[Row] = []
     for role in dict.fromkeys(card.role for card in found.failures):
-        used = role not in _unused(found)
-        cells = {card.way: _cell(card) for card in found.failures if card.role == role and used}
+        cells = {card.way: outcome(card, found) for card in found.failures if card.role == role}
         rows.append([role, *(cells.get(way, Cell("-", "quiet")) for way in ways)])
     rate = found.run.rate_per_s or 0.0
-    title = f"What users see when a part is broken for {found.down_s:g} s, at {rate:.3g} requests/s"
-    return Grid(title, ["part", *(_WAYS[way][0] for way in ways)], rows, words=True)
+    title = f"What happens when a part is broken for {found.down_s:g} s, at {rate:.3g} requests/s"
+    return Grid(title, ["part", *(WAYS[way] for way in ways)], rows, words=True)
 
 
-def _cell(card: BlastRadius) -> Cell:
+def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
     """A failure in two or three words."""
+    kinds = [one.kind for one in found.findings or () if (one.part, one.fault) == (card.role, card.way)]
     bad = card.lost + card.unknown
+    if kinds and kinds[0] in ("lost", "twice", "stuck"):
+        return Cell({"lost": "data lost", "twice": "done twice", "stuck": "stuck"}[kinds[0]], "bad")
+    if any(part.name == card.role and part.exercised is False for part in found.parts):
+        return Cell("not exercised", "quiet")
+    if not card.attempted or not (card.stopped or card.working or bad or card.recovery_s):
+        return Cell("not judged", "quiet")
     if not bad and card.consequences is not None and card.consequences.changed:
         return Cell("other answers", "bad")
-    if not bad:
-        return Cell(f"slow {card.recovery_s:.2g} s") if card.recovery_s else Cell("fine", "good")
     if card.recovery_s is None:
         return Cell(f"down > {card.window_s or 0.0:.2g} s", "bad")
-    if card.stopped:
-        return Cell(f"down {card.recovery_s:.2g} s", "bad")
-    return Cell(f"{100 * bad / card.attempted:.0f} % fail")
+    if bad:
+        return Cell(f"down {card.recovery_s:.2g} s", "bad") if card.stopped else Cell(f"{bad} failed")
+    if card.recovery_s:
+        return Cell(f"slow {card.recovery_s:.2g} s")
+    if card.consequences is not None and card.consequences.ended:
+        return Cell("others crash")
+    return Cell("at risk") if kinds else Cell("fine", "good")
+
+
+def _findings(title: str, findings: Sequence[Finding], note: str = "") -> Grid:
+    rows: list[Row] = []
+    for one in findings:
+        kind = Cell(one.kind + "\nNEW" * bool(one.new), "" if one.kind in ("slow", "risk") else "bad")
+        rows += [[kind, one.evidence], ["", one.advice], ["", Cell(one.repeat, "quiet")]]
+    return Grid(title, ["", ""], rows, words=True, note=note)
+
+
+def _fix(fix: Fix | None) -> Iterator[Grid]:
+    if fix is None or not fix.override:
+        return
+    lines = [line.replace("  ", "\u00a0" * 2) for line in fix.override.splitlines() if line[:1] != "#"]
+    yield Grid("The override that was tried", [""], [[line] for line in lines])
+
+    def kinds(findings: Sequence[Finding], place: tuple[str, str]) -> str:
+        return ", ".join(dict.fromkeys(one.kind for one in findings if (one.part, one.fault) == place))
+
+    places = dict.fromkeys((one.part, one.fault) for one in (*fix.before, *fix.after))
+    rows = [
+        [*place, kinds(fix.before, place) or "nothing", kinds(fix.after, place) or "nothing"]
+        for place in places
+    ]
+    yield Grid("", ["part", "fault", "before", "after"], [] if fix.obstacle else rows, words=True)
+
+
+def _fixed(fix: Fix | None) -> Iterator[str]:
+    if fix is None:
+        return
+    if not fix.override:
+        yield "No finding has a remedy that --fix can try."
+    elif fix.obstacle:
+        yield f"The override could not be judged: {fix.obstacle}."
+    else:
+        left = {(one.kind, one.part, one.fault) for one in fix.after}
+        gone = [one for one in fix.before if (one.kind, one.part, one.fault) not in left]
+        saved = f"it is in {fix.file}" if fix.file else "--save-fix FILE keeps it"
+        some = f"{len(gone)} of {counted(len(fix.before), 'finding')}"
+        yield f"The override removes {some} of the repeated experiments; {saved}."
+        if any(one.new for one in fix.before):
+            new = sum(bool(one.new) for one in fix.after)
+            yield f"With it, {new or 'none'} of them {'are' if new > 1 else 'is'} new against the baseline."

@@ -6,13 +6,14 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 from polyarch.core.control import Control, Experimenter
 from polyarch.core.job import Done
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.experiment.studies.timing import Pace
+from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 
 _STARTS = 40.0
@@ -20,13 +21,9 @@ _STARTS = 40.0
 _SLOW = 0.2
 """Delay in seconds of messages to and from a process that is slowed down."""
 
-_HOPE = 3.0
-"""Seconds after which a system that has not recovered is considered hopeless."""
-
 _LULL = 1.0
 """Seconds of normal operation after which another slow operation is not attributed to the fault."""
 
-Hopeless = Callable[[], Awaitable[bool]]
 Repair = Callable[[], Awaitable[None]]
 Way = Callable[[Control, str], Awaitable[Repair]]
 
@@ -68,7 +65,7 @@ WAYS: dict[str, Way] = {
 """The ways to break a process, by the names of ``--fault``: each returns the function that repairs it."""
 
 
-_DOING = {
+DOING = {
     "crash": "killing", "pause": "pausing", "delay": "slowing down", "partition": "disconnecting",
     "mute": "muting",
 }  # fmt: skip
@@ -159,20 +156,30 @@ def broken(
     pace: Pace,
     usual: dict[str, float],
     way: str = "crash",
-    ignored: Collection[str] = (),
-    hopeless: Hopeless | None = None,
 ) -> BlastRadius:
-    """Break a process under load in one of the ``WAYS``, repair it, and measure the effect.  ``ignored``: the
-    kinds of operation that never succeed anyway.  ``hopeless`` returns whether the system cannot recover by
-    itself."""
+    """Break a process under load in one of the ``WAYS``, repair it, and measure the effect."""
     q = trial.question
     rate = q.rate if q.rate is not None else q.job.rate
     trial.whole_again()  # remove the effects of the last kill
-    outage = _outage(trial, process, rate, pace, usual, way, ignored, hopeless)
+    outage = _outage(trial, process, rate, pace, usual, way)
     kinds = outage.kinds
     if outage.undecided:
         longer = dataclasses.replace(pace, down=pace.long, after=0.1, patience=0.0)
-        kinds = _outage(trial, process, rate, longer, usual, way, ignored, hopeless).kinds
+        kinds = _outage(trial, process, rate, longer, usual, way).kinds
+    return card_of(q, outage, kinds, role, process, way, rate, pace.down)
+
+
+def card_of(
+    q: Question,
+    outage: Outage,
+    kinds: dict[str, bool],
+    role: str,
+    process: str,
+    way: str,
+    rate: float,
+    down: float,
+) -> BlastRadius:
+    """The record of an outage of ``down`` seconds, in which these ``kinds`` of operation worked or not."""
     dead = [name for name, works in kinds.items() if not works]
     bad = outage.bad
     return BlastRadius(
@@ -191,7 +198,7 @@ def broken(
         window_s=round(outage.end - outage.kill, 3),
         restart_s=round(outage.back - outage.restart, 3),
         rate_per_s=rate,
-        detail=_detail(way, pace.down, bad, dead),
+        detail=_detail(way, down, bad, dead),
     )
 
 
@@ -208,15 +215,13 @@ def _outage(
     pace: Pace,
     usual: dict[str, float],
     way: str,
-    ignored: Collection[str],
-    hopeless: Hopeless | None,
 ) -> Outage:
     """Put the system under load, break a process, repair it, and continue until everything works as
     before."""
     outage = Outage(trial.question.job.expected_refusals, usual, pace.takeover)
     longest = pace.before_kill + pace.down + _STARTS + pace.patience
     load = Load(duration=longest, rate=rate, account=0, name=f"{way} {process}")
-    trial.phase(f"{_DOING[way]} {process}")
+    trial.phase(f"{DOING[way]} {process}")
 
     async def experiment(x: Experimenter) -> LoadResult:
         clients = x.at("loadclient", LoadClient)
@@ -233,16 +238,14 @@ def _outage(
         while not settled and x.now < outage.back + max(pace.after, pace.patience):
             since = x.now
             await x.sleep(pace.after)
-            settled = outage.settled([d for d in await clients.since(since) if d.name not in ignored])
-            if hopeless is not None and x.now > outage.back + _HOPE and await hopeless():
-                break
+            settled = outage.settled(await clients.since(since))
         outage.end = x.now
         await clients.finish()
         result: LoadResult = await task
         return result
 
     result = trial.perform(experiment)
-    history = [d for d in trial.history(result.first) if d.name not in ignored]
+    history = trial.history(result.first)
     outage.hit = sorted((d for d in history if d.end >= outage.kill), key=lambda d: d.intended)
     return outage
 

@@ -1,0 +1,236 @@
+"""What ``run`` does with a user's own system: the diagnosis, a trial of remedies, and files for a CI."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import shlex
+import tempfile
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, cast
+
+import msgspec
+
+from polyarch.api.wording import diagnosed, held_against, in_words
+from polyarch.core.durations import parse_duration
+from polyarch.diagnosis.baseline import judged, read_baseline
+from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
+from polyarch.diagnosis.findings import REPLACE
+from polyarch.diagnosis.fix import remedies, with_results
+from polyarch.diagnosis.record import Costs, Diagnosis, Fix
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.targets import Target
+from polyarch.experiment.settings.paths import check_file
+from polyarch.experiment.studies.outage import WAYS
+from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.readers.detect import described, is_compose_file
+from polyarch.own_systems.settings import FILE
+from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.draft import draft
+from polyarch.own_systems.workload.job import Requests
+from polyarch.report.for_ci import junit_xml, markdown
+
+_SYSTEM_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Procfile")
+_LIMIT = 1800.0
+"""Seconds after which no further experiment begins."""
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Examination:
+    """The options of a diagnosis, as ``run`` names them."""
+
+    quick: bool
+    parts: str | Sequence[str]
+    fault_kinds: str | Sequence[str]
+    time_limit: float | str | None
+    traffic: str | None
+    baseline: str | Path | None
+    fix: bool
+    save_fix: str | Path | None
+    junit: str | Path | None
+    summary: str | Path | None
+
+    @classmethod
+    def among(cls, values: Mapping[str, Any]) -> Examination:
+        """Its options among others."""
+        return cls(**{field.name: values[field.name] for field in dataclasses.fields(cls)})
+
+    def check(self, question: Question, *, examined: bool) -> None:
+        """Refuse what cannot work, before anything starts."""
+        if isinstance(question.job, Requests):
+            _ = question.job.scripts, question.job.listing
+        if not examined:
+            if given := next((name for name, value in vars(self).items() if value and name != "quick"), None):
+                raise BadUse(
+                    f"--{given.replace('_', '-')} needs your own system, and goes with neither --duration, "
+                    "--clients, --fault, --trace, --record nor --view"
+                )
+            return
+        self._scope(question)
+        for option, file in (
+            ("--junit", self.junit),
+            ("--summary", self.summary),
+            ("--save-fix", self.save_fix),
+        ):
+            check_file(option, file)
+            if str(file) == "-":
+                raise BadUse(f"{option} takes a file, not -")
+        if self.save_fix and Path(self.save_fix).exists():
+            raise BadUse(f"--save-fix: {self.save_fix} exists: name a new file")
+        if self.traffic and (cast("Requests", question.job).ask or question.rate):
+            raise BadUse("--traffic brings its own requests: give neither --ask nor --rate with it")
+
+    def _scope(self, question: Question) -> Scope:
+        system = cast("OwnSystem", question.architecture)
+        running = [service.name for service in system.description.services if not service.completes]
+        ways = _chosen("--fault-kinds", self.fault_kinds, list(WAYS))
+        if self.quick and ways not in ([], ["crash"]):
+            raise BadUse("--quick means --fault-kinds crash: give only one of them")
+        try:
+            limit = _LIMIT if self.time_limit is None else parse_duration(str(self.time_limit))
+        except ValueError:
+            limit = 0.0
+        if limit <= 0:
+            raise BadUse(f"--time-limit takes a duration such as 90s or 10min, not {self.time_limit!r}")
+        return Scope(
+            parts=_chosen("--parts", self.parts, running),
+            ways=["crash"] if self.quick else ways or list(WAYS),
+            seconds=limit,
+            traffic=self.traffic or "",
+            baseline=read_baseline(self.baseline) if self.baseline else None,
+            repeat=functools.partial(self._command, question),
+        )
+
+    def _command(self, question: Question, part: str, way: str) -> str:
+        """The command that repeats one experiment."""
+        words, file = ["--on", question.runtime], cast("OwnSystem", question.architecture).file
+        for made in question.architecture, question.job:
+            for name, value in made.values.items():
+                if name not in ("file", "engine", "logs") and value != made.parameters[name].default:
+                    option = "--audit" if name == "final" else f"--{made.parameters[name].option}"
+                    lines = value.splitlines() if name == "ask" else [str(value)]
+                    words += [word for line in lines for word in (option, line)]
+        words += ["--traffic", self.traffic] if self.traffic else []
+        words += ["--seed", str(question.seed)] if question.seed else []
+        words += ["--rate", f"{question.rate:g}"] if question.rate else []
+        words += ["--parts", part, "--fault-kinds", way]
+        if file.startswith("$ "):
+            return f"polyarch run {shlex.join(words)} -- {file[2:]}"
+        return shlex.join(["polyarch", "run", file, *words])
+
+    def run(
+        self,
+        question: Question,
+        targets: Sequence[Target],
+        of_findings: Sequence[str],
+        early: Callable[[Costs], None] | None,
+    ) -> Diagnosis:
+        """Diagnose the system.  ``targets``: for its steady load."""
+        scope, began = self._scope(question), time.monotonic()
+
+        def measure() -> Diagnosis:
+            found = diagnose(dataclasses.replace(question), early=early, scope=scope)
+            if not self.fix and not self.save_fix:
+                return found
+            left = dataclasses.replace(scope, seconds=scope.seconds - (time.monotonic() - began))
+            return self._with_fix(found, question, left)
+
+        def completed(found: Diagnosis) -> Diagnosis:
+            expected = judged(of_findings, found.findings or ())
+            found = msgspec.structs.replace(found, expected=expected, baseline=str(self.baseline or ""))
+            found = diagnosed(held_against(targets, found))
+            if self.junit:
+                write_file(self.junit, junit_xml(found))
+            if self.summary:
+                Path(self.summary).parent.mkdir(parents=True, exist_ok=True)
+                with Path(self.summary).open("a", encoding="utf-8") as file:
+                    file.write(markdown(found))
+            return found
+
+        return in_words(measure, completed)
+
+    def _with_fix(self, found: Diagnosis, question: Question, scope: Scope) -> Diagnosis:
+        """Repeat the experiments whose findings have a remedy, with an override file."""
+        system, findings = cast("OwnSystem", question.architecture), found.findings or ()
+        text, remedied = remedies(findings, system.description, system.overrides.splitlines())
+        if not text:
+            return msgspec.structs.replace(found, fix=Fix(override=""))
+        only = [(one.part, "crash" if one.fault == REPLACE else one.fault) for one in remedied]
+        before = tuple(
+            one for one in findings if (one.part, "crash" if one.fault == REPLACE else one.fault) in only
+        )
+        with tempfile.TemporaryDirectory() as folder:
+            (override := Path(folder, "fix.yaml")).write_text(text)
+            logs = str(Path(system.logs, "fix")) if system.logs else ""
+            values = {**system.values, "overrides": f"{system.overrides}\n{override}".strip(), "logs": logs}
+            again = dataclasses.replace(
+                question, architecture=OwnSystem(**values), job=Requests(**question.job.values)
+            )
+            try:
+                after = diagnose(again, scope=dataclasses.replace(scope, only=only))
+                fix = Fix(
+                    override=text,
+                    before=before,
+                    after=after.findings or (),
+                    obstacle=_obstacle(found, after, only),
+                )
+            except (SessionError, ValueError) as error:
+                fix = Fix(override=text, before=before, obstacle=" ".join(str(error).split()))
+            except KeyboardInterrupt:
+                fix = Fix(override=text, before=before, obstacle="it was interrupted")
+                found = msgspec.structs.replace(found, interrupted=True)
+        if not fix.obstacle:
+            findings = with_results(findings, remedied, fix.after)
+            if self.save_fix:
+                write_file(self.save_fix, text)
+                fix = msgspec.structs.replace(fix, file=str(self.save_fix))
+        return msgspec.structs.replace(found, findings=findings, fix=fix)
+
+
+def _obstacle(before: Diagnosis, after: Diagnosis, only: Sequence[tuple[str, str]]) -> str:
+    """Why the absence of findings with the override proves nothing."""
+    exercised = {part.name for part in after.parts if part.exercised}
+    reasons = [reason for reason in after.undecided if reason not in before.undecided]
+    reasons += [
+        f"{p.name} is no longer exercised" for p in before.parts if p.exercised and p.name not in exercised
+    ]
+    tried = {(card.role, card.way) for card in after.failures}
+    reasons += [f"the {way} of {part} was not repeated" for part, way in only if (part, way) not in tried]
+    unread = [
+        name for name in before.stores_checked if (name, "crash") in only and name not in after.stores_checked
+    ]
+    return next(iter([*reasons, *(f"{name} could not be looked into" for name in unread)]), "")
+
+
+def _chosen(option: str, given: str | Sequence[str], known: Sequence[str]) -> list[str]:
+    """The known names that were given, in their usual order."""
+    names = [
+        name.strip() for one in ([given] if isinstance(given, str) else given) for name in one.split(",")
+    ]
+    if unknown := next((name for name in names if name and name not in known), None):
+        raise BadUse(f"{option}: there is no {unknown!r}; there are {', '.join(known)}")
+    return [name for name in known if name in names]
+
+
+def draft_settings(system: Path, output: Path | None = None) -> Path:
+    """Write a commented ``polyarch.yaml`` for a Compose file, a Procfile, or the folder that has one.
+    Returns the new file."""
+    if system.is_dir():
+        files = (system / name for name in _SYSTEM_FILES)
+        if (found := next((file for file in files if file.is_file()), None)) is None:
+            raise BadUse(f"{system.absolute()} has neither a Compose file nor a Procfile: name yours")
+        system = found
+    file = output or system.with_name(FILE)
+    check_file("--output", file)
+    if file.exists():
+        raise BadUse(f"{file} exists: name another file with --output")
+    described.cache_clear()
+    try:
+        description = described(str(system), is_compose_file(str(system)))
+    except (SessionError, OSError):  # Compose is not installed, or it rejects the file
+        description = described(str(system))
+    write_file(file, draft(description))
+    return file

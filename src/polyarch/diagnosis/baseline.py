@@ -1,0 +1,74 @@
+"""Compares findings with those of an earlier record, and with targets.  Seconds mostly measure the machine,
+so only kinds are compared."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from polyarch.diagnosis.record import KINDS, Diagnosis, Finding
+from polyarch.experiment.results.run import load
+from polyarch.experiment.results.targets import Judged
+
+__all__ = ["expectations", "is_new", "judged", "read_baseline", "weaker_than"]
+
+_TARGET = re.compile(rf"\s*(?:findings\.)?({'|'.join(KINDS)}|findings)\s*(<=|==|=|<)\s*(\d+)\s*")
+
+
+def read_baseline(file: str | Path) -> Diagnosis:
+    """An earlier record; ``ValueError`` if it cannot serve as a baseline."""
+    baseline = load(file, Diagnosis)
+    if baseline.findings is None or baseline.interrupted:
+        why = "was interrupted" if baseline.interrupted else "is from a release without findings"
+        raise ValueError(f"--baseline: the run in {file} {why}: record it again with --json")
+    return baseline
+
+
+def is_new(finding: Finding, stopped: bool, baseline: Diagnosis) -> bool:
+    """Whether the baseline has nothing as bad for this part and fault.  ``stopped``: whether some kind of
+    request did not work at all."""
+    place = finding.part, finding.fault
+    known = [one for one in baseline.findings or () if (one.part, one.fault) == place]
+    card = next((card for card in baseline.failures if (card.role, card.way) == place), None)
+    if finding.kind == "risk":
+        return not any(one.cause == finding.cause or one.kind == "lost" for one in known)
+    if finding.kind in ("down", "slow") and card is not None:
+        # A few requests more or fewer decide whether there is a finding, but they make it no worse.
+        failed = card.lost + card.unknown > 0
+        if finding.kind == "slow":
+            return not (failed or card.recovery_s != 0 or any(one.kind == "slow" for one in known))
+        return not failed or (stopped and finding.fault == "crash" and not card.stopped)
+    service = finding.service if finding.kind == "stuck" else None
+    return not any(one.kind == finding.kind and service in (None, one.service) for one in known)
+
+
+def weaker_than(found: Diagnosis, baseline: Diagnosis) -> list[str]:
+    """What the baseline's experiment could see, and this one cannot."""
+    before = {part.name for part in baseline.parts if part.exercised}
+    said = [
+        f"{p.name} was exercised in the baseline, and is not now"
+        for p in found.parts
+        if p.name in before and not p.exercised
+    ]
+    if baseline.writes_checked and not found.writes_checked:
+        said.append("writes were checked in the baseline, and none is now")
+    return said
+
+
+def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
+    """The targets for findings, and those for the steady load.  ``lost=0`` is both."""
+    texts = [expect] if isinstance(expect, str) else list(expect)
+    ours = [text for text in texts if _TARGET.fullmatch(str(text))]
+    return ours, [text for text in texts if text not in ours or text.strip().startswith("lost")]
+
+
+def judged(targets: Sequence[str], findings: Sequence[Finding]) -> tuple[Judged, ...]:
+    """Whether there are few enough findings of each kind."""
+    found = []
+    for kind, relation, number in (match.groups() for match in map(_TARGET.fullmatch, targets) if match):
+        n, most = sum(kind in (one.kind, "findings") for one in findings), int(number)
+        met = n < most if relation == "<" else n <= most if relation == "<=" else n == most
+        name = kind if kind == "findings" else f"findings.{kind}"
+        found.append(Judged(f"{name}{relation}{number}", met, float(n)))
+    return tuple(found)

@@ -1,0 +1,283 @@
+"""One experiment: under a steady load, wait until the whole system works, break a part, repair it, and
+observe until everything works as before."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import re
+from collections.abc import Sequence
+
+from polyarch.components.base import ComponentError
+from polyarch.components.ledger import Exchange
+from polyarch.core import Done, Failure
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.contents import Contents
+from polyarch.diagnosis.costs import service_of
+from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.stores import Loss, Stores, loss_of
+from polyarch.diagnosis.subject import awaited
+from polyarch.experiment.studies.outage import DOING, WAYS, Outage
+from polyarch.own_systems.description import Service, members_with
+from polyarch.own_systems.sandbox.messages import Ended
+
+__all__ = ["Breaker", "Observed"]
+
+_LOOK = 0.25
+"""Seconds between two looks at the system."""
+_ENOUGH = 3
+"""Number of requests of each kind that should start while a part is broken."""
+_SHORTEST, _LONGEST = 1.0, 5.0
+"""Seconds for which a part is broken, depending on how slow the system is."""
+_REMEMBERED = 15.0
+"""Seconds after which programs have forgotten a failure: nginx avoids a server for 10."""
+_FAILOVER, _OF_STORES = 15.0, 45.0
+"""Seconds for which a replica stays dead if nothing takes over.  Sentinel and Patroni wait for 30."""
+_PATIENCE, _HOPE = 40.0, 3.0
+"""Seconds for a recovery; the second value: if a service has ended that nothing restarts."""
+_LATE = 0.3
+"""Seconds by which a request must be late to count as slow."""
+
+
+class _Outage(Outage):
+    """An outage on a machine that may be busy; ``usual`` has medians."""
+
+    def stalled(self, done: Done) -> bool:
+        return done.end - done.intended > _LATE + 2 * self.usual.get(done.name, 0.0)
+
+
+@dataclasses.dataclass
+class Observed:
+    """What happened when a part was broken."""
+
+    part: str
+    process: str
+    way: str
+    outage: Outage
+    seconds: float = 0.0
+    """For which it was broken."""
+    reached: bool = False
+    """Whether requests reached the process just before."""
+    peers: Sequence[str] = ()
+    """The services that might take over, including its own if it has replicas."""
+    consumers: Sequence[str] = ()
+    """The services that fetch their work from a queue."""
+    recovered: bool = True
+    not_back: str = ""
+    """Why it did not start again."""
+    ended: dict[str, str] = dataclasses.field(default_factory=dict)
+    """The services that ended by themselves, with the causes."""
+    idle: list[str] = dataclasses.field(default_factory=list)
+    """The consumers that still run, but no longer consume."""
+    waiting: dict[str, int] = dataclasses.field(default_factory=dict)
+    """The lengths of the queues, if a consumer has stopped."""
+    before: Contents | None = None
+    compared: bool = False
+    """Whether its contents were read before and after."""
+    loss: Loss | None = None
+    changed: dict[str, int] = dataclasses.field(default_factory=dict)
+    lasting: Sequence[str] = ()
+
+
+class Breaker:
+    """Breaks the parts of a system whose normal behaviour is known."""
+
+    def __init__(self, prover: Prover, stores: Stores) -> None:
+        self.prover, self.stores = prover, stores
+        self.trial, self.subject, self.users, self.reach = (
+            prover.trial,
+            prover.subject,
+            prover.users,
+            prover.reach,
+        )
+        self.usual = dict(prover.usual)
+        """The kinds of request that still work, with their durations."""
+        self.busy = set(prover.busy)
+        few = _ENOUGH * len(prover.regular) / self.users.rate
+        self.down = round(min(_LONGEST, max(_SHORTEST, few, 4 * max(self.usual.values(), default=0.0))), 1)
+        own = [name for name in self.subject.parts if not self.subject.services[name].what]
+        self.consumers = self.reach.consumers(own)
+        self._ended: list[Ended] = []
+        self._first = 0
+
+    def broken(self, part: str, way: str) -> Observed:
+        """Break a process of a service: one that gets requests, if there is one."""
+        process = min((name for name in self.busy if service_of(name) == part), default=f"{part}-0")
+        outage = _Outage(frozenset(), self.usual)
+        seen = Observed(part, process, way, outage, peers=self.peers(part), consumers=self.consumers)
+        self.trial.phase(f"{DOING[way]} {process}")
+        self.trial.perform(lambda x: self._experiment(x, seen))
+        return seen
+
+    def peers(self, part: str) -> list[str]:
+        """The services that run the same program as this one, or that replicate with it."""
+        services, links = self.subject.services, self.prover.links
+        own, members = services[part], members_with(self.subject.description, part)
+
+        def is_peer(other: Service) -> bool:
+            if not own.what:
+                return other.name in members or _pattern(other) == _pattern(own)
+            return other.what == own.what and bool({(part, other.name), (other.name, part)} & links)
+
+        others = [name for name in self.subject.parts if name != part and is_peer(services[name])]
+        return [part, *others] if own.replicas > 1 else others
+
+    async def _experiment(self, x: Experimenter, seen: Observed) -> None:
+        outage, crash = seen.outage, seen.way == "crash"
+        await x.client.turn_to(tuple(self.prover.members))
+        await self._exchanges()
+        self._first = len(self.users.history)
+        await self.users.begin(x)
+        seen.reached = seen.process in await self._until_whole(x)
+        if crash:
+            seen.before = await awaited(self.stores.watched(seen.part))
+        outage.kill = x.now
+        repair = await WAYS[seen.way](x.control, seen.process)
+        outage.struck = x.now
+        await self._hold(x, seen)
+        outage.restart = x.now
+        try:
+            await repair()
+        except ComponentError as error:
+            seen.not_back = str(error)
+        outage.back = x.now
+        if not seen.peers:  # at once, before new writes hide the loss
+            await self._compare(seen)
+        seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
+        outage.end = x.now
+        if seen.recovered:
+            seen.idle = await self._idle_consumers(x)
+        if seen.peers:
+            await self._compare(seen)
+        await self.users.end(x)
+        hit = (done for done in self._recent() if done.end >= outage.kill and done.intended <= outage.end)
+        outage.hit = sorted(hit, key=lambda done: done.intended)
+        await self._stay_down()
+        seen.ended = {service_of(one.process): one.cause for one in self._ended}
+        if seen.idle or {*seen.ended} & {*self.consumers}:
+            seen.waiting = await awaited(self.stores.waiting())
+        await self._revive(x, seen)
+
+    def _recent(self) -> list[Done]:
+        return [done for done in self.users.history[self._first :] if done.name in self.usual]
+
+    async def _exchanges(self) -> list[Exchange]:
+        return await awaited(self.subject.sandbox.exchanges())
+
+    def _failing(self, since: float) -> set[str]:
+        """The regular kinds of request without a success after that time and after the latest trouble."""
+        recent, outage = self._recent(), _Outage(frozenset(), self.usual)
+        bad = (
+            d.intended
+            for d in recent
+            if d.outcome != "ok" or (outage.stalled(d) and d.intended < since + _HOPE)
+        )
+        since = max((since, *bad))
+        return (self.prover.regular & {*self.usual}) - {done.name for done in recent if done.intended > since}
+
+    async def _until_whole(self, x: Experimenter) -> set[str]:
+        """Wait until all requests succeed, and all processes work that did so at first.  Returns those that
+        work."""
+        begin, working = x.now, set[str]()
+        while x.now < begin + _REMEMBERED:
+            await x.sleep(_LOOK)
+            working |= self.reach.busy(await self._exchanges())
+            if self.busy <= working and not self._failing(begin):
+                break
+        self.busy = working  # a standby has taken over, or a cache answers
+        return working
+
+    async def _hold(self, x: Experimenter, seen: Observed) -> None:
+        """Keep the part broken until requests have met the fault; a dead replica until others have taken
+        over."""
+        outage = seen.outage
+        await x.sleep(self.down)
+        seen.seconds = self.down
+        limit = _OF_STORES if seen.part in self.stores.names else _FAILOVER
+        while x.now < outage.struck + limit:
+            tried = [done for done in self._recent() if done.intended >= outage.struck]
+            failing = (self.prover.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
+            if seen.way == "crash" and seen.peers:
+                if not failing:
+                    return
+            elif len(tried) >= _ENOUGH or self.users.under_way(outage.kill):
+                return
+            await x.sleep(_LOOK)
+            seen.seconds = round(x.now - outage.struck, 1)
+
+    async def _until_recovered(self, x: Experimenter, since: float, patience: float) -> bool:
+        """Wait until all requests succeed for some time."""
+        calm = 0
+        while calm < 2:
+            await x.sleep(_LOOK)
+            calm = 0 if self._failing(since) else calm + 1
+            hopeless = {*await self._stay_down()} - {*self.consumers}
+            if not calm and x.now > since + (_HOPE if hopeless else patience):
+                return False
+        return True
+
+    async def _stay_down(self) -> list[str]:
+        """The services that have ended, and that nothing restarts."""
+        self._ended += await awaited(self.subject.sandbox.ended())
+        names = (service_of(one.process) for one in self._ended)
+        return [name for name in names if not self.subject.services[name].restarts]
+
+    async def _idle_consumers(self, x: Experimenter) -> list[str]:
+        """The consumers that run, but do not take up their work again."""
+        await self._exchanges()
+        begin, exchanges, idle = x.now, list[Exchange](), list(self.consumers)
+        while idle and x.now < begin + 2 * _REMEMBERED:
+            await x.sleep(_LOOK)
+            exchanges += await self._exchanges()
+            down = await self._stay_down()
+            idle = [name for name in idle if name not in down and not self.reach.consumes(name, exchanges)]
+        return idle
+
+    async def _compare(self, seen: Observed) -> None:
+        """Compare the contents of a store, or of the one that has taken over, with those before."""
+        if seen.before is None or not seen.before.primary:
+            return
+        after = await awaited(self.stores.look(seen.part, seen.before.sizes, _REMEMBERED))
+        for peer in seen.peers:
+            other = await awaited(self.stores.look(peer, seen.before.sizes))
+            after = other if other is not None and other.primary else after
+        if after is not None:
+            seen.compared, seen.loss = True, loss_of(seen.before, after, self.stores.volatile[seen.part])
+
+    async def _revive(self, x: Experimenter, seen: Observed) -> None:
+        """Restart what has ended or is stuck, so that the next experiment begins with a working system.  The
+        kinds of request that fail even then are given up."""
+        ended, self._ended = dict.fromkeys(one.process for one in self._ended), []
+        for process in ended:
+            with contextlib.suppress(ComponentError):
+                await awaited(self.subject.programs[process].revive())
+        await self._restart(x, seen.idle)
+        if seen.recovered or await self._works(x, _REMEMBERED if ended else 0.0):
+            return
+        await self._restart(x, [name for name in self.subject.parts if name not in self.stores.names])
+        with contextlib.suppress(Failure):  # the users of the setup may be gone
+            await x.client.forget()
+            await self.subject.job.prepare(x.client)
+        if not await self._works(x, _REMEMBERED):
+            working = {done.name for done in self._recent() if done.outcome == "ok"}
+            self.usual = {kind: took for kind, took in self.usual.items() if kind in working}
+        await awaited(self.subject.sandbox.ended())
+        self._ended = []
+
+    async def _restart(self, x: Experimenter, services: Sequence[str]) -> None:
+        for process in (name for name in self.subject.programs if service_of(name) in services):
+            with contextlib.suppress(ComponentError):
+                await x.control.crash(process)
+                await x.control.restart(process)
+
+    async def _works(self, x: Experimenter, patience: float) -> bool:
+        self._first = len(self.users.history)
+        await self.users.begin(x)
+        works = await self._until_recovered(x, x.now, max(patience, self.down))
+        await self.users.end(x)
+        return works
+
+
+def _pattern(service: Service) -> tuple[str, ...]:
+    """What a service runs, without the names and numbers in which replicas differ."""
+    return tuple(re.sub(r"\d+", "", word.replace(service.name, "")) for word in service.command)

@@ -1,0 +1,284 @@
+"""Proves the experiment before any fault: which requests work, what they cost, and what they reach."""
+
+from __future__ import annotations
+
+import bisect
+import statistics
+import time
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+
+import msgspec
+
+from polyarch.components.ledger import Exchange
+from polyarch.core import Done
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
+from polyarch.diagnosis.reach import Reach
+from polyarch.diagnosis.record import Asked, Proof
+from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.traffic import Traffic
+from polyarch.diagnosis.users import Scripted, Users
+from polyarch.experiment.load.generator import Load, LoadResult
+from polyarch.experiment.trial.aggregate import never_done
+from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.description import chosen_front, members_with, possible_fronts
+from polyarch.own_systems.workload.job import is_confirmed, label, refusal
+from polyarch.own_systems.workload.routes import guessed
+from polyarch.own_systems.workload.visits import USERS, Script
+
+__all__ = ["Prover"]
+
+_IDLE = 1.5
+"""Seconds for which the system is observed without requests."""
+_WARM_UP, _WRONG = 30.0, 2.0
+"""Seconds for which a system may return only errors at first; the second value: if they show that it is
+broken, or if other requests work."""
+_ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
+"""Seconds in which requests are sent one at a time, for each kind of request and for all together."""
+_FEWEST, _MOST = 4, 60
+"""Number of visits of each kind in that time.  More would only fill the system's queues."""
+_CALM = 3.0
+"""Seconds at a steady rate with all parts in order."""
+_SHARE = 0.3
+"""Maximum load while parts are broken, relative to the rate of sequential requests."""
+_REGULAR = 3
+"""Number of times from which a request of the user's own tool is expected to come again."""
+
+
+class Prover:
+    """The steps before the first fault, and their results."""
+
+    def __init__(self, trial: Trial, users: Users) -> None:
+        self.trial, self.users, self.subject = trial, users, Subject(trial)
+        system = self.subject.system
+        self.members = members_with(self.subject.description, system.front_service)
+        front, why = chosen_front(self.subject.description)
+        self.fronts = {system.front_service: why if front == system.front_service else "it was named"}
+        self.links: set[tuple[str, str]] = set()
+        """The pairs of services that have talked to each other."""
+        self.costs: list[RequestCost] = []
+        self.load = Load(duration=_CALM)
+        self.result: LoadResult
+        self.calm: list[Done] = []
+        """The requests of the steady load."""
+        self.first = 0
+        """The beginning of the history after the warm-up."""
+        self.busy: set[str] = set()
+        """The processes that work under a steady load."""
+        self.exchanges()
+        trial.phase("watching it without requests")
+        begin = time.monotonic()
+        trial.perform(lambda x: _slept(x, _IDLE))
+        self.reach = Reach(self.exchanges(), time.monotonic() - begin)
+
+    def exchanges(self) -> list[Exchange]:
+        """The traffic between services since the last call, in order."""
+        found = sorted(self.subject.wait(self.subject.sandbox.exchanges), key=lambda e: e.start)
+        self.links |= {(service_of(e.source), service_of(e.target)) for e in found}
+        return found
+
+    def run(self) -> Proof:
+        """Send the requests, one at a time and then steadily."""
+        if isinstance(self.users, Traffic):
+            exchanges, seconds = self._foreign(self.users)
+        else:
+            assert isinstance(self.users, Scripted)
+            exchanges, seconds = self._scripted(self.users)
+        history = self.users.history[self.first :]
+        by_kind: dict[str, list[Done]] = {kind: [] for kind in self._kinds()}
+        for done in history:
+            by_kind.setdefault(done.name, []).append(done)
+        self.never = never_done(history)
+        self.refused = {kind: how for kind, those in by_kind.items() if (how := refusal(those))}
+        self.usual = {
+            kind: statistics.median(took)
+            for kind, those in by_kind.items()
+            if kind not in self.refused and (took := [d.end - d.start for d in those if d.outcome == "ok"])
+        }
+        """The median duration of each kind of request that gives a verdict."""
+        least = _REGULAR if isinstance(self.users, Traffic) else 1
+        late = Counter(done.name for done in history[len(history) // 2 * (least > 1) :])
+        self.regular = {kind for kind in self.usual if late[kind] >= least} or set(self.usual)
+        """The kinds that come again and again."""
+        for kind in self.usual:  # the traffic of the fronts cannot always be seen
+            host = next(done.arguments[4].get("service") for done in by_kind[kind])
+            reached = self.reach.direct.get(kind, [])
+            self.reach.direct[kind] = reached or [host or self.members[0]]
+            if host:
+                self.fronts.setdefault(host, "requests name it")
+        self.reach.follow(exchanges, seconds, from_all=not self.refused or isinstance(self.users, Traffic))
+        self.busy = self.reach.busy(exchanges)
+        self.fronts |= dict.fromkeys(self.members[1:], f"it is in a cluster with {self.members[0]}")
+        return Proof(
+            fronts=self.fronts,
+            asked=tuple(self._asked(kind, those) for kind, those in by_kind.items()),
+            indirect={k: v for k, v in self.reach.indirect.items() if k in self.subject.services},
+            unreached=tuple(name for name in self.subject.parts if name not in self.reach.services),
+        )
+
+    def _kinds(self) -> list[str]:
+        scripts = self.users.scripts if isinstance(self.users, Scripted) else []
+        return [label(step.request) for script in scripts for step in script.steps]
+
+    def _asked(self, kind: str, those: Sequence[Done]) -> Asked:
+        statuses = Counter(
+            str(d.value["status"]) if d.outcome == "ok" else d.code.removeprefix("http-") for d in those
+        )
+        why = "" if those else "an earlier step always fails"
+        if kind in self.refused:
+            why = f"it always gets {self.refused[kind]}"
+        elif kind in self.never:
+            why = f"it always fails: {self.never[kind]}"
+        reaches = tuple(self.reach.direct.get(kind, ()))
+        return Asked(request=kind, statuses=dict(statuses.most_common()), reaches=reaches, no_verdict=why)
+
+    # -- scripts ------------------------------------------------------------------------------------------
+
+    def _scripted(self, users: Scripted) -> tuple[list[Exchange], float]:
+        trial, subject = self.trial, self.subject
+        trial.phase("first requests")
+        if not trial.perform(lambda x: self._warm_up(x, users)):
+            self._try_other_fronts(users)
+        trial.perform(lambda x: x.client.learn(True))
+        self.first = len(users.history)
+        self.exchanges()
+        begin = time.monotonic()
+        exchanges = self._one_by_one(users, users.scripts)
+        for name in possible_fronts(subject.description) if subject.job.is_guessed else ():
+            if name not in self.reach.services and name not in self.members:
+                exchanges += self._ask_too(users, name)
+        single = max((cost.latency_ms for cost in self.costs), default=1.0) / 1e3
+        users.rate = trial.question.rate or min(subject.job.rate, max(1.0, _SHARE / max(single, 1e-4)))
+        trial.question.rate = users.rate
+        self.load = Load(duration=_CALM, rate=users.rate, name="calm")
+        self.result = trial.load(self.load, phase="all parts in order")
+        self.calm = trial.history(self.result.first)
+        users.history += self.calm
+        trial.perform(lambda x: x.client.learn(False))
+        return exchanges + self.exchanges(), time.monotonic() - begin
+
+    async def _warm_up(self, x: Experimenter, users: Scripted) -> bool:
+        """Wait until requests succeed, since some services listen long before they are ready, and let every
+        user log in.  Returns whether any request is accepted."""
+        await x.client.learn(True)
+        begin = x.now
+        while True:
+            made = [done for script in users.scripts for done in await users.visit(x, script, "0")]
+            codes = {done.code for done in made} - {""}
+            starting = {
+                code for code in codes if code[:6] != "http-4" and code not in ("http-500", "no-capture")
+            }
+            if not codes or x.now > begin + (_WARM_UP if starting else _WRONG):
+                break
+            await x.sleep(0.2)
+        if len(users.scripts) > 1:
+            for user in map(str, range(1, USERS)):
+                for script in (one for one in users.scripts if not one.new_user):
+                    made += await users.visit(x, script, user)
+        return any(map(is_confirmed, made))
+
+    def _try_other_fronts(self, users: Scripted) -> None:
+        """If the front accepts none of the given requests and nobody named it, they may be for another."""
+        subject, first = self.subject, self.members
+        if subject.job.is_guessed or subject.system.front or subject.description.front:
+            return
+
+        async def accepts(x: Experimenter, members: list[str]) -> bool:
+            await x.client.turn_to(tuple(members))
+            made = [done for script in users.scripts for done in await users.visit(x, script, "0")]
+            return any(map(is_confirmed, made))
+
+        for name in (name for name in possible_fronts(subject.description) if name not in first):
+            members = members_with(subject.description, name)
+            if self.trial.perform(lambda x, members=members: accepts(x, members)):  # type: ignore[misc]
+                self.members, self.fronts = (
+                    members,
+                    {name: f"it accepts the requests, and {first[0]} does not"},
+                )
+                self.trial.perform(lambda x: self._warm_up(x, users))
+                return
+        self.trial.perform(lambda x: x.client.turn_to(tuple(first)))
+
+    def _ask_too(self, users: Scripted, name: str) -> list[Exchange]:
+        """Add the guessed requests that another published service accepts."""
+        lines = [
+            line.replace(" /", f" http://{name}/", 1) for line in guessed(self.subject.description, name)
+        ]
+
+        async def accepted(x: Experimenter) -> list[Script]:
+            kept, found = len(users.history), []
+            for script in self.subject.job.scripts_for(lines):
+                found += [script] if all(map(is_confirmed, await users.visit(x, script))) else []
+            del users.history[kept:]
+            return found
+
+        if not (scripts := self.trial.perform(accepted)):
+            return []
+        self.fronts[name] = "it has a published port, and no other request reaches it"
+        users.scripts += scripts
+        return self._one_by_one(users, scripts)
+
+    def _one_by_one(self, users: Scripted, scripts: Sequence[Script]) -> list[Exchange]:
+        """Send one request at a time, and observe the traffic between services."""
+        self.trial.phase("one request at a time")
+        seconds = min(_FIRST_FIGURES, _ONE_BY_ONE * sum(len(script.steps) for script in scripts))
+
+        async def ask(x: Experimenter) -> list[Done]:
+            made, begin = list[Done](), x.now
+            for turn in range(_MOST):
+                if x.now > begin + (seconds if turn >= _FEWEST else _WARM_UP):
+                    break
+                for script in scripts:
+                    made += await users.visit(x, script)
+            return made
+
+        used = self.subject.sandbox.used
+        before, made, after = self.subject.wait(used), self.trial.perform(ask), self.subject.wait(used)
+        spent: dict[str, float] = defaultdict(float)
+        for name, usage in after.items():
+            if name in before:
+                spent[service_of(name)] += 1e3 * (usage.cpu_s - before[name].cpu_s) / len(made)
+        exchanges = self.exchanges()
+        self._attribute(made, exchanges, spent)
+        return exchanges
+
+    def _attribute(
+        self, alone: Sequence[Done], exchanges: Sequence[Exchange], spent: dict[str, float]
+    ) -> None:
+        """Learn from requests during which no other was under way."""
+        starts = [e.start - self.subject.epoch for e in exchanges]
+        by_kind: dict[str, list[Done]] = defaultdict(list)
+        for done in (done for done in alone if done.outcome == "ok"):
+            by_kind[done.name].append(done)
+        for kind, those in sorted(by_kind.items()):
+            spans = ((bisect.bisect_left(starts, d.start), bisect.bisect_right(starts, d.end)) for d in those)
+            own = self.reach.own([exchanges[first:end] for first, end in spans])
+            if samples := [(d.value["seconds"], chain) for d, chain in zip(those, own) if chain]:
+                cost = cost_of(kind, samples, spent if len(by_kind) == 1 else {})
+                self.costs.append(msgspec.structs.replace(cost, refused=refusal(those)))
+                if not refusal(those):
+                    self.reach.learn(kind, [chain for _, chain in samples])
+
+    # -- the user's own tool ------------------------------------------------------------------------------
+
+    def _foreign(self, users: Traffic) -> tuple[list[Exchange], float]:
+        self.trial.phase("waiting for the first request")
+        self.trial.perform(users.start)
+        self.trial.phase("all parts in order")
+        begin = time.monotonic()
+        self.calm = self.trial.perform(users.calm)
+        seconds, exchanges = time.monotonic() - begin, self.exchanges()
+        self.load = Load(duration=seconds, rate=users.rate)
+        self.result = users.result(self.calm, seconds)
+        ordered, alone, until = sorted(self.calm, key=lambda done: done.start), [], 0.0
+        for done, following in zip(ordered, [*ordered[1:], None]):
+            if done.start >= until and (following is None or following.start >= done.end):
+                alone.append(done)
+            until = max(until, done.end)
+        self._attribute(alone, exchanges, {})
+        return exchanges, seconds
+
+
+async def _slept(x: Experimenter, seconds: float) -> None:
+    await x.sleep(seconds)

@@ -1,0 +1,96 @@
+"""Which services the users' requests reach.  Services also talk without any user (polls, heartbeats, health
+checks), so their traffic is compared with that of the idle system."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+
+from polyarch.components.ledger import Exchange
+from polyarch.diagnosis.costs import service_of, shape
+from polyarch.own_systems.sandbox.messages import CLIENT
+
+__all__ = ["Reach"]
+
+Call = tuple[str, str, str]
+"""Calling service, called service, and the shape of the request."""
+_MARGIN = 1.2
+
+
+def _call(exchange: Exchange) -> Call:
+    return service_of(exchange.source), service_of(exchange.target), shape(exchange)
+
+
+class Reach:
+    """The calls that requests cause."""
+
+    def __init__(self, idle: Sequence[Exchange], seconds: float) -> None:
+        self._idle, self._seconds = Counter(map(_call, idle)), seconds
+        self.caused: set[Call] = set()
+        self.direct: dict[str, list[str]] = {}
+        """By kind of request: the services that work on it before it is answered."""
+        self.indirect: dict[str, str] = {}
+        """The services that get work from another one afterwards."""
+
+    @property
+    def services(self) -> set[str]:
+        """All that are reached."""
+        return {name for names in self.direct.values() for name in names} | set(self.indirect)
+
+    def own(self, samples: Sequence[Sequence[Exchange]]) -> list[list[Exchange]]:
+        """Of the exchanges during each request of a kind, those that belong to it."""
+        chains = [_chain(sample) for sample in samples]
+        times = Counter(call for chain in chains for call in set(map(_call, chain)))
+        usual = {call for call, n in times.items() if call not in self._idle or 2 * n > len(chains)}
+        return [_chain(e for e in chain if e.source == CLIENT or _call(e) in usual) for chain in chains]
+
+    def learn(self, kind: str, samples: Sequence[Sequence[Exchange]]) -> None:
+        """Learn from the exchanges that belong to requests.  A single call may be a coincidence."""
+        times = Counter(name for one in samples for name in dict.fromkeys(service_of(e.target) for e in one))
+        least = max(min(2, len(samples)), len(samples) // 20)
+        self.direct[kind] = reached = [name for name, n in times.items() if n >= least]
+        self.caused |= {call for one in samples for call in map(_call, one) if call[1] in reached}
+
+    def follow(self, exchanges: Sequence[Exchange], seconds: float, *, from_all: bool) -> None:
+        """Learn from a load which other services it keeps busy.  Without ``from_all``, the load has requests
+        that do not count, so the further calls of directly reached services prove nothing."""
+        counts = Counter(_call(e) for e in exchanges if e.source != CLIENT)
+        driven = [c for c, n in counts.items() if n > _MARGIN * (self._idle[c] + 1) * seconds / self._seconds]
+        for _ in driven:
+            reached = self.services
+            for source, target, _shape in driven:
+                if target in reached and source not in reached:
+                    self.indirect.setdefault(source, target)
+                elif source in reached and target not in reached and (from_all or source in self.indirect):
+                    self.indirect.setdefault(target, source)
+            if reached == self.services:
+                break
+        self.caused |= {call for call in driven if {*call[:2]} <= self.services}
+
+    def busy(self, exchanges: Iterable[Exchange]) -> set[str]:
+        """The processes that take part in calls which requests cause."""
+        return {name for e in exchanges if _call(e) in self.caused for name in (e.source, e.target)} - {
+            CLIENT
+        }
+
+    def consumers(self, candidates: Collection[str]) -> list[str]:
+        """The services that fetch their work themselves."""
+        called = {target for _, target, _ in self.caused}
+        return [name for name in self.indirect if name in candidates and name not in called]
+
+    def consumes(self, service: str, exchanges: Iterable[Exchange]) -> bool:
+        """Whether a consumer makes most of the calls that it made for its work before."""
+        usual = {call for call in self.caused if call[0] == service}
+        wanted = {call[2] for call in usual - set(self._idle) or usual}
+        made = {shape(e) for e in exchanges if service_of(e.source) == service and e.received}
+        return 2 * len(wanted & made) > len(wanted)
+
+
+def _chain(exchanges: Iterable[Exchange]) -> list[Exchange]:
+    """The user's request, the calls of those who got it, and so on."""
+    reached, chain = {CLIENT}, []
+    for exchange in exchanges:
+        if exchange.source in reached:
+            reached.add(exchange.target)
+            chain.append(exchange)
+    return chain

@@ -1,0 +1,178 @@
+"""The results of a diagnosis."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Literal, get_args
+
+from polyarch.core.records import Record
+from polyarch.diagnosis.costs import RequestCost
+from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.run import BlastRadius, RunRecord, worst
+from polyarch.experiment.results.targets import Judged, decided
+from polyarch.own_systems.workload.job import CONFIRMED
+
+__all__ = [
+    "CONFIRMED",
+    "KINDS",
+    "Asked",
+    "Costs",
+    "Diagnosis",
+    "Finding",
+    "Fix",
+    "Kind",
+    "Part",
+    "Proof",
+]
+
+Kind = Literal["lost", "twice", "stuck", "down", "slow", "risk"]
+KINDS: tuple[Kind, ...] = get_args(Kind)
+"""The worst first."""
+
+
+class Asked(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """A kind of request while all parts were in order."""
+
+    request: str
+    statuses: dict[str, int]
+    """The number of answers with each status, and of other failures; empty if it was never sent."""
+    reaches: tuple[str, ...] = ()
+    """The services that work on it before it is answered."""
+    no_verdict: str = ""
+    """Why it says nothing about failures."""
+
+
+class Proof(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """What the users' requests exercise."""
+
+    fronts: dict[str, str]
+    """The services that get them, each with the reason."""
+    asked: tuple[Asked, ...]
+    indirect: dict[str, str] = {}
+    """The services that get their work from another one, such as a queue."""
+    unreached: tuple[str, ...] = ()
+
+
+class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """A weakness that an experiment has shown."""
+
+    kind: Kind
+    part: str
+    """The service that was broken."""
+    fault: str
+    """How: ``crash``, ``pause``, ``delay``, ``partition`` or ``mute``; ``replace`` if a volume lacks."""
+    evidence: str
+    repeat: str
+    """The command that repeats the experiment."""
+    advice: str
+    cause: str = ""
+    """The observation from which the advice follows, such as ``no-restart-policy``."""
+    service: str = ""
+    """The service to change."""
+    outlasts: bool = False
+    """Whether users are affected long after the repair."""
+    new: bool | None = None
+    """Whether the baseline lacks it; None without a baseline."""
+
+    @property
+    def rank(self) -> tuple[int, bool]:
+        """Sort key: the worst comes first."""
+        return KINDS.index(self.kind), not self.outlasts
+
+
+class Fix(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The result of repeating experiments with changed configuration."""
+
+    override: str
+    """The Compose file with the changes; empty if no finding has such a remedy."""
+    before: tuple[Finding, ...] = ()
+    """The findings of the experiments that were repeated."""
+    after: tuple[Finding, ...] = ()
+    obstacle: str = ""
+    """Why the repetition shows nothing."""
+    file: str = ""
+    """Where the override was saved."""
+
+
+class Costs(ResultRecord, frozen=True, kw_only=True):
+    """The costs of a system's requests: the first results of a diagnosis."""
+
+    system: str
+    requests: tuple[RequestCost, ...]
+    proof: Proof | None = None
+
+
+class Part(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """One service."""
+
+    name: str
+    what: str = ""
+    """The product, if recognised."""
+    processes: int
+    ports: tuple[int, ...]
+    """The ports on which it listens."""
+    datagrams: tuple[int, ...] = ()
+    """UDP ports, which are not connected: their functions are unavailable."""
+    start_s: float
+    """Seconds until it was ready."""
+    memory_mb: float | None = None
+    exercised: bool | None = None
+    """Whether requests reached it, directly or through a queue; None in records of earlier releases."""
+
+
+class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
+    """A user's own system: its requests, its parts, and the effect of each failure on its users."""
+
+    system: str
+    """Its file."""
+    front: str
+    """The service that users call."""
+    sentences: tuple[str, ...] = ()
+    """The answer in words, beginning with the conclusion."""
+    requests: tuple[RequestCost, ...]
+    parts: tuple[Part, ...]
+    run: RunRecord
+    """The steady load before any fault."""
+    down_s: float = 1.0
+    """Seconds for which each part was broken; replicas stay dead until the others have taken over."""
+    failures: tuple[BlastRadius, ...] = ()
+    remarks: tuple[str, ...] = ()
+    """Requests that always fail, and what could not be examined."""
+    notes: tuple[str, ...] = ()
+    """Differences from the user's file, and what could not be observed."""
+    runtime: str = ""
+    """``local``, ``docker`` or ``cluster``."""
+    logs: str = ""
+    """The folder with the services' logs."""
+    interrupted: bool = False
+    proof: Proof | None = None
+    findings: tuple[Finding, ...] | None = None
+    """The worst first; None in records of earlier releases."""
+    writes_checked: int | None = None
+    """The number of confirmed writes that were looked for after the faults; None if there was no way to."""
+    stores_checked: dict[str, str] = {}
+    """By service: what it held when it was killed."""
+    undecided: tuple[str, ...] = ()
+    """Why the result is no all-clear, whatever was found."""
+    expected: tuple[Judged, ...] = ()
+    """The targets for findings."""
+    baseline: str = ""
+    """The file with which the findings were compared."""
+    fix: Fix | None = None
+
+    @property
+    def exit_code(self) -> int:
+        """1 for a failure of the steady load, lost work, a missed target or a new finding;
+        3 if the experiment proves too little.  Other effects of faults are the purpose of the diagnosis."""
+        if self.interrupted:
+            return 130
+        new = any(finding.new for finding in self.findings or ())
+        return worst((self.run.exit_code, decided(self.expected), int(new), 3 * bool(self.undecided)))
+
+    @property
+    def lost(self) -> int:
+        """Requests of the steady load that failed, or whose outcome is unknown."""
+        return self.run.operations.lost
+
+    def _rows(self) -> Iterable[Any]:
+        return self.failures

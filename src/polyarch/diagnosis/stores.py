@@ -1,0 +1,183 @@
+"""Looks into the system's stores before a kill and afterwards, to find data that is gone."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import re
+import time
+from collections import defaultdict
+from collections.abc import Collection
+from pathlib import Path, PurePosixPath
+
+from polyarch.diagnosis.contents import READERS, SOCKETS, Contents, logins
+from polyarch.diagnosis.subject import Subject
+from polyarch.own_systems.description import Service
+from polyarch.own_systems.workload.statuses import words_of
+
+__all__ = ["Loss", "Stores", "counted", "held", "is_in_a_volume", "loss_of"]
+
+_PORTS = {"Redis": 6379, "PostgreSQL": 5432, "MySQL": 3306, "MongoDB": 27017}
+_FEW = 5
+"""Fewer entries of a durable store may have been removed by the application between two looks."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Loss:
+    """Data that is gone."""
+
+    words: str
+    cause: str
+
+
+class Stores:
+    """The recognised stores of a running system."""
+
+    def __init__(self, subject: Subject) -> None:
+        self.subject = subject
+        self.names = [name for name in subject.parts if subject.services[name].what in READERS]
+        self.unread: dict[str, str] = {}
+        """Why a store could not be read."""
+        self.latest: dict[str, Contents] = {}
+        self.volatile: dict[str, set[str]] = defaultdict(set)
+        """By store: the families of names that shrink without any failure."""
+        self._logins = {
+            name: logins(subject.services[name], subject.description.services) for name in self.names
+        }
+        self._sockets: dict[str, str] = {}
+
+    async def look(self, name: str, names: Collection[str] = (), patience: float = 0.0) -> Contents | None:
+        """What a store holds now; None if that cannot be told within ``patience`` seconds."""
+        if name not in self.names:
+            return None
+        service, until = self.subject.services[name], time.monotonic() + patience
+        if service.replicas > 1:
+            self.unread[name] = "its replicas cannot be told apart"
+            return None
+        while True:
+            errors = []
+            for login in self._logins[name]:
+                try:
+                    found = await asyncio.to_thread(
+                        READERS[service.what], await self._socket(name), login, names
+                    )
+                except Exception as error:  # each library has its own
+                    errors.append(words_of(str(error)) or type(error).__name__)
+                    continue
+                self._logins[name] = [login]
+                if found is not None:
+                    self.latest[name] = found
+                return found
+            if time.monotonic() >= until:
+                self.unread[name] = errors[0]
+                return None
+            await asyncio.sleep(0.1)
+
+    async def watch(self) -> None:
+        """Look at all stores while no fault lies between this look and the last."""
+        for name in self.names:
+            await self.watched(name)
+
+    async def watched(self, name: str) -> Contents | None:
+        """Look at a store, and learn what the application removes from it."""
+        before = self.latest.get(name)
+        now = await self.look(name, patience=1.0)
+        if before is not None and now is not None:
+            self.volatile[name] |= {
+                _family(key) for key, n in before.sizes.items() if now.sizes.get(key, -1) < n
+            }
+        return now
+
+    async def waiting(self) -> dict[str, int]:
+        """The lengths of all queues."""
+        found = [await self.look(name) for name in self.names if self.subject.services[name].what == "Redis"]
+        return {_shown(key): one.sizes[key] for one in found if one for key in sorted(one.queues)}
+
+    async def _socket(self, name: str) -> str:
+        if name not in self._sockets:
+            service, ports = self.subject.services[name], self.subject.programs[f"{name}-0"].started.ports
+            usual = _PORTS[service.what]
+            door = await self.subject.sandbox.door(name, usual if usual in ports or not ports else ports[0])
+            folder = self.subject.session.home.folder / f"store{self.names.index(name)}"
+            folder.mkdir(exist_ok=True)
+            (link := folder / SOCKETS[service.what]).symlink_to(Path(str(door)))
+            self._sockets[name] = str(link)
+        return self._sockets[name]
+
+
+def loss_of(before: Contents, after: Contents, volatile: Collection[str]) -> Loss | None:
+    """What is gone.  The application removes data too, so without a setting that explains a loss, only the
+    disappearance of most of the data counts."""
+    now = time.monotonic()
+    judged = {
+        name: size
+        for name, size in before.sizes.items()
+        if before.expires.get(name, now + 2) > now + 1
+        and (_family(name) not in volatile or before.forgets.get("") == "no-append-only-file")
+    }
+    fewer = [name for name, size in judged.items() if after.sizes.get(name, -1) < size]
+    causes = {name: before.forgets.get(name) or before.forgets.get("", "") for name in fewer}
+    if explained := [name for name in fewer if causes[name]]:
+        return Loss(_told(explained, before, after), causes[explained[0]])
+    if before.unit == "key":
+        lasting = [name for name in judged if name not in before.queues]
+        emptied = fewer if lasting and all(name in fewer for name in lasting) else []
+    else:
+        emptied = [n for n in fewer if n not in after.sizes or _FEW <= judged[n] > 2 * after.sizes[n]]
+    return Loss(_told(emptied, before, after), "came-back-empty") if emptied else None
+
+
+def _told(names: list[str], before: Contents, after: Contents) -> str:
+    if before.unit != "key":
+        fell = [
+            f"{_shown(n)} has {after.sizes.get(n, 0)} of {counted(before.sizes[n], before.unit)}"
+            for n in names
+        ]
+        return ", ".join(fell[:3]) + (f", and {len(fell) - 3} more have fewer" if len(fell) > 3 else "")
+    queues = [name for name in names if name in before.queues]
+    gone = [name for name in names if name not in after.sizes and name not in queues]
+    said = [
+        f"the list {_shown(n)} has {after.sizes.get(n, 0)} of {before.sizes[n]} entries" for n in queues[:2]
+    ]
+    if gone:
+        families = ", ".join(list(dict.fromkeys(map(_shown, gone)))[:3])
+        expiring = "; all were to expire, as in a cache" if all(n in before.expires for n in gone) else ""
+        verb = "is" if len(gone) == 1 else "are"
+        said.append(f"{len(gone)} of {counted(len(before.sizes), 'key')} {verb} gone ({families}{expiring})")
+    fell = [name for name in names if name in after.sizes and name not in queues]
+    said += [f"{_shown(name)} fell from {before.sizes[name]} to {after.sizes[name]}" for name in fell[:2]]
+    return ", and ".join(said)
+
+
+def held(contents: Contents) -> str:
+    """``12 keys``, ``100 rows``."""
+    return counted(
+        len(contents.sizes) if contents.unit == "key" else sum(contents.sizes.values()), contents.unit
+    )
+
+
+def counted(n: int, noun: str) -> str:
+    """``1 key``, ``2 keys``."""
+    return f"{n:,} {noun}{'s' * (n != 1)}"
+
+
+def _family(name: str) -> str:
+    """A name without the ids in it."""
+    database, _, key = name.partition(" ")
+    return (
+        f"{database} {re.sub(r'[0-9A-Za-z_-]{20,}|[0-9a-f-]{8,}(?![a-z])|(?<![A-Za-z])[0-9]+', _masked, key)}"
+    )
+
+
+def _masked(found: re.Match[str]) -> str:
+    return "*" if re.search(r"\d", found[0]) else found[0]
+
+
+def _shown(name: str) -> str:
+    return "".join(c if c.isprintable() else "?" for c in _family(name).partition(" ")[2][:40])
+
+
+def is_in_a_volume(service: Service, folder: str) -> bool:
+    """Whether a store's folder outlives its container."""
+    kept = [volume.target for volume in service.volumes if volume.name or volume.source]
+    return any(PurePosixPath(folder).is_relative_to(path) or path.startswith("/bitnami") for path in kept)

@@ -1,0 +1,93 @@
+"""What counts as evidence: of reach, of lost data, and of a new finding."""
+
+from __future__ import annotations
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from polyarch.components.ledger import Exchange
+from polyarch.diagnosis.baseline import expectations, is_new, judged
+from polyarch.diagnosis.contents import Contents
+from polyarch.diagnosis.reach import Reach
+from polyarch.diagnosis.record import Finding
+from polyarch.diagnosis.stores import loss_of
+
+
+def call(source, target, what=""):
+    return Exchange(source, target, 1, what, 0.0, 0.1, 1, 1, 0, "", "", 0)
+
+
+REQUEST, PUSH = call("client", "web-0", "POST /jobs"), call("web-0", "redis-0", "LPUSH jobs")
+POLL, PING = call("worker-0", "redis-0", "BRPOP jobs"), call("web-0", "db-0", "SELECT 1")
+
+
+def reach_of(load):
+    reach = Reach([POLL, POLL, PING], 1.5)
+    own = reach.own([[REQUEST, PUSH, POLL, PING]] * 2 + [[REQUEST, PUSH]] * 8)
+    assert own == [[REQUEST, PUSH]] * 10, "polls and health checks are no part of a request"
+    reach.learn("POST /jobs", own)
+    reach.follow(load, 6.0, from_all=True)
+    return reach
+
+
+def test_a_worker_that_only_polls_is_not_exercised():
+    assert reach_of([POLL] * 8 + [PING] * 4 + [PUSH] * 100).services == {"web", "redis"}
+
+
+def test_a_worker_and_its_database_are_exercised_through_the_queue():
+    insert = call("worker-0", "db-0", "INSERT INTO jobs")
+    reach = reach_of([POLL, insert, PUSH] * 100)
+    assert reach.indirect == {"worker": "redis", "db": "worker"}
+    assert reach.consumers(["web", "worker"]) == ["worker"]
+    assert (reach.consumes("worker", [POLL] * 9), reach.consumes("worker", [POLL, insert])) == (False, True)
+
+
+def test_keys_that_are_gone_are_lost_unless_they_were_about_to_expire():
+    sizes, expires = {"0 sold": 41, "0 user:17": 1, "0 lock": 1}, {"0 lock": time.monotonic()}
+    before = Contents("key", sizes, expires=expires, forgets={"": "no-append-only-file"})
+    loss = loss_of(before, Contents("key", {"0 sold": 1}), ())
+    assert loss.words == "1 of 3 keys is gone (user:*), and sold fell from 41 to 1"
+
+
+def test_what_the_application_removes_from_a_durable_store_is_not_lost():
+    before = Contents("key", {"0 jobs": 9, "0 user:1": 1}, queues={"0 jobs"})
+    assert loss_of(before, Contents("key", {"0 user:1": 1}), ()) is None
+    assert loss_of(before, Contents("key"), ()).cause == "came-back-empty"
+    tables, after = (
+        Contents("row", {"db jobs": 30, "db carts": 30}),
+        Contents("row", {"db jobs": 0, "db carts": 29}),
+    )
+    assert loss_of(tables, after, {"db jobs"}) is None
+    assert loss_of(tables, after, ()).words == "jobs has 0 of 30 rows"
+
+
+def finding(kind, part="db"):
+    return Finding(kind=kind, part=part, fault="crash", evidence="", repeat="", advice="")
+
+
+@pytest.mark.parametrize(
+    ("before", "failed", "now", "stopped", "new"),
+    [
+        ("down", 20, "down", True, False),
+        ("down", 20, "slow", False, False),
+        ("down", 20, "lost", True, True),
+        ("lost", 20, "lost", True, False),
+        ("lost", 20, "stuck", True, True),
+        ("slow", 0, "down", False, True),
+        ("", 2, "down", False, False),
+        ("", 2, "down", True, True),
+    ],
+)
+def test_only_a_new_or_worse_kind_is_new(before, failed, now, stopped, new):
+    card = SimpleNamespace(role="db", way="crash", lost=failed, unknown=0, recovery_s=1.0, stopped=failed > 2)
+    baseline = SimpleNamespace(findings=[finding(before)] if before else [], failures=[card])
+    assert is_new(finding(now), stopped, baseline) is new
+    assert is_new(finding(now, "other"), stopped, baseline)
+
+
+def test_targets_count_findings():
+    ours, others = expectations(["lost=0", "findings.down<=1", "p99<50ms"])
+    assert others == ["lost=0", "p99<50ms"]
+    assert [one.met for one in judged(ours, [finding("lost"), finding("down")])] == [False, True]

@@ -1,0 +1,174 @@
+"""Situations in which a verdict is easily wrong, as small systems."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+
+import polyarch as pa
+
+pytestmark = [pytest.mark.systems, pytest.mark.parametrize("project", ["situations"], indirect=True)]
+
+REDIS = {"image": "redis:7"}
+DURABLE = {**REDIS, "command": "redis-server --appendonly yes", "volumes": ["/data"]}
+
+
+def program(command, **more):
+    return {
+        "image": "python:3-slim",
+        "working_dir": "/app",
+        "volumes": [".:/app"],
+        "command": command,
+        **more,
+    }
+
+
+WEB = program("python3 web.py", ports=["8000:8000"])
+
+
+def run(project: Path, services, **options):
+    (project / "compose.yaml").write_text(yaml.safe_dump({"services": services}, sort_keys=False))
+    return pa.run(project / "compose.yaml", **{"on": "local", "quick": True, **options})
+
+
+def kinds(found):
+    return [(one.kind, one.part, one.cause) for one in found.findings]
+
+
+def test_a_store_that_no_request_reaches_is_never_fine(project):
+    found = run(project, {"web": WEB, "store": REDIS}, ask=["GET /", "GET /shelf", "GET /api"], parts="store")
+    assert {part.name: part.exercised for part in found.parts} == {"web": True, "store": False}
+    assert [asked.no_verdict for asked in found.proof.asked] == [
+        "",
+        "it always gets 302: redirected to /enter",
+        "it always gets 404: not found",
+    ]
+    assert found.exit_code == 3
+    assert "Redis was not exercised" in found.text()
+    assert "notice nothing" not in found.text()
+
+
+def test_a_counter_that_starts_again_is_lost_and_the_remedy_is_tried(project, tmp_path):
+    services, fix = {"web": WEB, "store": REDIS}, tmp_path / "fix.yaml"
+    found = run(project, services, ask="GET /count", parts="store", save_fix=fix)
+    assert kinds(found) == [
+        ("lost", "store", "no-append-only-file"),
+        ("down", "store", "single"),
+        ("risk", "store", "no-volume"),
+    ]
+    assert "sold" in found.sentences[0]
+    assert found.exit_code == 0
+    assert [one.kind for one in found.fix.after] == ["down"]
+    assert [one.advice.rpartition("(")[2] for one in found.findings[:2]] == [
+        "Tried: the finding is gone.)",
+        "Not tried.)",
+    ]
+    assert yaml.safe_load(fix.read_text())["services"]["store"]["command"] == "redis-server --appendonly yes"
+
+
+def test_lost_jobs_fail_the_run_whatever_a_dashboard_says(project, tmp_path):
+    dashboard = program("python3 -m http.server 5555", ports=["5555:5555"], depends_on=["web"])
+    services = {"flower": dashboard, "web": WEB, "worker": program("python3 worker.py"), "store": REDIS}
+    ask, junit = "POST /jobs/{unique} => GET /jobs/{unique}", tmp_path / "junit.xml"
+    found = run(project, services, ask=ask, parts="store", junit=junit)
+    assert (found.front, found.exit_code, found.proof.indirect) == ("web", 1, {"worker": "store"})
+    assert kinds(found)[:2] == [
+        ("lost", "store", "no-append-only-file"),
+        ("stuck", "store", "no-restart-policy"),
+    ]
+    assert 0 < found.failures[0].consequences.lost <= found.writes_checked
+    assert "are lost" in ElementTree.parse(junit).find("*/testcase[@name='crash']/failure").get("message")
+
+
+def test_a_worker_that_runs_on_without_working_is_stuck(project):
+    services = {"web": WEB, "worker": program("python3 worker.py sulk"), "store": DURABLE}
+    found = run(project, services, ask="POST /jobs/{unique}", parts="store", expect="stuck=0")
+    assert kinds(found)[0] == ("stuck", "store", "no-reconnect")
+    assert "in jobs" in found.findings[0].evidence
+    assert found.exit_code == 1
+
+
+def test_losing_the_sessions_is_new_against_a_baseline_that_kept_them(project, tmp_path):
+    options, baseline = {"ask": ["POST /enter", "GET /shelf"], "parts": "store"}, tmp_path / "baseline.json"
+    run(project, {"web": WEB, "store": DURABLE}, **options).save(baseline)
+    found = run(project, {"web": WEB, "store": REDIS}, baseline=baseline, **options)
+    assert [one.kind for one in found.findings if one.new] == ["lost"]
+    assert found.proof.asked[1].statuses.keys() == {"200"}
+    assert found.exit_code == 1
+
+
+@pytest.mark.skipif(not shutil.which("etcd"), reason="needs etcd")
+def test_no_member_of_a_cluster_is_a_single_point_of_failure(project):
+    peers = ",".join(f"{name}=http://{name}:2380" for name in "abc")
+    command = (
+        "etcd --name {0} --data-dir /state --initial-cluster {1} --listen-peer-urls http://0.0.0.0:2380 "
+        "--initial-advertise-peer-urls http://{0}:2380 --listen-client-urls http://0.0.0.0:2379 "
+        "--advertise-client-urls http://{0}:2379"
+    )
+    member = {"image": "etcd", "ports": ["2379"], "volumes": ["/state"]}
+    services = {name: {**member, "command": command.format(name, peers)} for name in "abc"}
+    found = run(project, services, ask='POST /v3/kv/put {"key": "{unique}", "value": "eA=="}')
+    assert [(card.role, card.single_point_of_failure) for card in found.failures] == [
+        (n, False) for n in "abc"
+    ]
+    assert all(part.exercised for part in found.parts)
+
+
+def test_a_failover_loses_what_the_old_master_confirmed(project):
+    """The paused master is replaced, wakes up, and answers the writes that were waiting."""
+    (project / "sentinel.conf").write_text(
+        "sentinel resolve-hostnames yes\nsentinel monitor main store 6379 1\n"
+        "sentinel down-after-milliseconds main 1000\nsentinel failover-timeout main 2000\n"
+    )
+    sentinel = program("redis-server sentinel.conf --sentinel --protected-mode no", depends_on=["replica"])
+    replica = {**REDIS, "command": "redis-server --replicaof store 6379", "depends_on": ["store"]}
+    services = {"web": WEB, "store": REDIS, "replica": replica, "sentinel": sentinel}
+    ask = "POST /notes/{unique} => GET /notes/{unique}"
+    found = run(project, services, ask=ask, parts="store", quick=False, fault_kinds="pause")
+    assert kinds(found)[0] == ("lost", "store", "replication")
+    assert found.exit_code == 1
+
+
+LOCUST = """
+from locust import HttpUser, constant, task
+
+class Buyer(HttpUser):
+    wait_time = constant(0.1)
+
+    @task
+    def buy(self):
+        self.client.get("/count")
+"""
+PYTEST = """
+import os, time, urllib.request
+
+def test_buying():
+    for _ in range(20):
+        urllib.request.urlopen(os.environ["POLYARCH_URL"] + "/count")
+        time.sleep(0.05)
+"""
+
+
+@pytest.mark.parametrize(
+    ("script", "command"),
+    [
+        (LOCUST, "locust --headless -u 2 -r 2 -H $POLYARCH_URL -f {}"),
+        (
+            PYTEST,
+            f"{sys.executable} -m pytest -q -p no:polyarch -p no:cacheprovider --rootdir {{0.parent}} {{0}}",
+        ),
+    ],
+    ids=["locust", "pytest"],
+)
+def test_the_users_own_tool_sends_the_requests(project, tmp_path, script, command):
+    (file := tmp_path / "test_users.py").write_text(script)
+    found = run(project, {"web": WEB, "store": REDIS}, traffic=command.format(file), parts="store")
+    assert [(asked.request, asked.reaches) for asked in found.proof.asked] == [
+        ("GET /count", ("web", "store"))
+    ]
+    assert [one.kind for one in found.findings] == ["lost", "down", "risk"]
