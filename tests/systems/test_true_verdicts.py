@@ -122,15 +122,17 @@ def test_no_member_of_a_cluster_is_a_single_point_of_failure(project):
 def test_a_failover_loses_what_the_old_master_confirmed(project):
     """The paused master is replaced, wakes up, and answers the writes that were waiting."""
     (project / "sentinel.conf").write_text(
-        "sentinel resolve-hostnames yes\nsentinel monitor main store 6379 1\n"
+        "sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n"
+        "sentinel monitor main store 6379 1\n"
         "sentinel down-after-milliseconds main 1000\nsentinel failover-timeout main 2000\n"
     )
     sentinel = program("redis-server sentinel.conf --sentinel --protected-mode no", depends_on=["replica"])
-    replica = {**REDIS, "command": "redis-server --replicaof store 6379", "depends_on": ["store"]}
+    follows = "redis-server --replicaof store 6379 --replica-announce-ip replica"
+    replica = {**REDIS, "command": follows, "depends_on": ["store"]}
     services = {"web": WEB, "store": REDIS, "replica": replica, "sentinel": sentinel}
     ask = "POST /notes/{unique} => GET /notes/{unique}"
     found = run(project, services, ask=ask, parts="store", quick=False, fault_kinds="pause")
-    assert kinds(found)[0] == ("lost", "store", "replication")
+    assert kinds(found)[0] == ("lost", "store", "replication"), found
     assert found.exit_code == 1
 
 

@@ -29,10 +29,13 @@ _ENOUGH = 3
 """Number of requests of each kind that should start while a part is broken."""
 _SHORTEST, _LONGEST = 1.0, 5.0
 """Seconds for which a part is broken, depending on how slow the system is."""
-_REMEMBERED = 15.0
-"""Seconds after which programs have forgotten a failure: nginx avoids a server for 10."""
+_AVOIDED, _REMEMBERED = 12.0, 15.0
+"""Seconds after which programs have forgotten a failure (nginx avoids a server for 10), and for which that
+is awaited."""
 _FAILOVER, _OF_STORES = 15.0, 45.0
 """Seconds for which a replica stays dead if nothing takes over.  Sentinel and Patroni wait for 30."""
+_MEETING = 10.0
+"""Seconds in which the replicas of a store catch up, and Sentinel learns of them."""
 _PATIENCE, _HOPE = 40.0, 3.0
 """Seconds for a recovery; the second value: if a service has ended that nothing restarts."""
 _LATE = 0.3
@@ -99,6 +102,8 @@ class Breaker:
         self.consumers = self.reach.consumers(own)
         self._ended: list[Ended] = []
         self._first = 0
+        self._repaired: dict[str, float] = {}
+        """When each service was last repaired."""
 
     def broken(self, part: str, way: str) -> Observed:
         """Break a process of a service: one that gets requests, if there is one."""
@@ -116,7 +121,7 @@ class Breaker:
 
         def is_peer(other: Service) -> bool:
             if not own.what:
-                return other.name in members or _pattern(other) == _pattern(own)
+                return other.name in members or _are_twins(own, other)
             return other.what == own.what and bool({(part, other.name), (other.name, part)} & links)
 
         others = [name for name in self.subject.parts if name != part and is_peer(services[name])]
@@ -125,9 +130,14 @@ class Breaker:
     async def _experiment(self, x: Experimenter, seen: Observed) -> None:
         outage, crash = seen.outage, seen.way == "crash"
         await x.client.turn_to(tuple(self.prover.members))
+        if seen.peers and seen.part in self.stores.names:
+            await x.sleep(_MEETING)
         await self._exchanges()
         self._first = len(self.users.history)
         await self.users.begin(x)
+        if repaired := [self._repaired[peer] for peer in seen.peers if peer in self._repaired]:
+            # Requests may reach a replica again while one worker of a balancer still avoids it.
+            await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
         seen.reached = seen.process in await self._until_whole(x)
         if crash:
             seen.before = await awaited(self.stores.watched(seen.part))
@@ -140,7 +150,7 @@ class Breaker:
             await repair()
         except ComponentError as error:
             seen.not_back = str(error)
-        outage.back = x.now
+        outage.back = self._repaired[seen.part] = x.now
         if not seen.peers:  # at once, before new writes hide the loss
             await self._compare(seen)
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
@@ -188,7 +198,7 @@ class Breaker:
         return working
 
     async def _hold(self, x: Experimenter, seen: Observed) -> None:
-        """Keep the part broken until requests have met the fault; a dead replica until others have taken
+        """Keep the part broken until requests have met the fault; a replica until others have taken
         over."""
         outage = seen.outage
         await x.sleep(self.down)
@@ -197,8 +207,9 @@ class Breaker:
         while x.now < outage.struck + limit:
             tried = [done for done in self._recent() if done.intended >= outage.struck]
             failing = (self.prover.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
-            if seen.way == "crash" and seen.peers:
+            if seen.peers and seen.way in ("crash", "pause", "partition"):
                 if not failing:
+                    await x.sleep(max(self.usual.values(), default=0.0))  # so that these successes count
                     return
             elif len(tried) >= _ENOUGH or self.users.under_way(outage.kill):
                 return
@@ -226,7 +237,7 @@ class Breaker:
         """The consumers that run, but do not take up their work again."""
         await self._exchanges()
         begin, exchanges, idle = x.now, list[Exchange](), list(self.consumers)
-        while idle and x.now < begin + 2 * _REMEMBERED:
+        while idle and x.now < begin + _REMEMBERED:
             await x.sleep(_LOOK)
             exchanges += await self._exchanges()
             down = await self._stay_down()
@@ -278,6 +289,16 @@ class Breaker:
         return works
 
 
-def _pattern(service: Service) -> tuple[str, ...]:
-    """What a service runs, without the names and numbers in which replicas differ."""
-    return tuple(re.sub(r"\d+", "", word.replace(service.name, "")) for word in service.command)
+def _are_twins(one: Service, other: Service) -> bool:
+    """Whether two services run the same code: the same command on the same files, or like ``web1`` and
+    ``web2``."""
+
+    def plain(*words: str) -> list[str]:
+        return [re.sub(r"\d+", "", word) for word in words]
+
+    def code(service: Service) -> list[str]:
+        return plain(*service.command, service.folder, *(volume.source for volume in service.volumes))
+
+    return code(one) == code(other) or plain(one.name, *one.command[:1]) == plain(
+        other.name, *other.command[:1]
+    )

@@ -108,6 +108,11 @@ class _Examination:
         self.footprint, self.memory = trial.footprint(), self.used_memory()
         self.answers.learn(self.users.history[prover.first :])
         self.remarks += [f"{kind} always fails: {how}" for kind, how in prover.never.items()]
+        if failed := sum(done.outcome != "ok" and done.name in prover.usual for done in prover.calm):
+            self.remarks.append(
+                f"{failed} of {len(prover.calm)} requests fail without any fault, so a fault may be blamed "
+                "for others"
+            )
         if trial.question.runtime == "cluster":
             self.remarks.append(
                 "each new connection between machines needs a TLS handshake, which counts as time in the "
@@ -269,17 +274,22 @@ class _Examination:
             audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=True))
         if audit is not None:
             self.work.blame(history, audit, len(self.observed) - 1, lost=settled)
+        latest = audit or self.audit
+        totals = self.work.totals(history, latest)
         wanted = [
             d
             for d in history
-            if is_confirmed(d) and (d.arguments[4].get("read_back") or self.audit.times(d) is not None)
+            if is_confirmed(d) and (d.arguments[4].get("read_back") or latest.times(d) is not None)
         ]
-        pending = self.work.missing(history, audit) if audit else 0
-        checked = sum(audit.times(done) is not None for done in wanted) - pending if audit else 0
-        if checked < len(wanted) and not self.trial.stopped:
-            why = "are still on their way" if pending else "could not be read back at the end"
-            self.undecided.append(f"{len(wanted) - checked} of {len(wanted)} confirmed writes {why}")
-        return self.work.totals(history, audit or self.audit), checked if audit else len(wanted)
+        checked = sum(bool(latest.times(done)) for done in wanted) + sum(
+            one["lost"] for one in totals.values()
+        )
+        if (checked < len(wanted) or audit is None) and not self.trial.stopped:
+            unknown = len(wanted) - checked if audit else len(wanted)
+            self.undecided.append(
+                f"{unknown} of {len(wanted)} confirmed writes could not be checked at the end"
+            )
+        return totals, checked
 
     # -- the record ---------------------------------------------------------------------------------------
 
@@ -308,7 +318,7 @@ class _Examination:
         self.remarks += [
             f"no request reached {s.process} just before its {s.way}, so that experiment shows little"
             for s in self.observed
-            if s.process in prover.busy and not s.reached and not s.outage.bad
+            if self.shows_little(s) and s.part in exercised
         ]
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
         found = Diagnosis(
@@ -369,7 +379,12 @@ class _Examination:
             card,
             consequences=None if consequences == Consequences() else consequences,
             recovery_s=card.recovery_s if seen.recovered else None,
+            working=() if self.shows_little(seen) else card.working,
         )
+
+    def shows_little(self, seen: Observed) -> bool:
+        """Whether requests may have succeeded only because none needed the broken process just then."""
+        return bool(self.prover.busy) and not seen.reached and not seen.outage.bad
 
     def part(self, name: str, exercised: bool) -> Part:
         running = [one for process, one in self.subject.programs.items() if service_of(process) == name]

@@ -3,11 +3,12 @@ checks), so their traffic is compared with that of the idle system."""
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.costs import service_of, shape
+from polyarch.diagnosis.costs import service_of
 from polyarch.own_systems.sandbox.messages import CLIENT
 
 __all__ = ["Reach"]
@@ -15,10 +16,12 @@ __all__ = ["Reach"]
 Call = tuple[str, str, str]
 """Calling service, called service, and the shape of the request."""
 _MARGIN = 1.2
+_VALUES = re.compile(r"[\w-]{16,}|[\w-]*\d[\w-]*")
 
 
 def _call(exchange: Exchange) -> Call:
-    return service_of(exchange.source), service_of(exchange.target), shape(exchange)
+    shape = _VALUES.sub("*", exchange.what) or str(exchange.port)
+    return service_of(exchange.source), service_of(exchange.target), shape
 
 
 class Reach:
@@ -56,6 +59,7 @@ class Reach:
         that do not count, so the further calls of directly reached services prove nothing."""
         counts = Counter(_call(e) for e in exchanges if e.source != CLIENT)
         driven = [c for c, n in counts.items() if n > _MARGIN * (self._idle[c] + 1) * seconds / self._seconds]
+        driven.sort(key=lambda call: call not in self._idle)  # an idle worker polls its queue
         for _ in driven:
             reached = self.services
             for source, target, _shape in driven:
@@ -68,10 +72,13 @@ class Reach:
         self.caused |= {call for call in driven if {*call[:2]} <= self.services}
 
     def busy(self, exchanges: Iterable[Exchange]) -> set[str]:
-        """The processes that take part in calls which requests cause."""
-        return {name for e in exchanges if _call(e) in self.caused for name in (e.source, e.target)} - {
-            CLIENT
-        }
+        """The processes that take part in calls such as requests cause."""
+        pairs = {call[:2] for call in self.caused}
+        calls = ((_call(e), e) for e in exchanges)
+        own = (
+            e for call, e in calls if call in self.caused or (call[:2] in pairs and call not in self._idle)
+        )
+        return {name for e in own for name in (e.source, e.target)} - {CLIENT}
 
     def consumers(self, candidates: Collection[str]) -> list[str]:
         """The services that fetch their work themselves."""
@@ -82,7 +89,7 @@ class Reach:
         """Whether a consumer makes most of the calls that it made for its work before."""
         usual = {call for call in self.caused if call[0] == service}
         wanted = {call[2] for call in usual - set(self._idle) or usual}
-        made = {shape(e) for e in exchanges if service_of(e.source) == service and e.received}
+        made = {_call(e)[2] for e in exchanges if service_of(e.source) == service and e.received}
         return 2 * len(wanted & made) > len(wanted)
 
 

@@ -124,7 +124,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
     answer, findings = list(conclusion(found)), found.findings or ()
     rest = [line for line in found.sentences if line not in {*answer, *(one.evidence for one in findings)}]
     ordered = sorted(findings, key=lambda one: not one.new)
-    distinct = list({(one.kind, one.cause, one.service): one for one in reversed(ordered)}.values())
+    distinct = list({_gist(one): one for one in reversed(ordered)}.values())
     shown = [one for one in ordered if one in distinct][:_SHOWN]
     others = [one for one in ordered if one not in shown]
     more = f"{len(others)} more, lesser or alike: --full shows them" if others else ""
@@ -143,6 +143,12 @@ def diagnosis_document(found: Diagnosis) -> Document:
         details=[_findings("Further findings", others)],
         notes=(*found.notes, *([f"The services' logs are in {found.logs}"] if found.logs else [])),
     )
+
+
+def _gist(finding: Finding) -> tuple[str, ...]:
+    """What findings have in common if one of them can stand for all."""
+    general = finding.kind == "slow" or finding.cause == "single"
+    return finding.kind, "" if general else finding.cause, "" if general else finding.service
 
 
 def _proof(proof: Proof | None) -> Iterator[Grid]:
