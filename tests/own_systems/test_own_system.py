@@ -225,10 +225,10 @@ def test_a_plain_tcp_server_is_examined_and_an_unused_part_is_not_called_fine(sh
 @pytest.mark.parametrize(
     ("options", "complaint"),
     [
-        ({"parts": "db"}, "--parts: there is no 'db'; there are web, users"),
+        ({"parts": "db"}, "parts: there is no 'db'; there are web, users"),
         ({"fault_kinds": "fire"}, "there are crash, pause"),
         ({"time_limit": "soon"}, "takes a duration"),
-        ({"fix": True, "duration": 1}, "--fix needs your own system"),
+        ({"fix": True, "duration": 1}, "fix needs your own system"),
         ({"save_fix": __file__}, "exists: name a new file"),
         ({"baseline": __file__}, "is not a Diagnosis"),
     ],

@@ -25,7 +25,7 @@ _MANY = 5
 """Number of identical calls in one request from which a hint is given."""
 _WORTH = 1.0
 """Minimum saving for a hint, in milliseconds."""
-_VALUES = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{16,}|(?<![A-Za-z])[0-9]+")
+_VALUES = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{4,27}|[0-9a-f]{16,}|(?<![A-Za-z])[0-9]+")
 
 
 class Call(Record, frozen=True, kw_only=True):

@@ -172,7 +172,7 @@ class Findings:
         proxies = [a for a, _ in sorted(self.links) if a in services and services[a].what == "nginx"]
         if outlasts and proxies and late == {"http-502"}:
             return "fail-timeout", proxies[0]
-        if outlasts:
+        if outlasts and late and (seen.loss or seen.part not in self.fronts):  # not merely a slow start
             return seen.loss.cause if seen.loss else "slow-recovery", seen.part
         if seen.peers:
             return "no-failover" if stopped and seen.way == "crash" else "failover", seen.part

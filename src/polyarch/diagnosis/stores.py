@@ -164,9 +164,8 @@ def counted(n: int, noun: str) -> str:
 def _family(name: str) -> str:
     """A name without the ids in it."""
     database, _, key = name.partition(" ")
-    return (
-        f"{database} {re.sub(r'[0-9A-Za-z_-]{20,}|[0-9a-f-]{8,}(?![a-z])|(?<![A-Za-z])[0-9]+', _masked, key)}"
-    )
+    key = re.sub(r"[0-9a-f]{8}-[0-9a-f-]{27}", "*", key)
+    return f"{database} {re.sub(r'[0-9A-Za-z_-]{20,}|[0-9a-f]{8,}|(?<![A-Za-z])[0-9]+', _masked, key)}"
 
 
 def _masked(found: re.Match[str]) -> str:

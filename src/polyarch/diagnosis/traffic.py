@@ -6,7 +6,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
-import socket
 import threading
 import time
 from collections import Counter, defaultdict, deque
@@ -49,7 +48,7 @@ class Traffic(Users):
         self.log = Path(self.subject.sandbox.description.logs, "traffic.txt")
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
-        self._stopped = asyncio.Event()
+        self._server: asyncio.Server | None = None
         self._relays: set[asyncio.Task[None]] = set()
 
     @property
@@ -60,10 +59,9 @@ class Traffic(Users):
     async def start(self, x: Experimenter) -> None:
         """Start the tool, and wait for its first answered request.  ``SessionError`` if there is none."""
         door = await awaited(self.subject.sandbox.door(self.subject.system.front_service))
-        listener = socket.create_server(("127.0.0.1", 0))
-        address = f"http://127.0.0.1:{listener.getsockname()[1]}"
         self._thread.start()  # a loop of its own, since the session's pauses between experiments
-        self._serving = asyncio.run_coroutine_threadsafe(self._serve(listener, str(door)), self._loop)
+        self._server = asyncio.run_coroutine_threadsafe(self._listen(str(door)), self._loop).result()
+        address = f"http://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
         janitor = self.subject.session.home.janitor
         status, begin = janitor.folder / "traffic-status", x.now
         words = ("/bin/sh", "-c", _AGAIN, self.command, status)
@@ -115,20 +113,21 @@ class Traffic(Users):
 
     def close(self) -> None:
         if self._thread.is_alive():
-            self._loop.call_soon_threadsafe(self._stopped.set)
-            self._serving.result()
+            asyncio.run_coroutine_threadsafe(self._hang_up(), self._loop).result()
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join()
         self._loop.close()
 
-    async def _serve(self, listener: socket.socket, door: str) -> None:
+    async def _listen(self, door: str) -> asyncio.Server:
         def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             self._relays.add(task := asyncio.create_task(_Connection(self).relay(reader, writer, door)))
             task.add_done_callback(self._relays.discard)
 
-        server = await asyncio.start_server(accept, sock=listener, backlog=1024)
-        await self._stopped.wait()
-        server.close()
+        return await asyncio.start_server(accept, "127.0.0.1", 0, backlog=1024)
+
+    async def _hang_up(self) -> None:
+        if self._server is not None:
+            self._server.close()
         for task in self._relays:
             task.cancel()
         await asyncio.gather(*self._relays, return_exceptions=True)

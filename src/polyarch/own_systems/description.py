@@ -171,7 +171,10 @@ def chosen_front(description: Description) -> tuple[str, str]:
     services = [service for service in description.services if not service.completes]
     if any(service.name == description.front for service in services):
         return description.front, "the settings name it"
-    services = [service for service in services if not is_dashboard(service)] or services
+    if possible_fronts(description) or not any(s.published for s in services if is_dashboard(s)):
+        services = [service for service in services if not is_dashboard(service)] or services
+    else:  # nothing else is published
+        services = [s for s in services if s.name == "web"] or [s for s in services if s.published]
     needed = {name for service in services for name in service.needs}
     tests: dict[str, Callable[[Service], object]] = {
         "it is a web server with a published port, and nothing depends on it": lambda s: (

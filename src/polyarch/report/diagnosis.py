@@ -221,6 +221,8 @@ def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
         return Cell(f"slow {card.recovery_s:.2g} s")
     if card.consequences is not None and card.consequences.ended:
         return Cell("others crash")
+    if found.proof and card.role in found.proof.indirect and not found.writes_checked:
+        return Cell("work unchecked", "quiet")
     return Cell("at risk") if kinds else Cell("fine", "good")
 
 
