@@ -33,7 +33,7 @@ _IDLE = 1.5
 """Seconds for which the system is observed without requests."""
 _WARM_UP, _WRONG = 30.0, 2.0
 """Seconds for which a system may return only errors at first; the second value: if they show that it is
-broken, or if other requests work."""
+broken."""
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
 """Seconds in which requests are sent one at a time, for each kind of request and for all together."""
 _FEWEST, _MOST = 4, 60

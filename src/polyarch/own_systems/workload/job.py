@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Failure, Job, Verdict, parameter
+from polyarch.core import Failure, Job, Operation, Request, Verdict, parameter
 from polyarch.core.errors import Refused
 from polyarch.core.job import Done, Visit
 from polyarch.core.randomness import Random
@@ -31,7 +31,7 @@ from polyarch.own_systems.workload.visits import (
     Manner,
     Script,
     label,
-    operation,
+    operation_of,
     scripts_in,
     scripts_of,
 )
@@ -46,8 +46,11 @@ __all__ = [
     "Audit",
     "Requests",
     "User",
+    "asked",
     "is_confirmed",
     "label",
+    "names_of",
+    "operation",
     "refusal",
     "write_of",
 ]
@@ -59,6 +62,22 @@ _PAUSE, _STARTING = 0.25, 120
 """Seconds between two attempts, and their number for a setup while the system is still starting."""
 _IN_VAIN = 12
 """Number of read-backs without progress, after which missing work is not expected to appear."""
+
+
+def asked(text: str, file: str, engine: bool = False) -> list[Template]:
+    """The kinds of the users' requests: the given ones, or those in the system's settings, or those derived
+    from its source."""
+    return Requests(ask=text, file=file, engine=engine).templates
+
+
+def operation(request: Request, kind: str) -> Operation:
+    """A single request as an operation of its kind."""
+    return operation_of(request, Manner(kind=kind, user="0"))
+
+
+def names_of(done: Done) -> list[str]:
+    """The value of ``{unique}`` in a request, if it has one."""
+    return [_manner(done).unique] if _manner(done).unique else []
 
 
 def _manner(done: Done) -> Manner:
@@ -187,7 +206,7 @@ class Requests(Job):
 
     def trace(self, path: Path) -> Iterator[tuple[float, Visit]]:
         for at, request in arrivals(path):
-            yield at, (operation(request, Manner(kind=f"{request.method} {request.target}", user="0")),)
+            yield at, (operation(request, f"{request.method} {request.target}"),)
 
     @functools.cached_property
     def listing(self) -> Template | None:
@@ -234,8 +253,8 @@ class Requests(Job):
             return [accepted]
         known = [(done, times) for done in history if (times := audit.times(done)) is not None]
         confirmed = [(done, times) for done, times in known if is_confirmed(done)]
-        lost = [_manner(done).unique for done, times in confirmed if not times]
-        twice = [_manner(done).unique for done, times in known if times > 1]
+        lost = [name for done, times in confirmed if not times for name in names_of(done)]
+        twice = [name for done, times in known if times > 1 for name in names_of(done)]
         checked = f"{len(confirmed)} confirmed writes were checked"
         return [
             accepted,

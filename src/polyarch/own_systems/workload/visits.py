@@ -20,7 +20,7 @@ from polyarch.own_systems.workload.sessions import check_capture
 from polyarch.own_systems.workload.sources import requests
 from polyarch.own_systems.workload.templates import KINDS, Template, template, unique_value
 
-__all__ = ["SETUP", "USERS", "Manner", "Script", "Step", "label", "operation", "scripts_in", "scripts_of"]
+__all__ = ["SETUP", "USERS", "Manner", "Script", "Step", "label", "operation_of", "scripts_in", "scripts_of"]
 
 SETUP = "setup"
 """The user who performs the setup, and whose cookies and values all others begin with."""
@@ -96,7 +96,7 @@ class Script(Record, frozen=True, kw_only=True):
                 varies=bool(step.request.placeholders - {"unique"}), unique=unique,
                 listed=bool(writes) and step is writes[-1] and not deletes, read_back=back,
             )  # fmt: skip
-            operations.append(operation(step.request.concrete(random, load, unique), how))
+            operations.append(operation_of(step.request.concrete(random, load, unique), how))
         return tuple(operations)
 
     def among(self, services: Collection[str]) -> Script:
@@ -121,7 +121,7 @@ def label(request: Template) -> str:
     return " ".join(filter(None, (request.method, target, request.body)))
 
 
-def operation(request: Request, how: Manner) -> Operation:
+def operation_of(request: Request, how: Manner) -> Operation:
     """A request as an operation of its kind."""
     body = request.body.decode()
     return Operation("ask", (request.method, request.target, request.headers, body, _plain(how)), how.kind)
