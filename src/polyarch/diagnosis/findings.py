@@ -29,7 +29,7 @@ PHRASES = {
 }
 """For each way to break a part, in the present and in the past."""
 _FEW = 3
-"""Fewer failed or slow requests are no finding: they were under way when the fault began."""
+"""Fewer failed, slow or changed answers are no finding: they were under way when the fault began."""
 _LONG = 3.0
 """Seconds after a repair from which on its effects are unexpected."""
 _ADVICE = {
@@ -180,7 +180,8 @@ class Findings:
 
     def _risks(self, seen: Observed) -> Iterator[Finding]:
         name, (now, then) = self.name(seen.part), PHRASES[seen.way]
-        for kind, times in list(seen.changed.items())[:1] if not seen.loss else ():
+        changed = [(kind, n) for kind, n in seen.changed.items() if n >= _FEW or kind in seen.lasting]
+        for kind, times in changed[:1] if not seen.loss else ():
             when = f"After {name} {then}" if kind in seen.lasting else f"While {name} {now}"
             often = "once" if times == 1 else f"{times} times"
             evidence = f"{when}, {kind} answers something else than before ({often})."
