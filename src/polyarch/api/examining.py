@@ -21,6 +21,7 @@ from polyarch.diagnosis.findings import REPLACE
 from polyarch.diagnosis.fix import remedies, with_results
 from polyarch.diagnosis.record import Costs, Diagnosis, Fix
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.targets import Target
 from polyarch.experiment.settings.paths import check_file
@@ -143,11 +144,11 @@ class Examination:
             found = msgspec.structs.replace(found, expected=expected, baseline=str(self.baseline or ""))
             found = diagnosed(held_against(targets, found))
             if self.junit:
-                write_file(self.junit, junit_xml(found))
+                write_file(self.junit, junit_xml(shown(found)))
             if self.summary:
                 Path(self.summary).parent.mkdir(parents=True, exist_ok=True)
                 with Path(self.summary).open("a", encoding="utf-8") as file:
-                    file.write(markdown(found))
+                    file.write(markdown(shown(found)))
             return found
 
         return in_words(measure, completed)
