@@ -109,8 +109,17 @@ MAY_IMPORT = {
     "experiment.settings": [*EXPERIMENT[1:], *BELOW_EXPERIMENT, "own_systems.system"],
     # Programs in other languages are an architecture, with jobs and a search of their own
     "foreign": ["core", "checkers", "jobs", "faults", "runtimes", "experiment", "foreign"],
-    "diagnosis": ["core", "components.ledger", "own_systems", "runtimes", "experiment", "diagnosis"],
     "stores": ["core", "checkers", "components.base", "supervise", "own_systems", "experiment", "stores"],
+    "diagnosis": [
+        "core",
+        "components.base",
+        "components.ledger",
+        "measure",
+        "own_systems",
+        "runtimes",
+        "experiment",
+        "diagnosis",
+    ],
     "deploy": ["core", "own_systems", "runtimes", "experiment", "diagnosis", "deploy"],
     "laws": [
         "core",

@@ -31,6 +31,7 @@ from polyarch.cli.checking import check_, replay_, verify_
 from polyarch.cli.choosing import choose_
 from polyarch.cli.claims import claims_
 from polyarch.cli.comparing import compare_, place_, scale_, transparency_
+from polyarch.cli.init import init_
 from polyarch.cli.laws import laws_
 from polyarch.cli.lesson import lesson_, new_, solved
 from polyarch.cli.maelstrom import maelstrom, routed
@@ -99,6 +100,7 @@ def show(
 
 app.command(answer_, name="answer", group=_EXPLORE)
 app.command(run_, name="run", group=_MEASURE)
+app.command(init_, name="init", group=_MEASURE)
 app.command(compare_, name="compare", group=_MEASURE)
 app.command(choose_, name="choose", group=_MEASURE)
 app.command(scale_, name="scale", group=_MEASURE)

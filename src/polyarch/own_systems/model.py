@@ -10,6 +10,7 @@ from polyarch.core import Node, parameter, rpc
 from polyarch.experiment.results.profile import Span
 from polyarch.own_systems.workload.job import Answer, Asking, Requests, label
 from polyarch.own_systems.workload.templates import Template
+from polyarch.own_systems.workload.visits import Script, Step
 
 __all__ = ["ModelledRequests", "ModelledService", "ModelledUser", "name_of"]
 
@@ -60,12 +61,11 @@ class ModelledUser(ServiceCaller, Asking):
     spans: dict[str, Span]
     """By request."""
 
-    async def ask(self, method: str, target: str, headers: dict[str, str], body: str) -> Answer:
+    async def ask(
+        self, method: str, target: str, headers: dict[str, str], body: str, how: dict[str, Any]
+    ) -> Answer:
         await self.call(self.spans[target], _PATIENCE)
         return Answer(200, "", "")
-
-    async def whole(self, method: str, target: str) -> str:
-        return ""  # answers have no body
 
 
 class ModelledRequests(Requests):
@@ -76,9 +76,13 @@ class ModelledRequests(Requests):
     ask: str = parameter("", "requests, one a line, each after its weight")
 
     @functools.cached_property
-    def templates(self) -> list[Template]:
+    def scripts(self) -> list[Script]:
         lines = (line.split(" ", 1) for line in self.ask.splitlines())
-        return [Template(method="", target=name, weight=float(w), is_literal=True) for w, name in lines]
+        asked = (Template(method="", target=name, weight=float(w), is_literal=True) for w, name in lines)
+        return [Script(steps=(Step(request=one),), weight=one.weight) for one in asked]
+
+    async def prepare(self, client: Any) -> None:
+        """A model needs no setup."""
 
     async def audit(self, client: Any) -> Any:
         return None
