@@ -14,7 +14,9 @@ import msgspec
 
 from polyarch.core import Operation, Random, Record, Request
 from polyarch.core.job import Visit
+from polyarch.core.limits import HAR
 from polyarch.own_systems.readers.located_yaml import Map, Place, place_of
+from polyarch.own_systems.workload.documents import parsed
 from polyarch.own_systems.workload.har_and_logs import from_har
 from polyarch.own_systems.workload.sessions import check_capture
 from polyarch.own_systems.workload.sources import requests
@@ -151,7 +153,7 @@ def _written(line: str, captured: Collection[str]) -> Step:
 def _recorded(path: Path) -> Script:
     """A browser's recording as one visit.  Of its cookies, those remain that it did not get from the server
     during the recording."""
-    entries = msgspec.json.decode(path.read_text("utf-8-sig", "replace"))["log"]["entries"]
+    entries = parsed(path, HAR)["log"]["entries"]
     entries.sort(key=lambda entry: str(entry.get("startedDateTime", "")))
     host = urlsplit(entries[0]["request"]["url"]).netloc
     steps, cookies, given = [], dict[str, str](), set[str]()
