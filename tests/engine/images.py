@@ -43,7 +43,10 @@ exec "$@"
 
 POSTGRES = """#!/bin/sh
 set -e
-if [ "$(id -u)" = 0 ]; then chown postgres "$PGDATA"; exec su postgres -c 'exec "$0" "$@"' -- "$0" "$@"; fi
+if [ "$(id -u)" = 0 ]; then
+    mkdir -p "$PGDATA" && chown postgres "$PGDATA"
+    exec su postgres -c 'exec "$0" "$@"' -- "$0" "$@"
+fi
 : "${POSTGRES_USER:=postgres}" "${POSTGRES_DB:=$POSTGRES_USER}"
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
     echo "${POSTGRES_PASSWORD:-none}" > /tmp/password

@@ -37,6 +37,7 @@ networks:
         ask = system.ask
         assert {ask("a", f"/resolve/{name}") for name in ("b", "famous", "other", "linked")} == {"10.88.77.7"}
         assert ask("b", "/env/FROM") == "override $5"
+        assert {s.name: s for s in system.description.services}["b"].environment["FROM"] == "override $5"
         assert ask("twins", "/connect/b:8000").startswith("failed")  # they share no network
         # A service that announces its address, as Redis replicas and Kafka brokers do, is reached there.
         assert ask("a", f"/call/{ask('b', '/resolve/')}:8000/peer") in ask("b", "/resolve/alpha").split()

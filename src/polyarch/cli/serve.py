@@ -40,7 +40,7 @@ def serve(question: Question, port: int, duration: float | None, json: str | Non
     session: Any = trial.session
     try:
         files = session.perform(lambda x: question.architecture.serve(x, question.job))
-        what = f"{type(question.architecture).name} serves {type(question.job).name}"
+        what = f"{question.architecture.name} serves {type(question.job).name}"
         with contextlib.suppress(
             KeyboardInterrupt
         ):  # the user may press Ctrl-C as soon as the address is printed

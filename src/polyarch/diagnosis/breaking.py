@@ -70,6 +70,8 @@ class Observed:
     """Why it did not start again."""
     ended: dict[str, str] = dataclasses.field(default_factory=dict)
     """The services that ended by themselves, with the causes."""
+    stay_down: tuple[str, ...] = ()
+    """Those of them that no restart policy starts again."""
     idle: list[str] = dataclasses.field(default_factory=list)
     """The consumers that still run, but no longer consume."""
     waiting: dict[str, int] = dataclasses.field(default_factory=dict)
@@ -162,7 +164,7 @@ class Breaker:
         await self.users.end(x)
         hit = (done for done in self._recent() if done.end >= outage.kill and done.intended <= outage.end)
         outage.hit = sorted(hit, key=lambda done: done.intended)
-        await self._stay_down()
+        seen.stay_down = tuple(dict.fromkeys(await self._stay_down()))
         seen.ended = {service_of(one.process): one.cause for one in self._ended}
         if seen.idle or {*seen.ended} & {*self.consumers}:
             seen.waiting = await awaited(self.stores.waiting())
@@ -230,8 +232,8 @@ class Breaker:
     async def _stay_down(self) -> list[str]:
         """The services that have ended, and that nothing restarts."""
         self._ended += await awaited(self.subject.sandbox.ended())
-        names = (service_of(one.process) for one in self._ended)
-        return [name for name in names if not self.subject.services[name].restarts]
+        ends = ((service_of(one.process), one.status) for one in self._ended)
+        return [name for name, status in ends if not self.subject.services[name].returns_after(status)]
 
     async def _idle_consumers(self, x: Experimenter) -> list[str]:
         """The consumers that run, but do not take up their work again."""

@@ -367,11 +367,11 @@ class _Examination:
         )  # fmt: skip
 
     def card(self, seen: Observed, work: Counter[str]) -> BlastRadius:
-        outage, services = seen.outage, self.subject.services
+        outage = seen.outage
         where = seen.part, seen.process, seen.way
         card = card_of(self.trial.question, outage, outage.kinds, *where, self.users.rate, seen.seconds)
         consequences = Consequences(
-            ended=seen.ended, stay_down=tuple(name for name in seen.ended if not services[name].restarts),
+            ended=seen.ended, stay_down=seen.stay_down,
             changed=seen.changed, lasting=tuple(seen.lasting), lost=work["lost"], twice=work["twice"],
             unreported=work["unreported"],
         )  # fmt: skip

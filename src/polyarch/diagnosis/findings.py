@@ -42,7 +42,7 @@ _ADVICE = {
     "job-taken": "{service} takes a job off the queue before it is done: acknowledge jobs only afterwards.",
     "confirmed-early": "Confirm a write only when a store has it on disk, not while it is only in memory.",
     "retry": "A retry repeats the work: give each write a key, and ignore a key that was seen before.",
-    "no-restart-policy": "{service} has no restart policy: add restart: unless-stopped, or let it reconnect.",
+    "no-restart-policy": "Nothing restarts {service}: set restart: unless-stopped, or let it reconnect.",
     "no-reconnect": "Let {service} reconnect and time out its reads, or exit under a restart policy.",
     "no-start": "See the log of {service} for what its start lacks after a kill, such as a stale lock file.",
     "crash-on-lost-connection": "{service} crashes when it loses a connection: let it reconnect.",
@@ -110,7 +110,7 @@ class Findings:
         name, (now, then) = self.name(seen.part), PHRASES[seen.way]
         queues = ", ".join(f"{n} in {queue}" for queue, n in list(seen.waiting.items())[:3])
         waiting = f" Entries waiting: {queues}." if queues else ""
-        down = [one for one in seen.ended if not self.subject.services[one].restarts]
+        down = seen.stay_down
         for service in down:
             cause = seen.ended[service].rstrip(".")
             evidence = (
@@ -165,9 +165,9 @@ class Findings:
         services = self.subject.services
         crashed = [name for name in seen.ended if name not in seen.consumers]
         if crashed:
-            return "crash-on-lost-connection" if services[
-                crashed[0]
-            ].restarts else "no-restart-policy", crashed[0]
+            return "no-restart-policy" if crashed[
+                0
+            ] in seen.stay_down else "crash-on-lost-connection", crashed[0]
         late = {done.code for done in seen.outage.bad if done.intended > seen.outage.back}
         proxies = [a for a, _ in sorted(self.links) if a in services and services[a].what == "nginx"]
         if outlasts and proxies and late == {"http-502"}:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
@@ -24,6 +24,9 @@ __all__ = [
     "members_with",
     "possible_fronts",
 ]
+
+_SOME_PORTS, _OTHER_PORTS = 10.0, 30.0
+"""Seconds for a service to open its first published port: if it has opened another published one, or none."""
 
 
 class Health(Record, frozen=True, kw_only=True):
@@ -102,6 +105,22 @@ class Service(Record, frozen=True, kw_only=True):
     container: dict[str, Any] = {}
     """On an engine: its definition in Compose's model.  ``command`` and ``folder`` then only describe it."""
 
+    def awaits_its_port(self, open_ports: Collection[int], seconds: float) -> bool:
+        """Whether to wait for its first published port, ``seconds`` after it opened others.  A port for
+        metrics or a debugger often opens long before the one for requests."""
+        if not self.published or self.published[0] in open_ports:
+            return False
+        return seconds < (_SOME_PORTS if set(self.published) & set(open_ports) else _OTHER_PORTS)
+
+    def port_for_users(self, open_ports: Sequence[int]) -> int | None:
+        """The open port that receives requests; None if it publishes ports, and none of those is open."""
+        wanted = self.published or (*self.ports, *open_ports)
+        return next((port for port in wanted if port in open_ports), None)
+
+    def returns_after(self, status: int) -> bool:
+        """Whether its restart policy starts it again when it ends with this status."""
+        return self.restarts and (status != 0 or self.on_failure is None)
+
     def place(self, field: str = "") -> str:
         """The file and line of a field, or else of the service."""
         return self.places.get(field) or self.places.get("", self.name)
@@ -156,6 +175,14 @@ class Description(Record, frozen=True, kw_only=True):
     """None if its services are programs of this machine."""
     logs: str = ""
     """The folder in which its services' logs are kept after a run."""
+
+
+def unpublished(service: Service, open_ports: Sequence[int]) -> str:
+    """The obstacle of a front that listens only on ports which users cannot reach."""
+    return (
+        f"{service.place('ports')}: {service.name} listens on port {open_ports[0]}, but not on the published "
+        f"port {service.published[0]}: correct ports, or see its log"
+    )
 
 
 WEB_SERVERS = ("nginx", "Caddy", "Traefik")

@@ -66,6 +66,7 @@ def own_parameters_first(verb: F) -> F:
         theirs = {options[option] for option in _shadowed(verb.__name__, options, named)}
         return verb(*arguments, **{f"{n}_" if n in theirs else n: value for n, value in given.items()})
 
+    wrapped.plain = verb  # type: ignore[attr-defined]
     return cast("F", wrapped)
 
 

@@ -220,6 +220,7 @@ class Instance:
             if self.ports != seen:
                 seen, last = self.ports, now
             complete = all(port in self.ports for port in self.service.ports) or now - first > MORE_PORTS
+            complete = complete and not self.service.awaits_its_port(self.ports, now - first)
             listens = self.ports and complete and now - last >= SETTLED
             if not self.ports and now - began > QUIET and now - measured > 0.25:
                 measured = now

@@ -18,7 +18,7 @@ import msgspec
 
 from polyarch.components.base import ComponentError
 from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description import Description, unpublished
 from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import SERVER, answer
@@ -455,7 +455,8 @@ class Laboratory:
                         "requests: name the service that does with --front", self.obstacles.logs,
                     ))  # fmt: skip
                 await asyncio.sleep(0.05)  # it is not a worker, but slow
-            port = next((p for p in (*said.published, *said.ports) if p in ports), ports[0])
+            if (port := said.port_for_users(ports)) is None:
+                raise ComponentError(with_logs(unpublished(said, ports), self.obstacles.logs))
         path = self.folder / f"{list(self.services).index(service)}.{port}"  # short: 107 bytes are allowed
         self.listen_at(path, self.wire(service, port), CLIENT)
         if tcp is None:

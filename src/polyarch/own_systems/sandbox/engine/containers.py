@@ -20,7 +20,7 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
 from polyarch.core.listing import listed
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description import Description, unpublished
 from polyarch.own_systems.sandbox.engine import sweeper
 from polyarch.own_systems.sandbox.engine.compose import Compose
 from polyarch.own_systems.sandbox.engine.connection import NotStarted, connect, find_engine, reason_of
@@ -71,7 +71,7 @@ class Containers:
         self._open: set[str] = set()
         """The networks whose holders run."""
         self._threads = ThreadPoolExecutor(_THREADS)
-        self._sweeper = sweeper.start_sweeper(self.engine.host, self.engine.version, self.run)
+        self._sweeper = sweeper.start_sweeper(self.engine.host, self.engine.version, self.run, self.logs)
 
     @classmethod
     async def open(cls, janitor: Janitor, description: Description) -> Containers:
@@ -148,7 +148,8 @@ class Containers:
     def _copy(self, paths: list[Path]) -> None:
         rootless = any("rootless" in option for option in self.client.info().get("SecurityOptions") or ())
         file = self.janitor.folder / "copies.tar"
-        write_archive(paths, file, rootless=rootless)
+        for path in write_archive(paths, file, rootless=rootless):
+            self.limits += (f"you may not read {path}, so the run has an empty folder in its place",)
         with file.open("rb") as archive:
             self.client.put_archive(self.hub.container, f"/{COPIES}", archive)
         file.unlink()
@@ -249,7 +250,9 @@ class Containers:
                     status, cause = status if status <= 128 else 128 - status, await container.cause()
                     self._ended.append(Ended(process=container.process, status=status, cause=cause))
                 state = (await container.inspect())["State"]
-                returns = not expected and (state["Running"] or state.get("Restarting") or service.restarts)
+                returns = not expected and (state["Running"] or state.get("Restarting"))
+                if self.engine.is_podman and not expected:  # it reports the end before it applies the policy
+                    returns = service.returns_after(status)
                 sharers = [one for one in self.containers.values() if one.member.network == network]
                 alone = all(one is container or one.down.is_set() for one in sharers)
                 if network and alone and self._up and not returns:
@@ -324,7 +327,8 @@ class Containers:
                 await asyncio.sleep(0.1)  # it is not a worker, but slow
             if not ports:
                 raise NotStarted(str(await those[0].not_listening(await those[0].activity())), self.logs)
-            port = next((one for one in (*declared.published, *declared.ports) if one in ports), ports[0])
+            if (port := declared.port_for_users(ports)) is None:
+                raise NotStarted(unpublished(declared, ports), self.logs)
         return await self.hub.door(
             networks, port, f"{list(self.containers).index(those[0].process)}.{port}", tcp
         )
@@ -369,7 +373,7 @@ class Containers:
         with contextlib.suppress(OSError):
             if not self._up:
                 time.sleep(0.2)  # so might one of Compose's
-            if sweeper.sweep(self.client, self.run):
+            if sweeper.sweep(self.client, self.run, self.logs):
                 self._sweeper.kill()
         if self._sweeper.stdin is not None:
             self._sweeper.stdin.close()

@@ -48,9 +48,10 @@ def copied_paths(description: Description) -> list[Path]:
     return sorted(path for path in copied if not any(other in path.parents for other in copied))
 
 
-def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> None:
+def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> list[Path]:
     """Pack the paths with their owners and modes; a missing one becomes an empty folder, as with Docker.
-    ``rootless``: the engine shows the user's own files as root's."""
+    ``rootless``: the engine shows the user's own files as root's.  Returns the folders that are packed
+    empty because the user may not read them, such as the data folder of a database."""
     entries = [entry for path in paths for entry in _walk(path)]
     if (size := sum(size for _, size in entries)) > MOST_BYTES:
         largest = max(entries, key=lambda entry: entry[1])[0]
@@ -73,6 +74,7 @@ def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> None:
                     archive.addfile(entry, content)
             else:
                 archive.addfile(entry)
+    return [path for path, _ in entries if path.is_dir() and not os.access(path, os.R_OK | os.X_OK)]
 
 
 def _walk(path: Path) -> Iterator[tuple[Path, int]]:
@@ -81,8 +83,10 @@ def _walk(path: Path) -> Iterator[tuple[Path, int]]:
         yield path, 0
         return
     found = path.lstat()
-    if not stat.S_ISLNK(found.st_mode) and not os.access(path, os.R_OK):
+    if stat.S_ISREG(found.st_mode) and not os.access(path, os.R_OK):
         raise NotStarted(f"{path} is mounted, but you may not read it to copy it: use a named volume instead")
     yield path, found.st_size
-    for inner in sorted(path.iterdir()) if stat.S_ISDIR(found.st_mode) else ():
+    for inner in (
+        sorted(path.iterdir()) if stat.S_ISDIR(found.st_mode) and os.access(path, os.R_OK | os.X_OK) else ()
+    ):
         yield from _walk(inner)

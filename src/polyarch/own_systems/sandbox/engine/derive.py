@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.sandbox.engine.consent import check_kinds, source_of
 from polyarch.own_systems.sandbox.engine.copies import copied_paths, device_of
+from polyarch.own_systems.sandbox.engine.project import base_images
 
 __all__ = ["SHARED", "Derived", "Member", "Run", "derive", "outside_addresses"]
 
@@ -113,7 +114,17 @@ class _Deriving:
             for one in built
             for first in [next(s for s in built if _same_build(s.container, one.container))]
         }
-        """The image of each service that is built.  It never replaces one of the user's."""
+        """The image of each service that is built.  It replaces one of the user's only if another Dockerfile
+        builds on it by that name."""
+        bases = {
+            base.removesuffix(":latest") for one in built for base in base_images(one.container["build"])
+        }
+        for one in built:
+            if (image := one.container.get("image", "")).removesuffix(":latest") in bases - set(
+                base_images(one.container["build"])
+            ):
+                self.built[one.declared_as] = image
+                self.note(one, "image", f"{image} is built under its own name, because it is a base image")
         self.renamed = {
             s.container["image"]: self.built[s.declared_as] for s in built if "image" in s.container
         }
@@ -158,7 +169,8 @@ class _Deriving:
         made = {key: copy.deepcopy(value) for key, value in service.container.items() if key not in _REMOVED}
         made.get("deploy", {}).pop("replicas", None)
         if service.environment:
-            made["environment"] = {**made.get("environment", {}), **service.environment}
+            own = {name: value.replace("$", "$$") for name, value in service.environment.items()}
+            made["environment"] = {**made.get("environment", {}), **own}
         if "build" in made:
             made["image"] = self.built[service.declared_as]
             for key in ("tags", "cache_to"):

@@ -119,20 +119,25 @@ def _replicas(container: Mapping[str, Any]) -> int:
 
 def _service(name: str, containers: Mapping[str, Any], places: dict[str, str], root: Path) -> Service:
     container = containers[name]
-    command = (*(container.get("entrypoint") or ()), *(container.get("command") or ()))
+    command = tuple(map(_single, (*(container.get("entrypoint") or ()), *(container.get("command") or ()))))
     base, default = _dockerfile_hints(container.get("build") or {})
     ports = [p["target"] for p in container.get("ports", ()) if p.get("protocol", "tcp") == "tcp"]
     exposed = [port for entry in container.get("expose", ()) for port in _range(str(entry))]
     mounts = container.get("volumes", ())
     code = [m["source"] for m in mounts if m["type"] == "bind" and Path(m["source"]).is_relative_to(root)]
-    policy = container.get("deploy", {}).get("restart_policy") or {}
+    policy = container.get("deploy", {}).get("restart_policy")
+    restart, _, most = container.get("restart", "no").partition(":")
+    if policy is not None:
+        restart, most = policy.get("condition") or "any", policy.get("max_attempts")
     conditions = [other.get("depends_on", {}).get(name, {}).get("condition") for other in containers.values()]
     return Service(
         name=name,
         command=(container.get("image") or container["build"]["context"], *(command or default)),
         folder=next(iter([*filter(None, [container.get("build", {}).get("context")]), *code]), ""),
         environment={
-            key: value for key, value in container.get("environment", {}).items() if value is not None
+            key: _single(value)
+            for key, value in container.get("environment", {}).items()
+            if value is not None
         },
         what=product_of(base or container.get("image", ""), command or default),
         replicas=_replicas(container),
@@ -143,7 +148,8 @@ def _service(name: str, containers: Mapping[str, Any], places: dict[str, str], r
             for other, need in container.get("depends_on", {}).items()
             if other in containers
         },
-        restarts=container.get("restart", "no") != "no" or policy.get("condition", "none") != "none",
+        restarts=restart not in ("no", "none"),
+        on_failure=int(most or 0) if restart == "on-failure" else None,
         completes="service_completed_successfully" in conditions,
         volumes=tuple(
             Volume(source=m["source"], target=m["target"], read_only=m.get("read_only", False))
@@ -155,6 +161,11 @@ def _service(name: str, containers: Mapping[str, Any], places: dict[str, str], r
         declared_as=name,
         container=container,
     )
+
+
+def _single(text: str) -> str:
+    """Compose's model doubles every ``$``, so that it can be read again."""
+    return text.replace("$$", "$")
 
 
 def _range(entry: str) -> range:

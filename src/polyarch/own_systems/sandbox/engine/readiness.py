@@ -90,7 +90,10 @@ class Readiness:
     async def _works(self, found: dict[str, Any], seen: Activity, now: float) -> bool:
         """Whether it listens, or waits for work without a port."""
         if seen.ports:
-            return set(self.expected) <= set(seen.ports) or now - self.listening_since > _MORE_PORTS
+            waited = now - self.listening_since
+            if set(self.expected) <= set(seen.ports):
+                return True
+            return waited > _MORE_PORTS and not self.service.awaits_its_port(seen.ports, waited)
         self.listening_since = now
         if self.expected and self.container.member.network:
             return False

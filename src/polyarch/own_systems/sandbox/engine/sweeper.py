@@ -15,6 +15,7 @@ import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 __all__ = ["LABEL", "RUN", "abandoned", "start_sweeper", "sweep"]
@@ -22,11 +23,13 @@ __all__ = ["LABEL", "RUN", "abandoned", "start_sweeper", "sweep"]
 LABEL = "com.docker.compose.project"
 RUN = re.compile(r"polyarch-[0-9a-f]{10}")
 """The name of a run's project."""
+_BUILDING = re.compile(r"^Step \d+/\d+ : .*\n ---> Running in ([0-9a-f]{12})$", re.MULTILINE)
 _PATIENCE = 30.0
 
 
-def sweep(client: Any, run: str) -> bool:
-    """Remove everything of a run; returns whether nothing is left."""
+def sweep(client: Any, run: str, logs: Path | None = None) -> bool:
+    """Remove everything of a run; returns whether nothing is left.  The ``logs`` of its builds name the
+    containers that the classic builder leaves behind when it fails, which have no label."""
     mine, deadline = {"label": f"{LABEL}={run}"}, time.monotonic() + _PATIENCE
 
     def quietly(remove: Callable[[str], Any]) -> Callable[[str], None]:
@@ -38,6 +41,8 @@ def sweep(client: Any, run: str) -> bool:
 
     container = quietly(lambda name: client.remove_container(name, v=True, force=True))
     with ThreadPoolExecutor(16) as pool:
+        for log in logs.glob("*-build.txt") if logs is not None else ():
+            list(pool.map(container, _BUILDING.findall(log.read_text(errors="replace"))[-1:]))
         while time.monotonic() < deadline:
             containers = [one["Id"] for one in client.containers(all=True, filters=mine)]
             list(pool.map(container, containers))
@@ -59,16 +64,16 @@ def abandoned(client: Any) -> list[str]:
     return [run for run in runs if RUN.fullmatch(run)]
 
 
-def start_sweeper(host: str, version: str, run: str) -> subprocess.Popen[bytes]:
+def start_sweeper(host: str, version: str, run: str, logs: Path) -> subprocess.Popen[bytes]:
     """Start the program, which sweeps when its standard input is closed or this process ends."""
-    command = [sys.executable, "-P", "-m", __name__, host, version, run, str(os.getpid())]
+    command = [sys.executable, "-P", "-m", __name__, host, version, run, str(logs), str(os.getpid())]
     quiet = subprocess.DEVNULL
     return subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=quiet, stderr=quiet, start_new_session=True
     )
 
 
-def _main(host: str, version: str, run: str, parent: str) -> None:
+def _main(host: str, version: str, run: str, logs: str, parent: str) -> None:
     # A fork of Polyarch may keep the pipe open.
     while os.getppid() == int(parent) and not select.select([sys.stdin], [], [], 0.2)[0]:
         pass
@@ -76,7 +81,7 @@ def _main(host: str, version: str, run: str, parent: str) -> None:
 
     client = connect(Engine(host, version))
     for pause in (1.0, 3.0, 0.0):  # the engine completes requests that were under way
-        sweep(client, run)
+        sweep(client, run, Path(logs))
         time.sleep(pause)
 
 
