@@ -109,7 +109,7 @@ class Kernel(Nodes):
         self.size = len(self.directory)
         for process in processes:
             for env in process.envs:
-                env.up = True
+                env.up, env.node = True, env.declared  # alive already, because a wire may start timers
                 env.node = bind(env.declared, env, partial(self.wire, env))
         for process in processes:
             for env in process.envs:
