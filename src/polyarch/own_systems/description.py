@@ -105,16 +105,21 @@ class Service(Record, frozen=True, kw_only=True):
     container: dict[str, Any] = {}
     """On an engine: its definition in Compose's model.  ``command`` and ``folder`` then only describe it."""
 
+    @property
+    def declares_published(self) -> bool:
+        """Whether a Compose file publishes ports for it.  The port of a plain command is only a guess."""
+        return bool(self.published) and ("ports" in self.places or bool(self.container))
+
     def awaits_its_port(self, open_ports: Collection[int], seconds: float) -> bool:
         """Whether to wait for its first published port, ``seconds`` after it opened others.  A port for
         metrics or a debugger often opens long before the one for requests."""
-        if not self.published or self.published[0] in open_ports:
+        if not self.declares_published or self.published[0] in open_ports:
             return False
         return seconds < (_SOME_PORTS if set(self.published) & set(open_ports) else _OTHER_PORTS)
 
     def port_for_users(self, open_ports: Sequence[int]) -> int | None:
         """The open port that receives requests; None if it publishes ports, and none of those is open."""
-        wanted = self.published or (*self.ports, *open_ports)
+        wanted = self.published if self.declares_published else (*self.published, *self.ports, *open_ports)
         return next((port for port in wanted if port in open_ports), None)
 
     def returns_after(self, status: int) -> bool:
