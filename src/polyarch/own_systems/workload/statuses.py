@@ -6,6 +6,8 @@ import re
 from collections import Counter, defaultdict
 from urllib.parse import urlsplit
 
+from polyarch.core.printable import printable
+
 __all__ = ["Statuses", "place_of", "words_of"]
 
 _ENOUGH = 10
@@ -55,4 +57,4 @@ def place_of(location: str) -> str:
 def words_of(body: str) -> str:
     """The beginning of an answer's text, on one line."""
     text = re.sub(r"<[^>]*>", " ", re.sub(r"(?is)<(style|script)\b.*?(</\1>|$)", " ", body))
-    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:200]
+    return " ".join(printable(text).split())[:200]
