@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from typing import Any, Literal
 
 import msgspec
+
+from polyarch.core.printable import printable as escape_controls
 
 NOT_SUPPORTED, MALFORMED, NO_SUCH_KEY, PRECONDITION_FAILED = 10, 12, 20, 22
 DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
@@ -55,7 +58,7 @@ def printable(text: str | bytes, most: int = 200) -> str:
     """A program's text as one short line without control characters."""
     part = text[: 4 * most]
     line = part.decode(errors="replace") if isinstance(part, bytes) else part
-    line = "".join(c if c.isprintable() else " " for c in line).strip()
+    line = re.sub(r"\s", " ", escape_controls(line)).strip()
     return line if len(line) <= most else line[: most - 1] + "…"
 
 

@@ -106,9 +106,14 @@ class Service(Record, frozen=True, kw_only=True):
     """On an engine: its definition in Compose's model.  ``command`` and ``folder`` then only describe it."""
 
     @property
+    def declares_ports(self) -> bool:
+        """Whether its Compose file declares ports for it."""
+        return "ports" in self.places
+
+    @property
     def declares_published(self) -> bool:
         """Whether a Compose file publishes ports for it.  The port of a plain command is only a guess."""
-        return bool(self.published) and ("ports" in self.places or bool(self.container))
+        return bool(self.published) and (self.declares_ports or bool(self.container))
 
     def awaits_its_port(self, open_ports: Collection[int], seconds: float) -> bool:
         """Whether to wait for its first published port, ``seconds`` after it opened others.  A port for

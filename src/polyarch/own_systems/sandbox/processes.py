@@ -150,7 +150,7 @@ class Instance:
     @property
     def must_listen(self) -> bool:
         """Whether its Compose file declares ports for it."""
-        return "ports" in self.service.places
+        return self.service.declares_ports
 
     @property
     def is_done(self) -> bool:
