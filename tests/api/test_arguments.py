@@ -77,7 +77,7 @@ def test_what_is_wrong_is_one_line_in_pythons_words(wrong: dict[str, Any], says:
         (lambda: pa.run("raft", "chord"), "chord is an architecture"),
         (lambda: pa.compare("kv", ["raft", Raft]), "architectures names raft twice"),
         (lambda: pa.compare("kv", "raft", vary={"servers": [3]}), "with two values or more"),
-        (lambda: pa.compare("kv", "raft", figure="p99"), "figure goes with vary"),
+        (lambda: pa.compare("kv", "raft", figure="p99"), "figure requires vary"),
         (lambda: pa.compare("kv", "raft", vary={"servers": 3}), "with two values or more"),  # type: ignore[dict-item]
         (lambda: pa.run("raft", trace=3), "trace: 3 is not a file name"),  # type: ignore[arg-type]
         (lambda: pa.scale("raft", of=3), "of: there is no option 3"),  # type: ignore[arg-type]

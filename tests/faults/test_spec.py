@@ -106,7 +106,7 @@ def test_of_an_attack_the_whole_role_is_a_candidate_and_how_many_is_known():
         ("crash:20%:logi@1", "no role or process is called 'logi'; did you mean 'logic'"),
         ("crash:best:20%:web-0@1", "no role or process is called 'web-0'"),
         ("loss:0.1:best:1:logic>web@1-2", "no role or process is called"),
-        ("skew:best:20%:logic:1@1-2", "goes with crash, power and pause only"),
+        ("skew:best:20%:logic:1@1-2", "applies only to crash, power and pause"),
         ("crsh:web@1", "did you mean 'crash'"),
         ("crash:wbe@1", "did you mean 'web'"),
         ("crash:web", "it has no time"),

@@ -76,7 +76,7 @@ def test_the_latency_of_a_system_that_is_full_is_not_predicted(project: Path) ->
     ("options", "line"),
     [
         ({"profile": None}, "polyarch calibrate"),
-        ({"faults": "crash:web@1"}, "faults goes with your own system itself"),
+        ({"faults": "crash:web@1"}, "faults requires your running system"),
         ({"ask": "GET /other"}, "'GET /other' was not measured"),
         ({"setup": "workers"}, "knows the setup as-is"),
         ({"architecture": "raft"}, "was measured for Procfile, not for raft"),

@@ -134,7 +134,7 @@ def verify(
         if model == "list-append" or (model is None and (promise or is_of_transactions(history))):
             return verify_transactions(history, promise)
         if promise is not None:
-            raise BadUse("--promise goes with --model list-append")
+            raise BadUse("--promise requires --model list-append")
         wanted = "register" if model == "cas-register" else model  # Knossos's name for it
         if wanted not in (None, *MODELS):
             raise BadUse(f"--model takes one of {', '.join(MODELS)}, list-append, not {model!r}")

@@ -181,9 +181,9 @@ def compare(
         expected = targets.parse(expect, wanted.kind, [c.kind for c in asked.contestants])
         computing = parse_workers(workers)
         if vary is None and figure is not None:
-            raise BadUse("--figure goes with --vary")
+            raise BadUse("--figure requires --vary")
         if vary is not None and record is not None:
-            raise BadUse("--record goes with a single comparison, without --vary")
+            raise BadUse("--record cannot be combined with --vary")
         check_file("--record", record)
         if vary is None:
             questions, pace = asked.questions()

@@ -66,8 +66,8 @@ class Examination:
         if not examined:
             if given := next((name for name, value in vars(self).items() if value and name != "quick"), None):
                 raise BadUse(
-                    f"--{given.replace('_', '-')} needs your own system, and goes with neither --duration, "
-                    "--clients, --fault, --trace, --record nor --view"
+                    f"--{given.replace('_', '-')} needs your own system, and cannot be combined with "
+                    "--duration, --clients, --fault, --trace, --record or --view"
                 )
             return
         self._scope(question)
@@ -196,7 +196,7 @@ def _obstacle(before: Diagnosis, after: Diagnosis, only: Sequence[tuple[str, str
     exercised = {part.name for part in after.parts if part.exercised}
     reasons = [reason for reason in after.undecided if reason not in before.undecided]
     reasons += [
-        f"{p.name} is no longer exercised" for p in before.parts if p.exercised and p.name not in exercised
+        f"requests no longer reach {p.name}" for p in before.parts if p.exercised and p.name not in exercised
     ]
     tried = {(card.role, card.way) for card in after.failures}
     reasons += [f"the {way} of {part} was not repeated" for part, way in only if (part, way) not in tried]

@@ -268,7 +268,7 @@ def _made(
     **how: Any,
 ) -> tuple[Foreign, Job]:
     for name in {"nodes", "digest"}.intersection(parameters):
-        raise BadUse(f"there is no option --{name}" + "; use --node-count" * (name == "nodes"))
+        raise BadUse(f"unknown option --{name}" + "; use --node-count" * (name == "nodes"))
     wanted, program = workload_named(workload), Program.of(command)
     chosen = resolve.Chosen(Foreign.running(program, wanted, traced=not real_time, **how))
     (values,), job_values = resolve.values_of(parameters, [chosen], resolve.Chosen(wanted))  # type: ignore[list-item]

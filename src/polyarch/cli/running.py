@@ -92,7 +92,7 @@ def run_(
     if serve:
         for name, given in ("record", record), ("view", view), *vars(examination).items():
             if given:
-                raise BadUse(f"--{name.replace('_', '-')} goes with a load, not with --serve")
+                raise BadUse(f"--{name.replace('_', '-')} cannot be combined with --serve")
 
         def served(chosen: dict[str, str]) -> int:
             conditions = Conditions.among({**vars(load), "on": load.on or "local", **chosen})
@@ -102,7 +102,7 @@ def run_(
 
         return in_a_sandbox(architecture, {**vars(load), **parameters}, served)
     if port:
-        raise BadUse("--port goes with --serve")
+        raise BadUse("--port requires --serve")
     if "," in (load.isolation or ""):  # with itself
         job = job or resolve.job_of(resolve.architecture(architecture).kind).name
         return answer(

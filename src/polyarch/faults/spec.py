@@ -180,7 +180,7 @@ def _read(text: str) -> _Written:
         raise BadFault(f"{kind} needs an end: {head}@{begin}-END")
     best = what.startswith(_BEST)
     if best and kind not in ("crash", "power", "pause"):
-        raise BadFault("best: goes with crash, power and pause only")
+        raise BadFault("best: applies only to crash, power and pause")
     return _Written(kind, *_meaning(kind, what.removeprefix(_BEST)), start, end, text, best)
 
 

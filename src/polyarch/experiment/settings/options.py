@@ -103,7 +103,7 @@ class Conditions:
         for name, value in checked.items():
             object.__setattr__(self, name, value)
         if self.speedup is not None and self.trace is None:
-            raise BadUse("--speedup goes with --trace FILE")
+            raise BadUse("--speedup requires --trace FILE")
         if self.trace is not None:
             check_readable(self.trace, "--trace: ", again=True)
             TRACE.check_size(Path(self.trace).stat().st_size, f"--trace {self.trace}")

@@ -349,7 +349,7 @@ def setting(
         duration=c.duration or 10.0, clients=c.clients or 5, rate=c.rate or 10.0, kinds=_kinds(random),
     )  # fmt: skip
     if any(text.startswith("load:") for text in c.faults):
-        raise BadUse("--fault load:… goes with run and compare: each schedule has its own load")
+        raise BadUse("--fault load:… applies only to run and compare: each schedule has its own load")
     made.faults = [
         doable(
             parse(text, made.roles, Random(c.seed), led=made.architecture.led),

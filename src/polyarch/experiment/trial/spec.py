@@ -63,7 +63,7 @@ class Question:
             return
         if self.faults or self.churn or self.trace:
             given = "--fault" if self.faults else "--churn" if self.churn else "--trace"
-            raise ValueError(f"{given} goes with your own system itself: leave out --profile")
+            raise ValueError(f"{given} requires your running system: leave out --profile")
         if (there := self.placement).places:  # its users are in one place, as in live runs
             places = {**there.places, CLIENT: there.clients[:1]}
             self.options["placement"] = msgspec.structs.replace(there, places=places)
