@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import Any
 
+import asyncpg
 import psutil
 import pytest
 from trampoline import drive
@@ -176,6 +177,16 @@ def test_a_deadlock_is_a_conflict_for_one_and_the_other_goes_on(local: Any, tabl
         assert await left(tables, 1) == await left(tables, 2) == 7
 
     local.drive(test())
+
+
+def test_only_the_first_connection_asks_for_the_array_types(
+    local: Any, server: PostgresServer, tables: PostgresTables, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr(asyncpg.Connection, "_introspect_types")
+    another = PostgresTables(server.address, [Stock])
+    local.drive(put(another, Stock(3, 5), Stock(4, 6)))
+    assert local.drive(left(another, 4)) == 6
+    local.run(another.close())
 
 
 def test_a_full_pool_hands_its_connections_on_and_refuses_who_waits_too_long(

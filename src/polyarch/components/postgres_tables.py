@@ -11,7 +11,7 @@ import os
 import types
 import weakref
 from collections.abc import Coroutine, Generator, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 import asyncpg
 
@@ -33,6 +33,7 @@ TYPES = {
     object: "text",
 }
 ARRAYS = f"select {', '.join(f'null::{type}[]' for type in sorted(set(TYPES.values())))}"
+_FIRST_OWN_TYPE = 10_000  # smaller identifiers are those of PostgreSQL's source code
 GAVE_WAY = (asyncpg.DeadlockDetectedError, asyncpg.SerializationError, asyncpg.LockNotAvailableError)
 UNFIT = (asyncpg.DataError, asyncpg.ProgramLimitExceededError)
 ERRORS = (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError)
@@ -68,6 +69,23 @@ class _Statements:
                 f"do $$ begin if to_regclass('{index}') is null then "
                 f"create index {index} on {table} ({quoted(name)}, {key}); end if; end $$;"
             )
+
+
+class _Connection(asyncpg.Connection):  # type: ignore[misc]
+    """Asks for the descriptions of built-in types only once per process.  They are the same on all servers,
+    and the driver's query for them takes three times as long as the rest of opening a connection."""
+
+    _described: ClassVar[dict[frozenset[int], Any]] = {}
+
+    async def _introspect_types(self, typeoids: Iterable[int], *more: Any) -> Any:
+        wanted = frozenset(typeoids)
+        if wanted not in self._described:
+            found = await super()._introspect_types(wanted, *more)
+            if max(wanted) < _FIRST_OWN_TYPE:
+                self._described[wanted] = found[0]
+            return found
+        # Of the statement that has asked, the driver reads only the name.
+        return self._described[wanted], types.SimpleNamespace(name="")
 
 
 async def connect(folder: str, **settings: Any) -> Any:
@@ -160,6 +178,7 @@ class PostgresTables(Tables):
         connection = await connect(
             self.server,
             timeout=max(seconds, 0.001),
+            connection_class=_Connection,
             max_cached_statement_lifetime=0,
             server_settings={
                 "lock_timeout": milliseconds,
