@@ -14,7 +14,7 @@ from polyarch.architectures.peer_to_peer.central_index import CentralIndex
 from polyarch.architectures.peer_to_peer.multicast import Multicast
 from polyarch.architectures.peer_to_peer.static_peers import StaticPeers
 from polyarch.core import Refused, rpc
-from polyarch.core.job import Done
+from polyarch.core.job import Done, Operation
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.run import BlastRadius, Comparison
 from polyarch.experiment.studies.compare import compare
@@ -71,6 +71,11 @@ def test_operations_that_waited_until_the_process_was_back_did_not_succeed_witho
 
 def test_an_operation_that_began_just_before_the_restart_shows_nothing():
     assert outage(done(10.99, took=0.03), done(11.5)).dead == []
+
+
+def test_a_kind_that_was_too_rare_to_be_measured_may_take_as_long_as_any_other():
+    assert outage(done(10.99, took=0.015, name="cancel"), done(11.5)).dead == []
+    assert outage(done(10.9, took=0.2, name="cancel"), done(11.5)).dead == ["cancel"]
 
 
 def test_a_refusal_that_is_a_proper_answer_is_a_success():
@@ -138,6 +143,36 @@ def test_a_part_that_takes_long_to_start_is_watched_until_it_has():
     assert card.recovery_s == pytest.approx(away, abs=0.1)
     assert card.lost == pytest.approx(away * 100, rel=0.2)
     assert card.window_s < away + 2.1 * PACE.after
+
+
+class Partial(Slow):
+    """Draws at once, but needs two seconds before it spills."""
+
+    @rpc
+    async def draw(self, number: int, salt: int) -> int:
+        return number
+
+    @rpc
+    async def spill(self, number: int) -> None:
+        if self.now < self.ready_at:
+            raise Refused("still starting")
+
+
+class Rarely(Draw):
+    def visits(self, random):
+        for n, visit in enumerate(super().visits(random)):
+            yield visit if n % 25 else (Operation("spill", (n,)),)
+
+
+def test_a_pause_between_failures_of_a_rare_kind_is_no_recovery():
+    class Cold(Well):
+        def build(self, system):
+            system.role("server", Partial())
+            system.clients(Client(servers=system.addresses("server", 1)))
+
+    pace = dataclasses.replace(PACE, after=0.27, glance=0.01)
+    card = cards(compare([Question(Cold(), Rarely())], pace))["server"]
+    assert card.recovery_s == pytest.approx(pace.down + card.restart_s + 2.0, abs=0.35)
 
 
 class Sulking(Client):

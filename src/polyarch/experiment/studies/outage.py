@@ -100,9 +100,13 @@ class Outage:
     def succeeded(self, done: Done) -> bool:
         return done.outcome == "ok" or done.code in self.expected_refusals
 
+    def longest(self, kind: str) -> float:
+        """The maximum duration of a kind before the fault, or of all kinds if it did not occur."""
+        return self.usual.get(kind, max(self.usual.values(), default=0.0))
+
     def stalled(self, done: Done) -> bool:
         """Whether it took more than twice the previous maximum of its kind, and at least 0.1 s."""
-        return done.end - done.intended > max(0.1, 2 * self.usual.get(done.name, 0.0))
+        return done.end - done.intended > max(0.1, 2 * self.longest(done.name))
 
     def settled(self, recent: Sequence[Done]) -> bool:
         """Whether everything works as before: there are recent operations, and they succeeded in time."""
@@ -142,7 +146,7 @@ class Outage:
     def meanwhile(self) -> list[Done]:
         """The operations behind ``kinds``."""
         begin = max(self.kill, self.struck) + self.takeover
-        return [d for d in self.hit if begin <= d.intended < self.restart - self.usual.get(d.name, 0.0)]
+        return [d for d in self.hit if begin <= d.intended < self.restart - self.longest(d.name)]
 
     def hindered(self, *, or_waiting: bool) -> set[str]:
         """The kinds of which some operation failed meanwhile; ``or_waiting``: or waited until the process
@@ -267,11 +271,15 @@ def _outage(
         outage.restart = x.now
         await repair()
         outage.back = x.now
-        settled = False
+        settled, step = False, pace.after
+        failing: set[str] = set()  # the kinds that have not succeeded since they last failed
         while not settled and x.now < outage.back + max(pace.after, pace.patience):
-            since = x.now
-            await x.sleep(pace.after)
-            settled = outage.settled([d for d in await clients.since(since) if d.name not in ignored])
+            since = x.now - (pace.after - step)
+            await x.sleep(step)
+            recent = [d for d in await clients.since(since) if d.name not in ignored]
+            failing -= {d.name for d in recent}
+            failing |= {d.name for d in recent if not outage.succeeded(d)}
+            settled, step = outage.settled(recent) and not failing, min(pace.after, pace.glance)
             if hopeless is not None and x.now > outage.back + _HOPE and await hopeless():
                 break
         outage.end = x.now

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 
 LONGEST = 30.0
 """Seconds of saturation on ``sim``, and the approximate maximum time for a takeover."""
@@ -26,6 +27,8 @@ class Pace:
     """From a kill to the restart: the time that a supervisor needs."""
     after: float = 0.6
     """Minimum observation after the restart; extended until everything works as before."""
+    glance: float = math.inf
+    """If it is shorter than ``after``: the time between two tests of the last ``after`` seconds."""
     patience: float = 5.0
     """Maximum observation after the restart."""
     long: float = 0.8
@@ -46,7 +49,7 @@ class Pace:
         pace = cls(rounds=rounds, saturation=each, clients=clients, steady=each, kills=kills)
         if runtime == "sim":
             return dataclasses.replace(pace, replicas=5)
-        return dataclasses.replace(pace, down=cls.long, long=0.0, after=0.4)
+        return dataclasses.replace(pace, down=cls.long, long=0.0, after=0.4, glance=0.05)
 
     def for_role(self, count: int) -> Pace:
         """Adapted to a role of ``count`` processes.  If others can take over, the second outage is long
