@@ -40,3 +40,14 @@ def test_after_a_failure_no_further_system_begins():
     with pytest.raises(ValueError, match="lost"):
         side_by_side(do, trials(1, 2), [0.6, 0.6])
     assert begun == [1]
+
+
+def test_a_heavy_system_does_not_wait_for_what_follows_the_load_of_another():
+    begun, followed = threading.Event(), []
+
+    def then(at):
+        assert begun.wait(30)
+        followed.append(at)
+
+    side_by_side(lambda at: at == 1 and begun.set(), trials(2, 1), [0.6, 0.6], then)
+    assert sorted(followed) == [0, 1]

@@ -14,9 +14,11 @@ import os
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from typing import ClassVar, NamedTuple
 
 import psutil
 
@@ -24,10 +26,30 @@ BUSY = 10.0
 """Per cent of the processors' time: if other programs use more, the figures are unreliable."""
 _OWN_STEAL = 0.25
 """Steal time up to this share of our own processor time is attributed to our own traffic."""
+_FRESH = 0.1
+"""A period that follows another within so many seconds begins at its end, because a reading takes long."""
+_FLUSH = 5.0
+"""Maximum seconds to wait for the disk."""
+
+
+class _Clocks(NamedTuple):
+    """The processor time used until a moment."""
+
+    at: float
+    all: float
+    own: float
+    stolen: float
+    kernel: dict[int, float]
+
+    @classmethod
+    def read(cls, at: float) -> _Clocks:
+        return cls(at, _all(), _own(), _busy("steal"), _kernel_threads())
 
 
 class Elsewhere:
     """Sums up, over some periods, the processor time of programs that this process has not started."""
+
+    _last: ClassVar[_Clocks | None] = None
 
     def __init__(self) -> None:
         self._available = self._taken = 0.0
@@ -35,17 +57,18 @@ class Elsewhere:
     @contextlib.contextmanager
     def watch(self) -> Iterator[None]:
         """One span."""
-        threads = _kernel_threads()
-        began, all_before, own_before, stolen = time.monotonic(), _all(), _own(), _busy("steal")
+        began, last = time.monotonic(), Elsewhere._last
+        before = last if last is not None and 0 <= began - last.at < _FRESH else _Clocks.read(began)
         try:
             yield
         finally:
-            seconds, everything, own = time.monotonic() - began, _all() - all_before, _own() - own_before
-            kernel = sum(now - threads.get(pid, now) for pid, now in _kernel_threads().items())
+            after = Elsewhere._last = _Clocks.read(time.monotonic())
+            own = after.own - before.own
+            kernel = sum(now - before.kernel.get(pid, now) for pid, now in after.kernel.items())
             # These clocks advance in ticks, so a short period may come out negative; the errors cancel.
-            self._taken += everything - own - kernel
-            self._taken += max(0.0, _busy("steal") - stolen - _OWN_STEAL * own)
-            self._available += seconds * len(processors())
+            self._taken += after.all - before.all - own - kernel
+            self._taken += max(0.0, after.stolen - before.stolen - _OWN_STEAL * own)
+            self._available += (after.at - before.at) * len(processors())
 
     @property
     def percent(self) -> float | None:
@@ -66,11 +89,19 @@ def spent(pid: int) -> float:
     return float(times.user + times.system)
 
 
-def flush_disk() -> None:
-    """Write out the files of systems that have just started.  Otherwise the kernel does that some seconds
-    later, and stalls the commits of whichever system is being measured."""
-    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-        subprocess.run(["sync", "-f", tempfile.gettempdir()], capture_output=True, timeout=5)
+@contextlib.contextmanager
+def flushing_disk() -> Iterator[None]:
+    """Write out all changed files during this context, whose end waits for that.  Otherwise the kernel does
+    it some seconds later, and stalls the commits of whichever system is being measured."""
+
+    def flush() -> None:
+        with contextlib.suppress(OSError):
+            subprocess.run(["sync", "-f", tempfile.gettempdir()], capture_output=True)
+
+    end = time.monotonic() + _FLUSH
+    (thread := threading.Thread(target=flush, daemon=True)).start()
+    yield
+    thread.join(end - time.monotonic())
 
 
 def processors() -> list[int]:

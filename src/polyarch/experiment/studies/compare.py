@@ -17,6 +17,7 @@ import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from statistics import median
 from typing import Any
 
 import msgspec
@@ -45,14 +46,14 @@ from polyarch.experiment.studies.saturation import (
     spacing_of,
     throughput,
 )
-from polyarch.experiment.studies.side_by_side import side_by_side
+from polyarch.experiment.studies.side_by_side import at_a_time, side_by_side
 from polyarch.experiment.studies.timing import LONGEST, Pace
 from polyarch.experiment.trial.aggregate import backlog_in, latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import STOPPING, Trial, record_of
 from polyarch.experiment.workers.pool import forks_allowed, spread_over
 from polyarch.experiment.workers.steps import Steps
-from polyarch.measure.machine import flush_disk, processors
+from polyarch.measure.machine import flushing_disk, processors
 from polyarch.measure.rounds import contenders
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector
@@ -118,9 +119,8 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
             more = kills or (saturates and runtime != "sim")
             entry.metrics = entry.trial.measured(everything=bool(more or audited))
 
-    def kill(at: int) -> None:
+    def close(at: int) -> None:
         entry = entries[at]
-        _kill(entry, pace)
         # An idle live system takes processor time from the others.  Recordings keep the order asked for.
         if runtime == "local" and entry.trial.question.recording is None:
             entry.record = _checked(entry, load)
@@ -136,7 +136,7 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
                 if saturates:
                     _saturate(entries, pace)
                 if kills:
-                    side_by_side(kill, trials, [_share(entry) for entry in entries])
+                    side_by_side(lambda at: _kill(entries[at], pace), trials, [*map(_share, entries)], close)
         except KeyboardInterrupt as interrupt:  # report what was measured so far
             if isinstance(interrupt, InEvent) or not any(entry.steady for entry in entries):
                 raise
@@ -195,7 +195,10 @@ def _started(questions: Sequence[Question], seconds: float) -> Iterator[tuple[li
 
     try:
         # The largest begin, so that no core waits for the last one.
-        each(start, sorted(range(len(questions)), key=size, reverse=True), len(processors()))
+        with (
+            flushing_disk() if together else contextlib.nullcontext()
+        ):  # earlier files, as of an installation
+            each(start, sorted(range(len(questions)), key=size, reverse=True), at_a_time())
         yield [_Entry(opened[at]) for at in sorted(opened)], absent
     finally:
         each(Trial.close, list(opened.values()), len(questions))
@@ -221,12 +224,12 @@ def _stated(entries: Sequence[_Entry], load: Load, pace: Pace, loadable: bool) -
     if loadable and load.clients is not None:
         least = {id(trial): _long_enough(trial.question, pace) for trial in trials}
     if loadable and not load.trace and trials and trials[0].question.runtime != "sim":
-        flush_disk()
         # Code paths and connections are slow at first.
         warm = msgspec.structs.replace(
             load, duration=min(_WARM, load.duration), account=0, changes=(), name="warm"
         )
-        side_by_side(lambda i: trials[i].load(warm, phase="warming up"), trials)
+        with flushing_disk():  # the files of the systems
+            side_by_side(lambda i: trials[i].load(warm, phase="warming up"), trials)
     for round_, planned in enumerate(rounds):
         for entry in _turns(entries, round_):
             trial = entry.trial
@@ -395,8 +398,9 @@ def _kill(entry: _Entry, pace: Pace) -> None:
 
 
 def _share(entry: _Entry) -> float:
-    """The share of the machine that a live system needs for the stated load."""
-    return averaged(r.utilisation for r in entry.steady).get(MACHINE, {}).get("cores", 0.0)
+    """The share of the machine that a live system needs for the stated load, in a typical round: some
+    also open connections or start processes."""
+    return median(r.utilisation.get(MACHINE, {}).get("cores", 0.0) for r in entry.steady)
 
 
 def _checked(entry: _Entry, load: Load) -> RunRecord:

@@ -204,16 +204,16 @@ def as_a_whole(trial: Trial, load: Load, phase: str) -> LoadResult:
     """A closed loop from its first operation to its last.  The time that a slow operation takes even without
     a queue is left out once, because the system is not saturated while the last one ends."""
     before = trial.perform(lambda x: x.control.used())
-    result = trial.load(load, phase=phase)
+    result = trial.load(load, phase=phase, utilisation=False)
     after, history = trial.perform(lambda x: x.control.used()), trial.history(result.first)
     fastest: dict[str, float] = {}
     for done in history:
         if done.outcome == "ok":
             fastest[done.name] = min(done.end - done.intended, fastest.get(done.name, math.inf))
-    if not fastest:
-        return result
-    took = max(done.end for done in history) - min(done.intended for done in history)
-    seconds = max(load.duration, took - max(fastest.values()))
+    seconds = result.seconds
+    if fastest:
+        took = max(done.end for done in history) - min(done.intended for done in history)
+        seconds = max(load.duration, took - max(fastest.values()))
     together = trial.question.runtime != "sim" or trial.question.placement.together
     busy = between(before, after, seconds, trial.system, together=together)
     return msgspec.structs.replace(result, seconds=seconds, in_time=result.ok, utilisation=busy)

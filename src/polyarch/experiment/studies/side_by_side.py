@@ -10,29 +10,41 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from polyarch.experiment.trial.trial import Trial
 from polyarch.measure.machine import processors
 
-_AT_A_TIME = 2
-"""Maximum number of systems for each processor."""
 _ROOM = 0.7
 """The share of the machine that their loads may take together.  Restarts need the rest: on a full machine, a
 system that survives a kill falls behind, and seems to stop."""
 
 
-def side_by_side(do: Callable[[int], object], trials: Sequence[Trial], shares: Sequence[float] = ()) -> None:
-    """Apply an action to each system, by index.  ``shares``: how much of the machine each needs for it."""
-    most, shares = _AT_A_TIME * len(processors()), shares or [0.0] * len(trials)
+def at_a_time() -> int:
+    """The maximum number of systems to work on: two for each processor, because they often wait."""
+    return 2 * len(processors())
+
+
+def side_by_side(
+    do: Callable[[int], object],
+    trials: Sequence[Trial],
+    shares: Sequence[float] = (),
+    then: Callable[[int], object] = lambda at: None,
+) -> None:
+    """Apply an action to each system, by index.  ``shares``: how much of the machine each needs for it.
+    ``then`` follows it without a load, so the next system need not wait for that."""
+    most, shares = at_a_time(), shares or [0.0] * len(trials)
     # Those with most processes take longest, so they begin.
     waiting = sorted(range(len(trials)), key=lambda at: (-len(trials[at].system.processes()), -shares[at]))
-    running: dict[Future[object], float] = {}
-    with ThreadPoolExecutor(most) as threads:
+    running: dict[Future[object], int] = {}
+    loaded: dict[int, float] = {}
+    with ThreadPoolExecutor(len(trials) or 1) as threads:
         try:
             while waiting or running:
                 for at in list(waiting):
-                    if not running or (len(running) < most and sum(running.values()) + shares[at] <= _ROOM):
-                        running[threads.submit(do, at)] = shares[at]
+                    if not loaded or (len(loaded) < most and sum(loaded.values()) + shares[at] <= _ROOM):
+                        running[threads.submit(do, at)], loaded[at] = at, shares[at]
                         waiting.remove(at)
                 for ended in wait(running, return_when=FIRST_COMPLETED).done:
-                    del running[ended]
+                    at = running.pop(ended)
                     ended.result()
+                    if loaded.pop(at, None) is not None:
+                        running[threads.submit(then, at)] = at
         except BaseException:
             while not all(one.done() for one in running):
                 for trial in trials:

@@ -10,6 +10,7 @@ import contextlib
 import dataclasses
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -181,9 +182,16 @@ class Trial:
     # -- loading ----------------------------------------------------------------------------------------
 
     def load(
-        self, load: Load, *, phase: str = "load", faults: Sequence[Fault] = (), churn: bool = False
+        self,
+        load: Load,
+        *,
+        phase: str = "load",
+        faults: Sequence[Fault] = (),
+        churn: bool = False,
+        utilisation: bool = True,
     ) -> LoadResult:
-        """Put the system under load, and inject the faults at their times; ``churn``: with churn."""
+        """Put the system under load, and inject the faults at their times.  ``churn``: with churn.
+        ``utilisation``: whether to measure it."""
         self.phase(phase, load.duration)
         churning, q = self.churn if churn else [], self.question
 
@@ -214,12 +222,13 @@ class Trial:
             if live := q.runtime != "sim":
                 injected.append(x.spawn(advance(x, q.progress, f"{q.called}: {phase}", load.duration)))
             together = live or q.placement.together
-            watching = x.spawn(watched(x, self.system, load.settle, load.duration, together=together))
-            self.under_way = [*injected, watching]
+            watch = partial(watched, x, self.system, load.settle, load.duration, together=together)
+            watching = [x.spawn(watch())] if utilisation else []
+            self.under_way = [*injected, *watching]
             result = await x.at("loadclient", LoadClient).run(load)
             for task in injected:
                 await task
-            return msgspec.structs.replace(result, utilisation=await watching)
+            return msgspec.structs.replace(result, utilisation=await watching[0] if watching else {})
 
         if self.question.recording is not None and churn and self.recorder is None:
             self.recorder = recorder_of(self.session, led=self.question.architecture.led)
