@@ -242,7 +242,7 @@ class Nats(Component, DeclaredQueue):
         return NatsQueue(address, ack_wait=self.ack_wait, max_ack_pending=self.max_ack_pending)
 
     def server(self, http_ports: Mapping[str, int]) -> Any:
-        from polyarch.components.nats import NatsServer
+        from polyarch.components.nats_server import NatsServer
 
         return NatsServer(sync_interval=120.0 if self.sync_interval is None else self.sync_interval)
 
