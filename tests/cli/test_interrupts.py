@@ -21,6 +21,7 @@ from polyarch.experiment.studies import sweep
 from polyarch.experiment.trial import trial as run
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers import pool
+from polyarch.experiment.workers.steps import Steps
 
 CTRL_C = f"import os, signal; os.kill({os.getpid()}, signal.SIGINT)"
 """By a node, which may be in another process."""
@@ -99,11 +100,14 @@ def test_a_comparison_on_several_cores_shows_what_was_measured_and_leaves_no_for
     polyarch: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     begin, main = Trial.phase, os.getpid()
+    wait, measured = Steps.wait, multiprocessing.Event()
+    monkeypatch.setattr(Steps, "wait", lambda *given: (measured.set(), wait(*given)))
 
     def interrupted(self: Trial, name: str, *rest: Any) -> None:
         begin(self, name, *rest)
         if (name, self.question.called) == ("a first look", "raft"):
             assert os.getpid() != main
+            assert measured.wait(60)
             os.kill(main, signal.SIGINT)
             signal.pause()
 
