@@ -76,3 +76,13 @@ def test_nonsense_is_refused() -> None:
         Histogram([-1])
     with pytest.raises(ValueError, match="between 0 and 100"):
         Histogram([1]).percentile(101)
+
+
+def test_a_percentile_of_merged_histograms_is_not_below_the_minimum_of_the_part_that_it_lies_in():
+    gets, puts = Histogram([1_000_000] * 600), Histogram([5_012_000] * 600)
+    total = Histogram()
+    total.merge(gets)
+    total.merge(puts)
+    total.merge(slow := Histogram([9_000_000]))
+    assert total.percentile(99) < puts.percentile(50)
+    assert total.summary(parts=[gets, puts, slow])["p99"] == puts.summary()["p50"] == 5.012

@@ -10,7 +10,7 @@ from averaging percentiles.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from fractions import Fraction
 from typing import Any
 
@@ -74,10 +74,11 @@ class Histogram:
         """The exact mean of all recorded values."""
         return self.sum / self.count if self.count else None
 
-    def percentile(self, percent: float) -> int | None:
+    def percentile(self, percent: float, parts: Collection[Histogram] = ()) -> int | None:
         """The smallest value that at least `percent` % of the recorded ones do not exceed (nearest rank).
 
-        Within RELATIVE_ERROR of the exact one; 0 and 100 give the exact minimum and maximum.
+        Within RELATIVE_ERROR of the exact one; 0 and 100 give the exact minimum and maximum.  ``parts``: the
+        histograms that were merged into this one; the result is then consistent with their percentiles.
         """
         if not 0 <= percent <= 100:
             raise ValueError(f"a percentile must be between 0 and 100, not {percent}")
@@ -91,11 +92,16 @@ class Histogram:
         if rank >= self.count:
             return self.max
         seen = 0
-        for index in sorted(self._counts):
-            seen += self._counts[index]
+        for value, count in sorted(pair for part in parts or [self] for pair in part._values()):
+            seen += count
             if seen >= rank:
-                return min(max(_middle(index), self.min), self.max)
+                return value
         raise AssertionError("the bucket counts must add up to the histogram's count")
+
+    def _values(self) -> Iterable[tuple[int, int]]:
+        """The value that stands for each bucket, with its count."""
+        least, most = self.min or 0, self.max or 0
+        return ((min(max(_middle(index), least), most), count) for index, count in self._counts.items())
 
     def supports(self, percent: int) -> bool:
         """Whether at least ``BEYOND`` recorded values lie above a percentile: p99 needs 1,000 values, p90
@@ -103,12 +109,12 @@ class Histogram:
         hundredth."""
         return self.count * (100 - percent) >= 100 * BEYOND
 
-    def summary(self, unit: float = 1e6) -> dict[str, Any]:
+    def summary(self, unit: float = 1e6, parts: Collection[Histogram] = ()) -> dict[str, Any]:
         """The count, and mean, p50, p90, p99 and max divided by `unit` (1e6: nanoseconds to milliseconds).
         Percentiles that too few values support are absent; empty when nothing was recorded."""
         if not self.count or self.mean is None or self.max is None:
             return {}
-        figures = {f"p{p}": self.percentile(p) or 0 for p in (50, 90, 99) if self.supports(p)}
+        figures = {f"p{p}": self.percentile(p, parts) or 0 for p in (50, 90, 99) if self.supports(p)}
         values = {"mean": self.mean, **figures, "max": self.max}
         return {"count": self.count, **{name: value / unit for name, value in values.items()}}
 

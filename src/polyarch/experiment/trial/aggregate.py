@@ -22,7 +22,7 @@ def latency_of(results: Sequence[LoadResult]) -> tuple[Latency | None, dict[str,
     total = Histogram()
     for histogram in kinds.values():
         total.merge(histogram)
-    whole = Latency(**total.summary()) if total.count else None
+    whole = Latency(**total.summary(parts=kinds.values())) if total.count else None
     return whole, {name: Latency(**h.summary()) for name, h in sorted(kinds.items())}
 
 
