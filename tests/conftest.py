@@ -21,6 +21,7 @@ settings.load_profile("explore" if os.environ.get("POLYARCH_EXPLORE") else "same
 
 
 # Only make docker-test uses an engine, and only its own.
+os.environ["POLYARCH_PROGRESS"] = "0"  # otherwise standard error would depend on the machine's speed
 if not os.environ.get("POLYARCH_TEST_ENGINE"):
     os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
 

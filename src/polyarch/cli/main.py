@@ -34,7 +34,7 @@ from polyarch.experiment.catalogue import UnknownName
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import never_lost
 from polyarch.experiment.results.base import write_text
-from polyarch.experiment.settings.own_parameters import own_options_first
+from polyarch.experiment.settings.own_parameters import classes_in, own_options_first
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.reserved import RESERVED, reserve
 from polyarch.runtimes.base import SessionError
@@ -173,7 +173,7 @@ def _run(tokens: list[str]) -> int:
     if "--" in tokens:  # a user's own program, with its arguments
         at = tokens.index("--")
         tokens = [*tokens[:1], f"$ {shlex.join(tokens[at + 1 :])}", *tokens[1:at]]
-    code = performed(own_options_first(tokens))
+    code = _with_switches(own_options_first(tokens))
     if code == 0 and "-" not in tokens and any(token.endswith((".py", ".md")) for token in given):
         from polyarch.cli.lesson import solved
 
@@ -182,6 +182,22 @@ def _run(tokens: list[str]) -> int:
     if {"--help", "-h"} & set(tokens):
         _help_on_parameters(tokens)
     return code
+
+
+def _with_switches(tokens: list[str]) -> int:
+    """Run a command in which ``--verify`` and ``--no-verify`` may set a parameter that is true or false.  The
+    parser does not know parameters, so it first misses their values."""
+    try:
+        return performed(tokens)
+    except cyclopts.MissingArgumentError:
+        kinds = [*_named(tokens), *classes_in(tokens[1:])]
+        flags = {p.option for kind in kinds for p in kind.parameters.values() if p.type is bool}
+        meant = {f"--no-{flag}": f"--{flag}=false" for flag in flags if f"no-{flag}" not in RESERVED}
+        meant |= {f"--{flag}{own}": f"--{flag}{own}=true" for flag in flags for own in ("", "_")}
+        bare = [meant.get(a, a) if b.startswith("--") else a for a, b in zip(tokens, [*tokens[1:], "--"])]
+        if bare == tokens:
+            raise
+    return performed(bare)
 
 
 def _help_on_parameters(tokens: list[str]) -> None:

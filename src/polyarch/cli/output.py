@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import os
 import re
 import shutil
 import sys
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -26,6 +28,7 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import parts, save, shown, write
 from polyarch.experiment.results.console import SafeConsole
 from polyarch.experiment.settings.paths import check_file, check_folder
+from polyarch.runtimes.hints import TICKS, say
 
 
 def console() -> Console:
@@ -303,12 +306,44 @@ def _parameter_lines(kind: type[Architecture] | type[Job]) -> dict[str, str]:
 @contextlib.contextmanager
 def progress(*, quiet: bool, spins: bool = True) -> Iterator[Callable[[str, float, float | None], None]]:
     """Show a line on a terminal with the current phase and its progress; a phase without a name removes it.
-    ``spins``: also animate it between updates, which needs a thread; not possible while forks do the work."""
+    ``spins``: also animate it between updates, which needs a thread; not possible while forks do the work.
+    Without a terminal, a plain line is printed now and then."""
     err = Console(stderr=True)
-    if quiet or not err.is_terminal:
+    if quiet:
         yield lambda phase, done, total: None
+        return
+    if not err.is_terminal:
+        with _plain_progress() as tell:
+            yield tell
         return
     from polyarch.cli.progress_line import progress_line
 
     with progress_line(err, spins=spins) as tell:
         yield tell
+
+
+@contextlib.contextmanager
+def _plain_progress() -> Iterator[Callable[[str, float, float | None], None]]:
+    given = os.environ.get("POLYARCH_PROGRESS") or "10"
+    if not re.fullmatch(r"[0-9]+(\.[0-9]+)?", given):
+        raise BadUse(f"POLYARCH_PROGRESS takes the seconds between lines of progress, or 0, not {given!r}")
+    every = float(given)
+    began = said = time.monotonic()
+    latest = ""
+
+    def tell(phase: str, done: float, total: float | None) -> None:
+        nonlocal latest
+        latest = f"{phase} ({done:,.0f} of {total:,})" if phase and isinstance(total, int) else phase
+
+    def tick() -> None:
+        nonlocal said
+        if latest and 0 < every <= time.monotonic() - said:
+            said = time.monotonic()
+            with contextlib.suppress(OSError, RuntimeError):  # no reader, or this signal interrupted a write
+                say(f"after {said - began:.0f} s: {latest}")
+
+    TICKS.append(tick)
+    try:
+        yield tell
+    finally:
+        TICKS[:] = [other for other in TICKS if other is not tick]

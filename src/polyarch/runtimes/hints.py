@@ -46,6 +46,8 @@ _said = mmap.mmap(-1, 1)
 """Not 0 after this process, or a process forked from it, has printed a hint: one is enough."""
 _watched: Watched | None = None
 _simulation: _Expected | None = None
+TICKS: list[Callable[[], None]] = []
+"""Called at each inspection; not in forked processes."""
 
 
 def say(text: str) -> None:
@@ -102,6 +104,8 @@ class Watched:
             _watched = _simulation = None
 
     def _look(self, signum: int, frame: FrameType | None) -> None:
+        for tick in TICKS:
+            tick()
         users: list[FrameType] = []
         callers: list[FrameType] = []
         while frame is not None and frame is not self._base:
@@ -145,6 +149,7 @@ def _begin() -> None:
 
 
 os.register_at_fork(after_in_child=_begin)
+os.register_at_fork(after_in_child=TICKS.clear)
 
 
 def _is_users(file: str) -> bool:

@@ -33,15 +33,15 @@ _LATER = ("place", "transparency", "calibrate", "export")
 """Commands that came later; they keep the options that ``run`` had."""
 
 
-def _classes(given: Any) -> Iterator[type[Architecture | Job]]:
+def classes_in(given: Any) -> Iterator[type[Architecture | Job]]:
     """The classes that an argument stands for, as far as they may be a user's."""
     if isinstance(given, list | tuple):
-        yield from (kind for one in given for kind in _classes(one))
+        yield from (kind for one in given for kind in classes_in(one))
     elif isinstance(given, str | Path):
         for file in re.findall(r"([^,]+?\.py)(?=$|[,:])", str(given)):
             for find in catalogue.architecture, catalogue.job:
                 with contextlib.suppress(ValueError):  # the command itself reports that
-                    yield from _classes(find(file))
+                    yield from classes_in(find(file))
     elif issubclass(kind := given if isinstance(given, type) else type(given), Architecture | Job):
         yield kind
         yield from getattr(kind, "jobs", ())
@@ -50,7 +50,7 @@ def _classes(given: Any) -> Iterator[type[Architecture | Job]]:
 def _shadowed(command: str, options: Iterable[str], named: Sequence[Any]) -> set[str]:
     """Those of a command's options that are parameters of the user's classes among ``named``."""
     later = set(options) - {*_FIRST.get(command, _FIRST["run"]).split(), "help"}
-    own = [kind for kind in _classes(named) if not kind.__module__.startswith("polyarch.")] if later else []
+    own = [kind for kind in classes_in(named) if not kind.__module__.startswith("polyarch.")] if later else []
     return later & {parameter.option for kind in own for parameter in kind.parameters.values()}
 
 
