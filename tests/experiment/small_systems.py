@@ -102,3 +102,26 @@ class Well(Architecture):
         system.role("server", Server(service=self.service, lie=self.lie), count=self.servers)
         system.role("idle", Server())
         system.clients(Client(servers=system.addresses("server", self.servers), patient=self.patient))
+
+
+class Impatient(Client):
+    """Tries the other server only if the first one refuses."""
+
+    @rpc
+    async def draw(self, number: int, salt: int) -> int:
+        first, second = self.servers
+        try:
+            return await self.at(first, Tap).draw(number, salt)
+        except Refused:
+            return await self.at(second, Tap).draw(number, salt)
+
+
+class Pair(Architecture):
+    """Two servers, which survive a dead process but not a silent machine."""
+
+    name = "pair"
+    jobs = (Draw,)
+
+    def build(self, system: System) -> None:
+        system.role("server", Server(), count=2)
+        system.clients(Impatient(servers=system.addresses("server")))

@@ -65,7 +65,7 @@ def test_a_card_names_the_operations_that_fail_only_in_part():
     found = pa.compare("kv", "sharded,raft", on="sim", rounds=1, duration=0.5, saturate=False)
     assert {card.architecture for card in found.blast_radius if card.partly} == {"sharded"}
     assert "But with sharded, some operations fail or wait while it is down." in found.answer
-    assert "A killed process refuses connections" in " ".join(str(found).split())
+    assert "A dead process refuses connections; a lost machine is silent" in " ".join(str(found).split())
 
 
 def test_what_arrives_after_the_load_is_no_growth():

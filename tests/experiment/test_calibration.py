@@ -95,6 +95,15 @@ def test_a_prediction_says_how_far_it_may_be_off(saved: Path) -> None:
     assert run.restart_s == {"server": 0.7}
 
 
+@pytest.mark.parametrize("bound", ["1s", "1us"])
+def test_a_target_for_slow_operations_is_said_to_rest_on_the_simulation(saved: Path, bound: str) -> None:
+    given = {"rate": 200, "duration": 1, "profile": saved, "expect": f"p90<{bound}"}
+    for found in pa.run("single_server", "kv", **given), pa.choose("kv", "single_server", workers=1, **given):
+        said = " ".join(found.text().split())
+        assert f"The simulation alone decided p90<{bound}: confirm a close result live" in said
+        assert "is not predicted" not in said
+
+
 def test_what_was_never_measured_is_named(saved: Path) -> None:
     found = pa.run("raft", "kv", servers=15, rate=20, duration=0.5, profile=saved).predicted
     assert found.beyond == ("15 x server: 5 were measured",)

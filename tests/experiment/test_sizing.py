@@ -7,11 +7,11 @@ import json
 import shlex
 
 import pytest
-from small_systems import Draw, Tap, Well
+from small_systems import Draw, Pair, Tap, Well
 
 import polyarch as pa
 from polyarch.cli.main import performed
-from polyarch.core import Architecture, Done, Failure, Refused, System, parameter, rpc
+from polyarch.core import Architecture, Done, Failure, System, parameter, rpc
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.run import Operations
 from polyarch.experiment.studies.demands import _untolerated, piling_up
@@ -23,15 +23,15 @@ class Worker(Tap):
 
     takes: float = 0.0
     behind: tuple[str, ...] = ()
+    patience: float = 10.0
 
     @rpc
     async def draw(self, number: int, salt: int) -> int:
         await self.work(self.takes)
         for attempt in range(len(self.behind)):
             try:
-                return await self.at(self.behind[(number + attempt) % len(self.behind)], Tap).draw(
-                    number, salt
-                )
+                server = self.behind[(number + attempt) % len(self.behind)]
+                return await self.at(server, Tap, timeout=self.patience).draw(number, salt)
             except Failure:
                 if attempt == len(self.behind) - 1:
                     raise
@@ -55,7 +55,7 @@ class Tiers(Architecture):
 
     def build(self, system: System) -> None:
         system.role("store", Worker(takes=0.0005), count=self.stores, cores=self.cores)
-        front = Worker(takes=0.002, behind=system.addresses("store"))
+        front = Worker(takes=0.002, behind=system.addresses("store"), patience=4.0)
         system.role("front", front, count=self.fronts, cores=self.cores)
         system.clients(Worker(behind=system.addresses("front")))
 
@@ -183,7 +183,9 @@ def test_the_answer_says_if_the_winner_promises_less_under_crashes():
     found = pa.choose("kv", "pastry,raft", rate=200, survive="any")
     assert (found.best.architecture, found.best.promises_less) == ("pastry", True)
     assert not found.runners_up[0].promises_less
-    assert "does not promise right results after crashes" in " ".join(found.answer)
+    assert found.answer[1] == (
+        "But it does not promise right results after crashes; the cheapest that does is raft, with 3 cores."
+    )
 
 
 def test_a_shop_whose_fulfilment_falls_behind_is_not_enough_until_it_has_another_worker():
@@ -219,29 +221,17 @@ def test_the_members_of_a_group_are_not_a_size_to_save_on():
     assert pa.choose("broadcast", "gossip", rate=5, duration=1, workers=1).best.cores > 1
 
 
-def test_the_answer_says_if_the_winner_survives_only_a_process_that_refuses():
-    class Impatient(Worker):
-        @rpc
-        async def draw(self, number: int, salt: int) -> int:
-            first, second = self.behind
-            try:
-                return await self.at(first, Tap).draw(number, salt)
-            except Refused:
-                return await self.at(second, Tap).draw(number, salt)
+def test_to_survive_it_must_also_survive_a_machine_that_falls_silent():
+    found = pa.choose(Draw, [Pair, Tiers], duration=0.5, survive="any", workers=1)
+    assert found.best.architecture == "tiers"
+    assert found.answer[-1] == "While a lost machine is silent, its answers take up to 10.0 s."
+    (pair,) = found.others
+    assert pair.limit == pair.if_silent == "does not survive the loss of server-0 if its machine falls silent"
 
-    class Pair(Architecture):
-        """Its clients try the other server only if the first one refuses."""
 
-        name = "pair"
-        jobs = (Draw,)
-
-        def build(self, system: System) -> None:
-            system.role("server", Worker(), count=2)
-            system.clients(Impatient(behind=system.addresses("server")))
-
-    found = pa.choose(Draw, Pair, duration=0.5, survive="any", workers=1)
-    assert "But if a lost machine falls silent, it does not survive the loss of server-0." in found.answer
-    assert not pa.choose("kv", "raft", duration=0.5, survive="any", workers=1).best.if_silent
+def test_a_loss_does_not_strike_while_the_last_one_is_repaired():
+    """A chain needs its master to take a restarted server back."""
+    assert pa.choose("kv", "chain", duration=0.5, survive="any", workers=1).best.cores == 3
 
 
 def test_no_pool_is_tried_that_has_more_cores_than_allowed():

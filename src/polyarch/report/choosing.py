@@ -15,7 +15,7 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
     best = choice.best
     load = f"{number(choice.rate_per_s)} operations/s"
     load += f" with {several(choice.targets)}" if choice.targets else ""
-    load += " and survives the loss of any one process" if choice.survive == "any" else ""
+    load += " and survives the loss of any one process or machine" if choice.survive == "any" else ""
     unsure = [
         one.architecture for one in choice.others if one.undecided and (not best or one.cores < best.cores)
     ]
@@ -39,12 +39,18 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
         second = choice.runners_up[0]
         said.insert(1, f"The next, {second.architecture}, needs {counted(second.cores, 'core')}.")
     if best.promises_less:
-        said.insert(1, "But it does not promise right results after crashes: test it with check.")
-    if best.if_silent:
-        said.insert(
-            1, f"But if a lost machine falls silent, {best.if_silent.replace('does not', 'it does not', 1)}."
-        )
+        said.insert(1, f"But it does not promise right results after crashes{_promising(choice)}.")
+    if best.silent_max_s and best.latency_ms and best.silent_max_s > max(0.1, 2e-3 * best.latency_ms.max):
+        said.append(f"While a lost machine is silent, its answers take up to {number(best.silent_max_s)} s.")
     return tuple(said)
+
+
+def _promising(choice: Choice) -> str:
+    """The cheapest that is enough and keeps its promises after crashes."""
+    for one in choice.runners_up:
+        if not one.promises_less:
+            return f"; the cheapest that does is {one.architecture}, with {counted(one.cores, 'core')}"
+    return ", and nothing else that is enough does" * bool(choice.runners_up) + ": test it with check"
 
 
 def choice_document(choice: Choice) -> Document:
@@ -54,16 +60,20 @@ def choice_document(choice: Choice) -> Document:
     others: list[Row] = [
         [one.architecture, f"{one.limit[:1].upper()}{one.limit[1:]}"] for one in choice.others
     ]
+    lax = [one.architecture for one in enough if one.promises_less]
+    note = f"Right results after crashes are not promised by {several(lax)}." if lax else ""
     given = [Bar(one.architecture, one.cores, number(one.cores), at) for at, one in enumerate(enough)]
     return Document(
         title=f"{choice.job} on sim: the fewest cores for {number(choice.rate_per_s)} operations/s",
         about=f"seed {choice.seed}; each process has its own machine; no part may be 90 % busy",
         answer=[
             *(choice.answer or choice_answer(choice)),
-            *errors_of([one.predicted for one in enough[:1] if one.predicted]),
+            *errors_of(
+                [one.predicted for one in (*enough, *choice.others) if one.predicted][:1], choice.targets
+            ),
         ],
         brief=[
-            Grid("", names, [_row(one, one is choice.best) for one in enough], texts=2),
+            Grid("", names, [_row(one, one is choice.best) for one in enough], texts=2, note=note),
             Grid("", ["not enough", "because"], others, words=True),
         ],
         pictures=[bars("Cores needed", "Less is better.", given)] if len(given) > 1 else [],

@@ -7,7 +7,8 @@ import json
 from collections.abc import Mapping, Sequence
 
 from polyarch.core.job import Measure
-from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord
+from polyarch.experiment.results.run import Comparison, RunRecord
+from polyarch.report import silence
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import (
@@ -17,6 +18,7 @@ from polyarch.report.figures import (
     PERCENTILES,
     SATURATION,
     Figure,
+    affected,
     best,
     churn,
     counted,
@@ -32,11 +34,12 @@ from polyarch.report.figures import (
     plain_name,
     recovery,
     remarks,
+    stops,
     warnings,
     write,
 )
 from polyarch.report.predicting import predictions
-from polyarch.report.verdict import affected, answer, in_own_words, run_answer, stop, stops, weaknesses
+from polyarch.report.verdict import answer, in_own_words, run_answer, stop, weaknesses
 
 
 def run_document(run: RunRecord) -> Document:
@@ -105,7 +108,7 @@ def comparison_document(c: Comparison) -> Document:
     each: list[Row] = [(run.architecture, said) for run in runs if (said := weaknesses(run, c.blast_radius))]
     # The kind of loss matters most where the answer says that a system survives it.
     weak = {card.architecture for card in c.blast_radius if card.single_point_of_failure}
-    silent, survivor = _silent(c), any(run.architecture not in weak for run in runs)
+    silent, survivor = silence.note(c), any(run.architecture not in weak for run in runs)
     limits = Grid("", ["architecture", "limits"], [*each, *missing], words=True, note=silent * survivor)
     return Document(
         title=f"{c.job} on {c.runtime}: {counted(len(runs), 'architecture')} compared",
@@ -115,6 +118,7 @@ def comparison_document(c: Comparison) -> Document:
         brief=[
             *_columns(c),
             *([limits] if limits.rows else []),
+            *silence.differences(c),
             *_checks(runs, all_=False),
         ],
         pictures=pictures(c),
@@ -124,7 +128,7 @@ def comparison_document(c: Comparison) -> Document:
                 note=_BEST,
             ),
             *([_rematches(c)] if c.rematches else []),
-            *([_failures(c.blast_radius)] if c.blast_radius else []),
+            *([_failures(c)] if c.blast_radius else []),
             *_checks(runs),
             Grid("Parameters and metrics", ["", *(r.architecture for r in runs)], _parameters(c)),
         ],
@@ -225,15 +229,18 @@ def _figures(c: Comparison) -> list[Row]:
     return rows
 
 
-def _failures(cards: Sequence[BlastRadius]) -> Grid:
+def _failures(c: Comparison) -> Grid:
     """The effects of each part's failure, and their duration."""
     rows: list[Row] = []
     previous = ""
-    for card in cards:
+    machines = {(dead.architecture, dead.role): [lost] for dead, lost in silence.pairs(c)}
+    for card in (
+        one for dead in c.blast_radius for one in [dead, *machines.get((dead.architecture, dead.role), ())]
+    ):
         lost = card.lost + card.unknown
         rows.append([
             "" if card.architecture == previous else card.architecture,
-            card.role if card.way == "crash" else f"{card.role} ({card.way})",
+            card.role if card.way == "crash" else f"{card.role} ({card.way.replace('power', 'silent')})",
             Cell(what, "bad") if (what := affected(card)) else Cell("nothing", "good"),
             f"{number(lost)} of {number(card.attempted)}" if lost else "0",
             recovery(card),
@@ -241,16 +248,6 @@ def _failures(cards: Sequence[BlastRadius]) -> Grid:
         previous = card.architecture
     names = ["architecture", "without", "stops", "lost", "back after"]
     return Grid("What stops when one process fails", names, rows, texts=3)
-
-
-def _silent(c: Comparison) -> str:
-    """The kind of loss that was tested, and how to test the other one."""
-    crashes = [card for card in c.blast_radius if card.way == "crash"]
-    if not crashes or any(card.way != "crash" for card in c.blast_radius):
-        return ""
-    card = min(crashes, key=lambda card: card.single_point_of_failure)
-    fault = f"--on sim --fault power:{card.process}@1"
-    return f"A killed process refuses connections; for a silent machine, run {card.architecture} with {fault}"
 
 
 def _checks(runs: Sequence[RunRecord], *, all_: bool = True) -> list[Grid]:

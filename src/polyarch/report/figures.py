@@ -404,3 +404,15 @@ def recovery(card: BlastRadius) -> str:
     if card.recovery_s is not None:
         return f"{number(card.recovery_s)} s"
     return "did not recover" + (f" in {number(card.window_s)} s" if card.window_s is not None else "")
+
+
+def stops(card: BlastRadius) -> str:
+    """Which kinds of operation stop while the process is down: ``checkout``, ``everything``, or nothing."""
+    if not card.single_point_of_failure:
+        return ""
+    return several(card.stopped) if card.working and card.stopped else "everything"
+
+
+def affected(card: BlastRadius) -> str:
+    """As ``stops``, with the kinds that fail only in part: ``checkout; some of get and put``"""
+    return "; ".join(filter(None, [stops(card), f"some of {several(card.partly)}" if card.partly else ""]))

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterable, Sequence
 
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Prediction, RunRecord
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
-from polyarch.report.figures import number, percent
+from polyarch.report.figures import number, percent, several
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 UNKNOWN = "the possible error is unknown"
@@ -38,16 +39,28 @@ def predictions(runs: Sequence[RunRecord]) -> list[str]:
         if figures or not errors:
             figures = figures or [UNKNOWN]
             told.append((f"{run.architecture}: " if len(runs) > 1 else "") + ", ".join(figures))
-    return [f"Predicted: {'; '.join(told)} ({_basis(made)}).", UNPREDICTED] if told else []
+    targets = (one.target for run in runs for one in run.targets)
+    return [f"Predicted: {'; '.join(told)} ({_basis(made)}).", _tail(targets)] if told else []
 
 
-def errors_of(made: Sequence[Prediction]) -> list[str]:
+def errors_of(made: Sequence[Prediction], targets: Iterable[str] = ()) -> list[str]:
     """The errors for many figures at once; empty if no costs were measured."""
     if not made:
         return []
     known = [one.errors for one in made if one.errors]
     errors = [f"{words} ± {percent(known[0][name])}" for name, words in _FIGURES.items() if known]
-    return [f"Predicted: {', '.join(errors) or UNKNOWN} ({_basis(made)}).", UNPREDICTED]
+    return [f"Predicted: {', '.join(errors) or UNKNOWN} ({_basis(made)}).", _tail(targets)]
+
+
+def _tail(targets: Iterable[str]) -> str:
+    """What the profile says about slow operations, and so about the targets for them."""
+    slow = [target for target in dict.fromkeys(targets) if re.search(r"(^|\.)\s*(p90|p99|max)\b", target)]
+    if not slow:
+        return UNPREDICTED
+    return (
+        f"The simulation alone decided {several(slow)}: confirm a close result live, "
+        "where p99 differs by 40 % between runs."
+    )
 
 
 def _basis(made: Sequence[Prediction]) -> str:

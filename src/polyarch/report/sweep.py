@@ -334,6 +334,7 @@ def sweep_document(sweep: Sweep) -> Document:
         for said in unsustained([run for point in sweep.points if point.value == value for run in point.runs])
     ]
     predicted = [point.runs[0].predicted for point in sweep.points if point.runs[0].predicted is not None]
+    aims = (one.target for point in sweep.points for one in point.runs[0].targets)
     return Document(
         title=f"{sweep.job} on {sweep.runtime}: {axis.parameter}{unit} varied",
         about=", ".join([
@@ -341,7 +342,7 @@ def sweep_document(sweep: Sweep) -> Document:
             *(f"{name} does not depend on {axis.parameter}" for name in sweep.unaffected),
             *filter(None, [sweep.placement]),
         ]),
-        answer=(*wrong[:3], *met, *judged[:2], *behind[:3], *errors_of(predicted)),
+        answer=(*wrong[:3], *met, *judged[:2], *behind[:3], *errors_of(predicted, aims)),
         warnings=warnings([run for point in sweep.points for run in point.runs]),
         brief=[figures_grid(sweep, main[: 5 if own else 3])] if main else [],
         pictures=sweep_pictures(sweep),

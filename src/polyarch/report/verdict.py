@@ -14,6 +14,7 @@ from polyarch.experiment.results.backlog import grows
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, never
 from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.results.utilisation import FULL, fullest, in_words
+from polyarch.report import silence
 from polyarch.report.figures import (
     CLIENTS,
     PER_CORE,
@@ -32,6 +33,7 @@ from polyarch.report.figures import (
     plain_name,
     several,
     singular,
+    stops,
     unsustained,
     write,
 )
@@ -257,20 +259,21 @@ def _survival(comparison: Comparison) -> list[str]:
     lossy = list({c.architecture: None for c in comparison.blast_radius if c.partly and c.way == "crash"})
     lossy = [name for name in lossy if name in sturdy]
     partly = [f"But with {several(lossy)}, some operations fail or wait while it is down."] if lossy else []
+    silent = silence.survival(comparison, sturdy)
     if len(sturdy) == many:
-        return [f"{all_} survive{'s' if many == 1 else ''} the loss of any one process.", *partly]
+        return [f"{all_} survive{'s' if many == 1 else ''} the loss of any one process.", *partly, *silent]
     if sturdy:
         survive, price = (
             ("survive", "") if sturdy[1:] else ("survives", _price_of(sturdy[0], comparison.runs))
         )
-        return [f"Only {several(sturdy)} {survive} the loss of any one process{price}.", *partly]
+        return [f"Only {several(sturdy)} {survive} the loss of any one process{price}.", *partly, *silent]
     first, *others = weak.values()
     if common := [role for role in first if all(role in roles for roles in others)]:
         none = {1: f"{all_} does not survive", 2: "Neither survives"}.get(
             many, f"None of the {_WORDS.get(many, many)} survives"
         )
-        return [f"{none} losing its {several(common, 'or')}."]
-    return [f"{all_} have a single point of failure."]
+        return [f"{none} losing its {several(common, 'or')}.", *silent]
+    return [f"{all_} have a single point of failure.", *silent]
 
 
 _WORDS = {3: "three", 4: "four", 5: "five", 6: "six", 7: "seven", 8: "eight", 9: "nine"}
@@ -279,18 +282,6 @@ _WORDS = {3: "three", 4: "four", 5: "five", 6: "six", 7: "seven", 8: "eight", 9:
 def stop(what: str) -> str:
     """``checkout stops``, ``browse and checkout stop``"""
     return f"{what} stop{'' if ' and ' in what else 's'}"
-
-
-def stops(card: BlastRadius) -> str:
-    """Which kinds of operation stop while the process is down: ``checkout``, ``everything``, or nothing."""
-    if not card.single_point_of_failure:
-        return ""
-    return several(card.stopped) if card.working and card.stopped else "everything"
-
-
-def affected(card: BlastRadius) -> str:
-    """As ``stops``, with the kinds that fail only in part: ``checkout; some of get and put``"""
-    return "; ".join(filter(None, [stops(card), f"some of {several(card.partly)}" if card.partly else ""]))
 
 
 # -- a line for each architecture -----------------------------------------------------------------------

@@ -38,9 +38,12 @@ class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Whether the search ended before it was known if this size, or a larger one, is enough."""
     promises_less: bool = False
     """With ``--survive any``: whether it passed, but withdraws a promise when a process crashes."""
+    silent_max_s: float | None = None
+    """With ``--survive any``: the duration of the slowest operation while a lost machine is silent, after the
+    takeover."""
     if_silent: str = ""
-    """With ``--survive any``: how it fails if a lost process's machine falls silent, and does not refuse
-    connections; empty if it survives that too."""
+    """With ``--survive any``: its limit, if it fails only when a lost machine falls silent, and does not
+    refuse connections."""
 
 
 class Choice(ResultRecord, frozen=True, kw_only=True):

@@ -419,7 +419,7 @@ class BlastRadius(Record, frozen=True, kw_only=True, omit_defaults=True):
     process: str
     """The broken process: ``logic-2``."""
     way: str = "crash"
-    """The fault, in the format of ``--fault``: ``pause``, ``delay``, ``partition``, ``mute``."""
+    """The fault, in the format of ``--fault``: ``pause``, ``delay``, ``partition``, ``mute``, ``power``."""
     runtime: str
     attempted: int
     """Operations in progress at the kill, or started from then until the end of the observation."""
@@ -439,6 +439,8 @@ class BlastRadius(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The kinds of operation that succeeded in the meantime."""
     partly: tuple[str, ...] = ()
     """Those of them of which some failed or waited for the process, such as the requests for one shard."""
+    stall_s: float | None = None
+    """Duration of the slowest operation that succeeded; absent if none was unusually slow."""
     window_s: float | None = None
     """Duration of the observation after the kill in seconds: until everything worked as before, or for some
     time after the process was back."""
@@ -450,6 +452,17 @@ class BlastRadius(Record, frozen=True, kw_only=True, omit_defaults=True):
     """For a user's own system; absent if there were none."""
     detail: str = ""
     """Further information: the operations that failed, with their failures."""
+
+
+class Silence(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The effects of losing an architecture's machines, which fall silent, one after another."""
+
+    architecture: str
+    effects: tuple[BlastRadius, ...]
+    """For each role without whose killed process anything worked.  The machine stays away until all
+    operations have ended; ``stopped``, ``working`` and ``partly`` describe the time after the takeover."""
+    violated: tuple[str, ...] = ()
+    """The checks that held before these losses, but not afterwards."""
 
 
 class Rematch(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -486,6 +499,8 @@ class Comparison(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     those found in the history (``lost_keys``), which covers all rounds and kills."""
     rematches: tuple[Rematch, ...] = ()
     """Whether the lead depends on the number of cores, or on a constant that the simulator assumes."""
+    silences: tuple[Silence, ...] = ()
+    """On ``sim``: the effects of lost machines; ``blast_radius`` has those of dead processes."""
 
     @property
     def exit_code(self) -> int:

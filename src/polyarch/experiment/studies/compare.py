@@ -4,7 +4,8 @@ All systems are open at once and are measured alternately in short rounds (A B C
 that a temporarily slow machine affects all of them.  First comes the stated load: its visits are planned in
 advance, so each architecture gets the same ones at the same times, and its metrics are read before any other
 load.  Then each is saturated, with further rounds for those whose lead is open.  Then each role of each
-architecture is killed under load.  Simulations do not disturb each other, so these two parts use all cores.
+architecture is killed under load; a simulation also loses its machine.  Simulations do not disturb each
+other, so these two parts use all cores.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from polyarch.experiment.results.run import (
     Comparison,
     Rematch,
     RunRecord,
+    Silence,
     Spread,
     placement,
 )
@@ -47,6 +49,7 @@ from polyarch.experiment.studies.saturation import (
     throughput,
 )
 from polyarch.experiment.studies.side_by_side import at_a_time, side_by_side
+from polyarch.experiment.studies.silence import common, silenced
 from polyarch.experiment.studies.timing import LONGEST, Pace
 from polyarch.experiment.trial.aggregate import backlog_in, latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
@@ -66,8 +69,6 @@ _USUAL = 16
 _CROWD = 256
 """Maximum number of clients to saturate a simulated system.  A system that needs more hardly does more in a
 simulation than pass messages on, so its maximum throughput would say nothing about a real one."""
-_COMMON = 0.02
-"""The share of the load from which a kind of operation must be tried while a process is dead."""
 _WARM = 0.5
 """Seconds of the stated load before a live system is measured."""
 _TREND = 1.0
@@ -88,6 +89,7 @@ class _Entry:
     metrics: dict[str, Any] = dataclasses.field(default_factory=dict)
     """Those of the stated load."""
     killed: list[BlastRadius] = dataclasses.field(default_factory=list)
+    silence: Silence | None = None
     record: RunRecord | None = None
     """Without the figures of rounds, if it was checked before the others."""
 
@@ -158,6 +160,7 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
         placement=placement(runtime, questions[0].placement.together),
         measures=type(job).measures,
         rematches=tuple(one for one in again if {one.leader, one.rival} <= right),
+        silences=tuple(entry.silence for entry in entries if entry.silence),
     )
     if any(run.interrupted for run in runs):
         raise Interrupted(comparison)
@@ -290,8 +293,8 @@ def _simulate(
         entry.found, entry.saturation = told
         tell(entry, "saturated")
 
-    def killed(entry: _Entry, told: tuple[list[BlastRadius], RunRecord | None]) -> None:
-        cards, entry.record = told
+    def killed(entry: _Entry, told: tuple[list[BlastRadius], RunRecord, Silence | None]) -> None:
+        cards, entry.record, entry.silence = told
         # A file omits a default only if it is the same object, which a copy from a fork is not.
         entry.killed = [msgspec.structs.replace(card, way=sys.intern(card.way)) for card in cards]
         tell(entry, "each role killed")
@@ -341,11 +344,14 @@ def _crowded(question: Question, pace: Pace, forked: bool) -> Generator[Any, Non
 
 
 def _broken(entry: _Entry, load: Load, pace: Pace, forked: bool) -> Generator[Any, None, None]:
-    """The effects of kills; from a fork also the record, because only the fork has their history."""
+    """The effects of kills, the record with their history, and then the effects of lost machines."""
     if forked:
         entry.trial.question.progress = lambda *_: None
     _kill(entry, pace)
-    yield entry.killed, _checked(entry, load) if forked else None
+    record, silence = _checked(entry, load), None
+    if not entry.trial.question.placement.together and not record.interrupted:
+        silence = silenced(entry.trial, entry.killed, record, pace, *_usual(entry))
+    yield entry.killed, record, silence
 
 
 def _saturate(entries: Sequence[_Entry], pace: Pace) -> None:
@@ -383,11 +389,8 @@ def _saturate(entries: Sequence[_Entry], pace: Pace) -> None:
 
 def _kill(entry: _Entry, pace: Pace) -> None:
     """Find the effect of killing each role; of several processes, the one with the greatest effect."""
-    trial = entry.trial
-    kinds = latency_of(entry.steady)[1]
-    usual = {name: latency.max * 1e-3 for name, latency in kinds.items()}
-    least = _COMMON * sum(latency.count for latency in kinds.values())
-    kill = partial(broken, trial, usual=usual, common=[name for name in kinds if kinds[name].count >= least])
+    trial, (usual, kinds) = entry.trial, _usual(entry)
+    kill = partial(broken, trial, usual=usual, common=kinds)
     pace = pace.for_slow(max(usual.values(), default=0.0))
     pace = pace.for_takeover(trial.question.architecture.takeover)
     entry.killed = [
@@ -395,6 +398,13 @@ def _kill(entry: _Entry, pace: Pace) -> None:
         for role in trial.system.roles.values()
         if (names := role.process_names()[: pace.replicas])
     ]
+
+
+def _usual(entry: _Entry) -> tuple[dict[str, float], list[str]]:
+    """Under the stated load: the longest duration of each kind of operation, and the common kinds."""
+    kinds = latency_of(entry.steady)[1]
+    usual = {name: latency.max * 1e-3 for name, latency in kinds.items()}
+    return usual, common({name: latency.count for name, latency in kinds.items()})
 
 
 def _share(entry: _Entry) -> float:

@@ -14,14 +14,13 @@ from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.backlog import grows
 from polyarch.experiment.results.choice import Sized
-from polyarch.experiment.results.run import Operations, RunRecord, by_kind, never
+from polyarch.experiment.results.run import Operations, RunRecord, by_kind, never, operations_of
 from polyarch.experiment.results.utilisation import FULL, fullest, in_words
+from polyarch.experiment.studies.silence import await_takeover, common, probe
 from polyarch.experiment.trial.aggregate import latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial, record_of
 
-_TAKEOVER = 5.0
-"""Seconds within which others must take over from a lost process, unless the architecture states more."""
 _LOST_OF_A_ROLE = 5
 """Number of processes of a role that are lost, one after another, besides the leader."""
 _PROBES = 100
@@ -119,7 +118,7 @@ class Tester:
         """Each process is lost in turn, under a light load.  After a takeover every operation must succeed
         without it, and in the end nothing may be wrong.  ``silent``: its machine loses power."""
         rate = min(question.rate or question.job.rate, question.job.rate)
-        probes, results = Load(duration=_PROBES / rate, rate=rate), []
+        probes, slowest = Load(duration=_PROBES / rate, rate=rate), 0.0
         trial = Trial(question)
         try:
             trial.load(probes)  # a process may be needed only while the others start
@@ -128,17 +127,21 @@ class Tester:
                 leader = trial.perform(lambda x: x.control.leader())
                 for name in dict.fromkeys([*[leader] * (leader in names), *names[:_LOST_OF_A_ROLE]]):
                     _lose(trial, str(name), silent)
-                    results.append(trial.load(probes))
-                    if outcomes_of(results[-1:], question.job.expected_refusals).lost:
+                    kinds = common(Counter(done.name for done in trial.history()))
+                    probed = probe(trial, probes, kinds)
+                    slowest = max([slowest, *(done.end - done.intended for done in probed)])
+                    if operations_of(probed, question.job.expected_refusals).lost:
                         limit = f"does not survive the loss of {role.name if len(names) == 1 else name}"
+                        limit += " if its machine falls silent" * silent
                         return Tested(msgspec.structs.replace(sized, limit=limit), fatal=role.name)
                     trial.perform(lambda x, name=name: x.control.restart(name))  # type: ignore[misc]
                     trial.whole_again()
+                    await_takeover(trial, f"{name} is back", rate)
             verdicts, _ = trial.verdicts(trial.history())
             if wrong := next((verdict for verdict in verdicts if verdict.holds is False), None):
-                limit = f"after the loss of a process it violates: {wrong.name}"
+                limit = f"after the loss of a {'machine' if silent else 'process'} it violates: {wrong.name}"
                 return Tested(msgspec.structs.replace(sized, limit=limit), hopeless=True)
-            return Tested(sized)
+            return Tested(msgspec.structs.replace(sized, silent_max_s=round(slowest, 3)) if silent else sized)
         finally:
             self._close(trial)
 
@@ -216,13 +219,12 @@ def _promises_less(question: Question) -> bool:
 
 def _lose(trial: Trial, process: str, silent: bool = False) -> None:
     """Kill a process, and give the others time to take over under a light load."""
-    seconds = max(_TAKEOVER, 1.5 * trial.question.architecture.takeover)
 
     async def kill(x: Experimenter) -> None:
         await x.control.crash(process, power=silent)
 
     trial.perform(kill)
-    trial.load(Load(duration=seconds, rate=min(trial.question.job.rate, 20 / seconds), name=process))
+    await_takeover(trial, process, trial.question.job.rate)
 
 
 def piling_up(history: Sequence[Done], seconds: float) -> str:

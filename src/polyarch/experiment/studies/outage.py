@@ -216,6 +216,7 @@ def card_of(
     some only ``partly``."""
     dead = [name for name, works in kinds.items() if not works]
     bad = outage.bad
+    stalls = [d.end - d.intended for d in outage.hit if outage.succeeded(d) and outage.stalled(d)]
     return BlastRadius(
         architecture=q.called,
         role=role,
@@ -230,6 +231,7 @@ def card_of(
         stopped=tuple(dead),
         working=tuple(name for name, works in kinds.items() if works),
         partly=tuple(name for name, works in kinds.items() if works and name in partly),
+        stall_s=round(max(stalls), 3) if stalls else None,
         window_s=round(outage.end - outage.kill, 3),
         restart_s=round(outage.back - outage.restart, 3),
         rate_per_s=rate,
@@ -294,7 +296,7 @@ def _outage(
 
 
 def _detail(way: str, down: float, bad: Sequence[Done], dead: Sequence[str]) -> str:
-    parts = [f"{'restarted' if way == 'crash' else 'repaired'} after {down:.2g} s"]
+    parts = [f"{'restarted' if way in ('crash', 'power') else 'repaired'} after {down:.2g} s"]
     if dead:
         parts.append(f"until then no {', '.join(dead)} succeeded")
     codes: dict[str, int] = {}

@@ -142,6 +142,8 @@ class Search:
         self.carried: dict[tuple[int, ...], float] = {}
         """The throughput of overloaded systems whose limit no utilisation shows, likewise."""
         self.tried = self.pool_tried = False
+        self.silence_hurts = False
+        """Whether a size failed only because of a silent machine; from then on that is tested first."""
         self._mean = math.inf
         """The mean latency of the last size that kept up."""
 
@@ -179,8 +181,8 @@ class Search:
             tested = self.test(size)
             last = tested.sized
             if not last.limit and self.wanted.survive:
-                silent = self.tester.after_losses(self.question(size), last, silent=True)
-                return msgspec.structs.replace(last, if_silent=silent.sized.limit)
+                tested = self._silenced(size, last)
+                last = tested.sized
             if not last.limit or tested.hopeless:
                 return last
             for larger in self.larger(size, tested):
@@ -222,6 +224,8 @@ class Search:
         if self.wanted.survive:
             if shape not in self.losses:
                 self.losses[shape] = self.tester.after_losses(self.question(size), sized)
+                if self.silence_hurts and not self.losses[shape].sized.limit:
+                    self._silenced(size, sized)
             if self.losses[shape].sized.limit:
                 return self.losses[shape]
         # An overloaded system is slow to simulate, so only under a light load does the smallest go first.
@@ -247,6 +251,14 @@ class Search:
         if tested.carried is not None and (largest := self._largest_pool(size)):
             limit = f"{largest.sized.limit}, even with {largest.sized.cores} cores"
             return Tested(msgspec.structs.replace(largest.sized, limit=limit), hopeless=True)
+        return tested
+
+    def _silenced(self, size: Size, sized: Sized) -> Tested:
+        """Lose machines, which fall silent, instead of processes, which refuse connections."""
+        tested = self.tester.after_losses(self.question(size), sized, silent=True)
+        if limit := tested.sized.limit:
+            tested = dataclasses.replace(tested, sized=msgspec.structs.replace(tested.sized, if_silent=limit))
+            self.losses[_shape(size)], self.silence_hurts = tested, True
         return tested
 
     def measured(self, size: Size) -> Tested:
@@ -381,11 +393,16 @@ def search(
     # The largest systems take longest, so they begin.
     order = sorted(contestants, key=lambda chosen: -hardware(chosen.make({}).system())[0])
     found: dict[str, Sized] = {}
-    tell("searching", 0, len(order))
+    tell("searching architectures", 0, len(order))
     try:
         for at, sized in spread_out(smallest, order):
             found[order[at].name] = sized
-            tell("searching", len(found), len(order))
+            left = [chosen.name for chosen in order if chosen.name not in found]
+            tell(
+                f"searching {', '.join(left) if 0 < len(left) < 4 else 'architectures'}",
+                len(found),
+                len(order),
+            )
     except KeyboardInterrupt:
         if not found:
             raise
