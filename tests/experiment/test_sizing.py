@@ -183,7 +183,7 @@ def test_the_answer_says_if_the_winner_promises_less_under_crashes():
     found = pa.choose("kv", "pastry,raft", rate=200, survive="any")
     assert (found.best.architecture, found.best.promises_less) == ("pastry", True)
     assert not found.runners_up[0].promises_less
-    assert found.answer[1] == (
+    assert found.answer[-1] == (
         "But it does not promise right results after crashes; the cheapest that does is raft, with 3 cores."
     )
 
@@ -232,6 +232,28 @@ def test_to_survive_it_must_also_survive_a_machine_that_falls_silent():
 def test_a_loss_does_not_strike_while_the_last_one_is_repaired():
     """A chain needs its master to take a restarted server back."""
     assert pa.choose("kv", "chain", duration=0.5, survive="any", workers=1).best.cores == 3
+
+
+def test_a_parameter_whose_doubling_brings_no_relief_stops_growing():
+    class Lopsided(Architecture):
+        """Its clients use only the first server."""
+
+        name = "lopsided"
+        jobs = (Draw,)
+        servers: int = parameter(2, "servers", least=1)
+
+        def build(self, system: System) -> None:
+            system.role("server", Worker(takes=0.002), count=self.servers)
+            system.clients(Worker(behind=system.addresses("server")[:1]))
+
+    (last,) = pa.choose(Draw, Lopsided, rate=600, duration=0.2, workers=1).others
+    assert (last.cores, last.limit) == (6, "limited by the cores of the busiest server")
+
+
+def test_the_table_has_the_figures_of_the_targets():
+    found = pa.choose("kv", "single_server", duration=1, expect=["put.p50<9ms", "lost=0"], workers=1)
+    assert "put.p50<9ms lost=0 busiest" in (said := " ".join(found.text().split()))
+    assert f" {found.best.targets[0].measured:.2f} ms 0 " in said
 
 
 def test_no_pool_is_tried_that_has_more_cores_than_allowed():

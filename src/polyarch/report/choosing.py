@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import textwrap
+
 from polyarch.experiment.results.choice import Choice, Sized
 from polyarch.experiment.results.utilisation import fullest
 from polyarch.report.charts import Bar, bars
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, number, percent, several
 from polyarch.report.predicting import errors_of
+
+_SIZE = 18
+"""Width of the column of sizes, so that the table fits 80 characters."""
 
 
 def choice_answer(choice: Choice) -> tuple[str, ...]:
@@ -33,15 +38,18 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
         return (f"{nothing} handles {load}.", *said)
     price = f"{counted(best.cores, 'core')} on {counted(best.machines, 'machine')}"
     said.insert(0, f"Choose {best.architecture}: with {price} it handles {load}.")
-    if same := [one.architecture for one in choice.runners_up if one.cores == best.cores]:
-        said.insert(1, f"{several(same)} need{'s' * (len(same) == 1)} as many.")
+    if best.silent_max_s and best.latency_ms and best.silent_max_s > max(0.1, 2e-3 * best.latency_ms.max):
+        said.insert(
+            1, f"While a lost machine is silent, its answers take up to {number(best.silent_max_s)} s."
+        )
+    at = len(said) - bool(unsure) - choice.interrupted
+    if best.promises_less:
+        said.insert(at, f"But it does not promise right results after crashes{_promising(choice)}.")
+    elif same := [one.architecture for one in choice.runners_up if one.cores == best.cores]:
+        said.insert(at, f"{several(same)} need{'s' * (len(same) == 1)} as many cores.")
     elif choice.runners_up:
         second = choice.runners_up[0]
-        said.insert(1, f"The next, {second.architecture}, needs {counted(second.cores, 'core')}.")
-    if best.promises_less:
-        said.insert(1, f"But it does not promise right results after crashes{_promising(choice)}.")
-    if best.silent_max_s and best.latency_ms and best.silent_max_s > max(0.1, 2e-3 * best.latency_ms.max):
-        said.append(f"While a lost machine is silent, its answers take up to {number(best.silent_max_s)} s.")
+        said.insert(at, f"The next, {second.architecture}, needs {counted(second.cores, 'core')}.")
     return tuple(said)
 
 
@@ -56,7 +64,7 @@ def _promising(choice: Choice) -> str:
 def choice_document(choice: Choice) -> Document:
     """The document, from the answer to the limits of the others."""
     enough = [*filter(None, [choice.best]), *choice.runners_up]
-    names = ["architecture", "size", "cores", "machines", "p99 ms", "busiest"]
+    names = ["architecture", "size", "cores", "machines", *(choice.targets or ["p99 ms"]), "busiest"]
     others: list[Row] = [
         [one.architecture, f"{one.limit[:1].upper()}{one.limit[1:]}"] for one in choice.others
     ]
@@ -83,11 +91,13 @@ def choice_document(choice: Choice) -> Document:
 
 def _row(one: Sized, best: bool) -> Row:
     full, latency = fullest(one.utilisation), one.latency_ms
+    size = " ".join(f"{name.replace('_', '-')}={value}" for name, value in one.parameters.items())
+    aims = [f"{number(aim.measured or 0)} {aim.unit}".rstrip() for aim in one.targets]
     return [
         Cell(one.architecture, "good" if best else ""),
-        " ".join(f"{name.replace('_', '-')}={value}" for name, value in one.parameters.items()),
+        textwrap.fill(size, _SIZE, break_long_words=False, break_on_hyphens=False),
         number(one.cores),
         number(one.machines),
-        number(latency.p99) if latency and latency.p99 is not None else "",
+        *(aims or [number(latency.p99) if latency and latency.p99 is not None else ""]),
         percent(full.share) if full else "",
     ]

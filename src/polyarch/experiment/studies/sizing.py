@@ -4,6 +4,7 @@ A *size* is a value for each integer parameter that changes the number of cores.
 of their cores, so the first that is enough is the smallest.  Most need no simulation:
 
 * A size that fails leads only to sizes with more of a part that was busy, or of a role that it cannot lose.
+* A parameter stops growing if doubling it brought no relief.
 * A size is skipped if the work that a smaller one was seen to do would overload it (the utilisation law).
 * The architecture also runs with plenty of cores.  If it fails even then, no number of cores helps.
 """
@@ -60,6 +61,10 @@ _STEP = 1.2
 """The least factor between two sizes whose throughput is compared."""
 _REDUNDANT = 5
 """If this many processes of a role do not survive the loss of one, more will not."""
+_FUTILE = 6
+"""The value from which a parameter stops growing if half of it did as well; replicas gain only later."""
+_RELIEF = 0.05
+"""The least gain in throughput, or loss of utilisation, that counts as a relief."""
 _EFFORT = 800_000
 """Simulated messages after which the search of an architecture ends, unless the duration is given."""
 
@@ -141,6 +146,8 @@ class Search:
         """The duration of a load; it grows if a percentile needs more operations."""
         self.carried: dict[tuple[int, ...], float] = {}
         """The throughput of overloaded systems whose limit no utilisation shows, likewise."""
+        self.failed: dict[tuple[int, ...], Tested] = {}
+        """The sizes that were simulated and were not enough."""
         self.tried = self.pool_tried = False
         self.silence_hurts = False
         """Whether a size failed only because of a silent machine; from then on that is tested first."""
@@ -248,6 +255,8 @@ class Search:
             limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
             return Tested(msgspec.structs.replace(sized, limit=limit, utilisation=predicted))
         tested = first or self.measured(size)
+        if tested.sized.limit and not tested.short_of:
+            self.failed[tuple(size.values())] = tested
         if tested.carried is not None and (largest := self._largest_pool(size)):
             limit = f"{largest.sized.limit}, even with {largest.sized.cores} cores"
             return Tested(msgspec.structs.replace(largest.sized, limit=limit), hopeless=True)
@@ -322,12 +331,23 @@ class Search:
         for name, value in size.items():
             steps = ({**size, name: value + step} for step in (1, 2))
             larger, other = next(((s, built) for s in steps if (built := self.system(s))), (size, system))
-            if any(_amount(other, *part) > _amount(system, *part) for part in busy):
-                yield larger
+            if grown := [part for part in busy if _amount(other, *part) > _amount(system, *part)]:
+                if not self._futile(size, name, grown):
+                    yield larger
             elif not tested.fatal and self._pool_grows(system, other) and self._waits(tested):
                 # Nothing shows how busy a pool is.  At best its throughput grows with its size.
                 times = self.wanted.rate / tested.carried / 1.5 if tested.carried else 1.0
                 yield self._up_to(size, name, int(value * times)) or larger
+
+    def _futile(self, size: Size, name: str, parts: Sequence[tuple[str, str]]) -> bool:
+        """Whether half of this parameter carried as much, and kept these parts no busier."""
+        now, half = (self.failed.get(tuple(s.values())) for s in (size, {**size, name: size[name] // 2}))
+        if now is None or half is None or size[name] < _FUTILE:
+            return False
+        shares = ([t.sized.utilisation.get(role, {}).get(part) for t in (now, half)] for role, part in parts)
+        if any(new is None or old is None or new < (1 - _RELIEF) * old for new, old in shares):
+            return False
+        return (now.carried or math.inf) <= (1 + _RELIEF) * (half.carried or math.inf)
 
     def _more_may_help(self, size: Size, tested: Tested) -> bool:
         """Whether it was overloaded in a part that has no utilisation (the workers of a queue, a link), and

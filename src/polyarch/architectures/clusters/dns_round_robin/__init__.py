@@ -254,6 +254,7 @@ class DnsRoundRobin(Architecture):
 
     source = "Brisco, RFC 1794, 1995; van Steen and Tanenbaum, 4th ed., section 3.4.3"
     jobs = (ComputeJob,)
+    tuned = {"domains": 6}  # not a size to save on: a single resolver sends all clients to one server
     scales = "servers"
     claims = (
         "no request passes through a switch",
