@@ -51,3 +51,15 @@ def test_a_heavy_system_does_not_wait_for_what_follows_the_load_of_another():
 
     side_by_side(lambda at: at == 1 and begun.set(), trials(2, 1), [0.6, 0.6], then)
     assert sorted(followed) == [0, 1]
+
+
+def test_a_heavy_system_runs_beside_the_longest_before_light_ones_take_the_room():
+    both, begun = threading.Barrier(2, timeout=30), []
+
+    def do(at):
+        begun.append(at)
+        if at != 1:
+            both.wait()
+
+    side_by_side(do, trials(3, 2, 1), [0.25, 0.2, 0.4])
+    assert sorted(begun[:2]) == [0, 2]

@@ -29,8 +29,9 @@ def side_by_side(
     """Apply an action to each system, by index.  ``shares``: how much of the machine each needs for it.
     ``then`` follows it without a load, so the next system need not wait for that."""
     most, shares = at_a_time(), shares or [0.0] * len(trials)
-    # Those with most processes take longest, so they begin.
+    # The one with most processes takes longest, so it begins.  Heavy ones follow, or they would find no room.
     waiting = sorted(range(len(trials)), key=lambda at: (-len(trials[at].system.processes()), -shares[at]))
+    waiting[1:] = sorted(waiting[1:], key=lambda at: -shares[at])
     running: dict[Future[object], int] = {}
     loaded: dict[int, float] = {}
     with ThreadPoolExecutor(len(trials) or 1) as threads:
