@@ -256,6 +256,16 @@ def test_the_table_has_the_figures_of_the_targets():
     assert f" {found.best.targets[0].measured:.2f} ms 0 " in said
 
 
+def test_a_job_with_large_operations_gets_few_of_them():
+    best = pa.choose("files", "client_server", nodes=2, size=1, pieces=2, workers=1).best
+    assert best.latency_ms.count < 20
+    rate = 2000 / best.latency_ms.mean
+    (slow,) = pa.choose(
+        "files", "client_server", nodes=2, size=1, pieces=2, rate=rate, duration=4 / rate
+    ).others
+    assert slow.limit.startswith("operations run one after another")
+
+
 def test_no_pool_is_tried_that_has_more_cores_than_allowed():
     found = pa.choose("shop", "functions", rate=2000, duration=0.3, most_cores=8, workers=1)
     assert found.best is None

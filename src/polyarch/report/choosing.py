@@ -18,7 +18,7 @@ _SIZE = 18
 def choice_answer(choice: Choice) -> tuple[str, ...]:
     """The winner with its price, and what the search left open."""
     best = choice.best
-    load = f"{number(choice.rate_per_s)} operations/s"
+    load = _rate(choice)
     load += f" with {several(choice.targets)}" if choice.targets else ""
     load += " and survives the loss of any one process or machine" if choice.survive == "any" else ""
     unsure = [
@@ -53,6 +53,10 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
     return tuple(said)
 
 
+def _rate(choice: Choice) -> str:
+    return "1 operation/s" if choice.rate_per_s == 1 else f"{number(choice.rate_per_s)} operations/s"
+
+
 def _promising(choice: Choice) -> str:
     """The cheapest that is enough and keeps its promises after crashes."""
     for one in choice.runners_up:
@@ -72,7 +76,7 @@ def choice_document(choice: Choice) -> Document:
     note = f"Right results after crashes are not promised by {several(lax)}." if lax else ""
     given = [Bar(one.architecture, one.cores, number(one.cores), at) for at, one in enumerate(enough)]
     return Document(
-        title=f"{choice.job} on sim: the fewest cores for {number(choice.rate_per_s)} operations/s",
+        title=f"{choice.job} on sim: the fewest cores for {_rate(choice)}",
         about=f"seed {choice.seed}; each process has its own machine; no part may be 90 % busy",
         answer=[
             *(choice.answer or choice_answer(choice)),

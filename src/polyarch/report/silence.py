@@ -79,7 +79,7 @@ def differences(c: Comparison) -> list[Grid]:
     ]
     names = ["architecture", "without", "process dies", "machine is lost"]
     return (
-        [Grid("", names, rows, words=True, note=f"{_KINDS}.  Parts that are not listed show no difference.")]
+        [Grid("", names, rows, words=True, note=f"{_KINDS}.  For other parts, silence stops nothing more.")]
         if rows
         else []
     )
@@ -91,7 +91,7 @@ def note(c: Comparison) -> str:
     if not crashes or len(crashes) < len(c.blast_radius) or differences(c):
         return ""
     if c.silences:
-        return f"{_KINDS}.  Both were tested, and show no difference."
+        return f"{_KINDS}.  Here silence stops nothing more."
     card = min(crashes, key=lambda card: card.single_point_of_failure)
     fault = f"--on sim --fault power:{card.process}@1"
     return f"A killed process refuses connections; for a silent machine, run {card.architecture} with {fault}"

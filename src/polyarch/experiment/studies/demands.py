@@ -5,12 +5,13 @@ from __future__ import annotations
 import dataclasses
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from statistics import fmean
 
 import msgspec
 
-from polyarch.core import Done, System
+from polyarch.core import Done, Job, System
 from polyarch.core.control import Experimenter
-from polyarch.experiment.load.generator import Load
+from polyarch.experiment.load.generator import USUAL, Load
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.backlog import grows
 from polyarch.experiment.results.choice import Sized
@@ -24,7 +25,7 @@ from polyarch.experiment.trial.trial import Trial, record_of
 _LOST_OF_A_ROLE = 5
 """Number of processes of a role that are lost, one after another, besides the leader."""
 _PROBES = 100
-"""Operations that must all succeed while a process is lost."""
+"""Operations that must all succeed while a process is lost; fewer if the job's usual load has fewer."""
 _GROWTH = 0.1
 """A queue grows if this share of the operations of one kind, and more than ten, remain in it."""
 _SAMPLES = {"p50": 20, "p90": 100, "p99": 1000}
@@ -80,6 +81,8 @@ class Tester:
                 limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
             elif kind := piling_up(history, load.duration):
                 limit = f"{kind} requests pile up"
+            elif (each := _in_turn(question.job, history)) * (load.rate or 0.0) >= FULL:
+                limit = f"operations run one after another, and each takes {each:.3g} s"
             elif lost:
                 limit = f"{lost:,} of {result.attempted:,} operations fail"
             done_too = 1.0
@@ -118,7 +121,7 @@ class Tester:
         """Each process is lost in turn, under a light load.  After a takeover every operation must succeed
         without it, and in the end nothing may be wrong.  ``silent``: its machine loses power."""
         rate = min(question.rate or question.job.rate, question.job.rate)
-        probes, slowest = Load(duration=_PROBES / rate, rate=rate), 0.0
+        probes, slowest = Load(duration=min(_PROBES, USUAL * question.job.rate) / rate, rate=rate), 0.0
         trial = Trial(question)
         try:
             trial.load(probes)  # a process may be needed only while the others start
@@ -181,6 +184,16 @@ class Tester:
     def _close(self, trial: Trial) -> None:
         self.messages += trial.session.kernel.messages  # type: ignore[attr-defined]
         trial.close()
+
+
+def _in_turn(job: Job, history: Sequence[Done]) -> float:
+    """The mean duration of an operation without its wait, if the job performs one at a time; otherwise 0.  A
+    load of a few such operations is too short to show a queue."""
+    if job.saturates or not job.one_client or not 0 < len(history) < _PROBES:
+        return 0.0
+    ended = sorted(history, key=lambda done: done.end)
+    free = [ended[0].intended, *(done.end for done in ended)]
+    return fmean(done.end - max(done.intended, since) for done, since in zip(ended, free))
 
 
 def _shortfall(target: targets.Target, run: RunRecord) -> float:

@@ -92,6 +92,8 @@ class Wanted:
     def seconds(self) -> float:
         """The duration of a load: that of ``run``, if it has a suitable number of operations."""
         least, most = (n / self.rate for n in _OPERATIONS)
+        # A job with a low usual rate has large operations, such as handing out a file.
+        least = min(least, _SPARE * USUAL * self.question.job.rate / self.rate)
         return self.duration or float(f"{max(_SHORTEST, least, min(most, USUAL)):.2g}")
 
 
