@@ -39,3 +39,9 @@ def test_a_shared_machine_is_not_lost():
     found = pa.compare(Draw, Pair, place="one", **SHORT)
     assert found.silences == ()
     assert "A killed process refuses connections" in words(found)
+
+
+def test_a_kind_that_was_tried_once_is_not_said_to_have_stopped():
+    """The switch keeps sending some requests to the silent server."""
+    (lost,) = pa.compare("shop", "replicated", on="sim", saturate=False).silences[0].effects
+    assert (lost.role, lost.stopped, bool(lost.partly)) == ("logic", (), True)

@@ -4,6 +4,7 @@ their timeouts.  It stays away until every operation has ended: those that succe
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Sequence
 
 import msgspec
@@ -22,6 +23,8 @@ _LIGHT = 20
 """Operations during a takeover: enough for their timeouts to reveal the loss."""
 _TRIES = 6
 """Maximum number of loads until every common kind of operation was tried."""
+_SURE = 5
+"""Failures without a success from which a kind of operation has stopped; fewer may be chance."""
 _COMMON = 0.02
 """The share of the load from which a kind of operation must be tried while a process is lost."""
 
@@ -110,10 +113,10 @@ def _lost(
     probes = probe(trial, msgspec.structs.replace(load, name=f"without {process}"), wanted)
     outage.hit = sorted((d for d in trial.history(first) if d.end >= outage.kill), key=lambda d: d.intended)
     trial.perform(restart)
-    works = {
-        name: any(d.name == name and outage.succeeded(d) for d in probes)
-        for name in sorted({d.name for d in probes})
-    }
-    partly = {d.name for d in probes if not outage.succeeded(d)}
-    card = card_of(q, outage, works, killed.role, process, "power", rate, outage.end - outage.kill, partly)
-    return card if outage.settled(probes) else msgspec.structs.replace(card, recovery_s=None)
+    good = {d.name for d in probes if outage.succeeded(d)}
+    failed = Counter(d.name for d in probes if not outage.succeeded(d))
+    stopped = {n for n in failed.keys() - good if failed[n] >= _SURE or n in killed.stopped or not good}
+    works = {name: name in good for name in sorted(good | stopped)}
+    card = card_of(q, outage, works, killed.role, process, "power", rate, outage.end - outage.kill)
+    recovery = card.recovery_s if outage.settled(probes) else None
+    return msgspec.structs.replace(card, partly=tuple(sorted(failed.keys() - stopped)), recovery_s=recovery)
