@@ -242,7 +242,8 @@ LAWS = (
         note="F = 15 Gbit in 256 pieces, us = 30 Mbit/s, d = 2 Mbit/s. The last of 100 clients of the "
              "default swarm takes 1.12 times the bound with u = 0.3, and 1.16 times with u = 0.7. With "
              "u = 2, every downlink must be full all the time, and it misses this law: 1.45 times. "
-             "In the tuned swarm, peers receive at most 3 d/u pieces at a time (--incoming)"),
+             "In the tuned swarm, peers receive at most 3 d/u pieces at a time (--incoming): it takes 1.04 "
+             "and 1.05 times the bound, and with u = 2 it also misses the law, with 1.27 times"),
     Law("BT-03", "swarm",
         "In the steady state of the fluid model a download takes T = max(1/c, 1/mu - 1/gamma), and lambda T "
         "clients are downloading",
