@@ -121,12 +121,13 @@ class Machine:
         """Start a node process, which registers with the session when it listens.  ``forked``: from the
         template process."""
         name, log, file = spec.process, self.folder / f"{spec.process}.log", self._written(spec)
+        drivers = tuple(sorted(self.drivers[name]))
         if self.janitor.isolation == "vm" and name != CLIENT:
             process = await self.janitor.spawn(await asyncio.to_thread(self._virtual, spec), log=log)
         elif forked and self.janitor.isolation == "none":
-            process = await template.fork(self.janitor, template.Wanted(str(file), str(log)))
+            process = await template.fork(self.janitor, template.Wanted(str(file), str(log), False, drivers))
         elif name not in self._in_folder and await self._can_fork():
-            wanted = template.Wanted(str(file), str(log), True, tuple(sorted(self.drivers[name])))
+            wanted = template.Wanted(str(file), str(log), True, drivers)
             process = await template.fork(self.janitor, wanted, _STARTER)
             self._sharing.add(process)
         else:
