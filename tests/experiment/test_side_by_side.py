@@ -61,5 +61,5 @@ def test_a_heavy_system_runs_beside_the_longest_before_light_ones_take_the_room(
         if at != 1:
             both.wait()
 
-    side_by_side(do, trials(3, 2, 1), [0.25, 0.2, 0.4])
+    side_by_side(do, trials(3, 2, 1), [0.2, 0.2, 0.35])
     assert sorted(begun[:2]) == [0, 2]

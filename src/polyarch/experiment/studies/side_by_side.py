@@ -10,7 +10,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from polyarch.experiment.trial.trial import Trial
 from polyarch.measure.machine import processors
 
-_ROOM = 0.7
+_ROOM = 0.6
 """The share of the machine that their loads may take together.  Restarts need the rest: on a full machine, a
 system that survives a kill falls behind, and seems to stop."""
 
