@@ -78,6 +78,14 @@ def test_a_kind_that_was_too_rare_to_be_measured_may_take_as_long_as_any_other()
     assert outage(done(10.9, took=0.2, name="cancel"), done(11.5)).dead == ["cancel"]
 
 
+def test_only_a_single_slow_success_of_a_rare_kind_may_be_chance():
+    slow = done(10.8, took=0.3, name="cancel")
+    assert outage(slow).by_chance(["get"]) == {"cancel"}
+    assert not outage(slow).by_chance(["cancel"])
+    assert not outage(slow, done(10.5, took=0.6, name="cancel")).by_chance(["get"])
+    assert not outage(done(10.8, "fail", name="cancel")).by_chance(["get"])
+
+
 def test_a_refusal_that_is_a_proper_answer_is_a_success():
     sold_out = outage(done(10.5, "fail", code="out-of-stock"), expected_refusals=frozenset({"out-of-stock"}))
     assert (sold_out.bad, sold_out.dead) == ([], [])

@@ -166,8 +166,17 @@ class Outage:
     def undecided(self) -> bool:
         """Whether some kind of operation waited and then succeeded, so that it is unclear if it waited for
         this process or for a late takeover."""
-        failed = {d.name for d in self.bad if d.intended < self.restart}
-        return any(name not in failed for name in self.dead)
+        return bool(self.waited)
+
+    @property
+    def waited(self) -> set[str]:
+        """The kinds that seemed to stop although none of their operations failed."""
+        return set(self.dead) - {d.name for d in self.bad if d.intended < self.restart}
+
+    def by_chance(self, common: Collection[str]) -> set[str]:
+        """The rare kinds that seemed to stop only because a single operation was slow."""
+        names = [d.name for d in self.meanwhile]
+        return {name for name in self.waited if common and name not in common and names.count(name) == 1}
 
 
 def broken(
@@ -196,6 +205,8 @@ def broken(
     if untried or ((outage.undecided or unclear) and pace.long):
         longer = dataclasses.replace(pace, down=pace.long or pace.down, after=0.1, patience=0.0)
         again = _outage(trial, process, rate, longer, usual, way, ignored, hopeless)
+        if q.runtime != "sim":  # a real machine may delay any operation, so the longer outage decides
+            kinds = {name: works for name, works in kinds.items() if name not in outage.by_chance(common)}
         kinds = dict(sorted((kinds | again.kinds).items()))
         partly |= again.hindered(or_waiting=q.runtime == "sim")
     return card_of(q, outage, kinds, role, process, way, rate, pace.down, partly)
