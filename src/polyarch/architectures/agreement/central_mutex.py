@@ -108,6 +108,7 @@ class Coordinator(Node):
         """Free the critical section if the process inside has died, or its release was lost."""
         inside = self.inside
         if inside != NOBODY:
+            await self.disk.durable()  # the question also admits a process whose grant was lost
             try:
                 holds = await self.at(inside.who, Member, timeout=self.look_every).holds(inside.number)
             except Failure as failure:
