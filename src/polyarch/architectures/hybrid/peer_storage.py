@@ -19,7 +19,6 @@ often, repairs need more bandwidth than the files themselves.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, TypeVar
 
@@ -27,6 +26,7 @@ from polyarch.architectures.peer_to_peer.chord import ChordClient, ChordPeer, Ch
 from polyarch.architectures.peer_to_peer.kademlia import KademliaClient, KademliaNetwork, KademliaPeer
 from polyarch.architectures.peer_to_peer.pastry import PastryClient, PastryOverlay, PastryPeer
 from polyarch.blocks.overlays.asking import answers, survey
+from polyarch.blocks.overlays.casualties import LOSING, peers_lost
 from polyarch.blocks.overlays.dht import DhtClient
 from polyarch.blocks.overlays.overlay import TALLY
 from polyarch.blocks.overlays.storing import NotOwner, StoringPeer
@@ -276,27 +276,6 @@ NODES = {
 }
 
 
-_LOSING = ("crash", "power", "torn")
-"""The kinds of faults in which a peer loses its pieces."""
-
-
-def _lost(faults: Sequence[str], nodes: int) -> int:
-    """The most peers that lose their pieces in some faults and churn, written as on the command line."""
-    named, others = set[str](), 0
-    for fault in faults:
-        kind, _, what = fault.partition("@")[0].partition(":")
-        if kind in ("poisson", "sessions"):
-            return nodes
-        for part in what.split(",") if what and kind in _LOSING else ():
-            if re.fullmatch(r"peer-\d+", part):
-                named.add(part)
-            elif share := re.fullmatch(r"(?:best:)?([\d.]+)(%?):peer", part):
-                others += round(float(share[1]) / 100 * nodes if share[2] else float(share[1]))
-            else:
-                others += nodes if part in ("peer", "*", "others") else 1
-    return len(named) + others
-
-
 class PeerStorage(Architecture):
     """Files are stored in pieces on the peers of an overlay, as copies or with erasure codes."""
 
@@ -334,12 +313,12 @@ class PeerStorage(Architecture):
     def not_guaranteed(self, faults: Any = ()) -> tuple[str, ...]:
         """A file survives the loss of as many peers as it has redundant pieces.  Repairs usually save it from
         more, but need time."""
-        return (NO_FILE_LOST,) if _lost(faults, self.nodes) > self.pieces - self.needed else ()
+        return (NO_FILE_LOST,) if peers_lost(faults, self.nodes) > self.pieces - self.needed else ()
 
     def promises(self, verdict: str, faults: Sequence[str]) -> bool:
         """The overlay makes no promises under crashes, but the redundancy does."""
         if verdict == NO_FILE_LOST and verdict not in self.not_guaranteed(faults):
-            faults = [fault for fault in faults if fault.partition(":")[0] not in _LOSING]
+            faults = [fault for fault in faults if fault.partition(":")[0] not in LOSING]
         return verdict == INTACT or super().promises(verdict, faults)
 
     def build(self, system: System) -> None:

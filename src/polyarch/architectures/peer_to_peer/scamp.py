@@ -75,6 +75,8 @@ class Scamp(ViewKeeper):
     async def join_through(self, contact: str) -> None:
         self.welcomed = self.future()
         await self.at(contact).subscribe(self.address, self.indirection)
+        if self.restarted:  # old links may lead the walk to a peer that has restarted too, and knows nobody
+            self.keep(contact)
         await self.welcomed.within(5.0)
 
     @rpc

@@ -11,6 +11,7 @@ from typing import Any
 
 from polyarch.blocks.overlays.asking import survey
 from polyarch.blocks.overlays.broadcast import SPREAD, BroadcastMember, spread_of
+from polyarch.blocks.overlays.casualties import LOSING, peers_lost
 from polyarch.blocks.overlays.forming import formed, until_joined
 from polyarch.blocks.overlays.graphs import clustering, components
 from polyarch.blocks.overlays.overlay import messages_in, place_in
@@ -27,6 +28,7 @@ VIEWS = {
 }
 """The metrics that ``views_figures`` returns."""
 
+_CONNECTED = "the overlay is in one piece"
 _TRIES = 8  # attempts to join before the first peer creates a new overlay
 
 
@@ -153,7 +155,7 @@ async def views_figures(x: Any, cycle: float) -> dict[str, float]:
 def one_part(figures: Mapping[str, float]) -> Verdict:
     """Whether these metrics describe a connected overlay."""
     parts = figures.get("components", 0)
-    return Verdict("the overlay is in one piece", parts == 1, f"{parts:g} parts")
+    return Verdict(_CONNECTED, parts == 1, f"{parts:g} parts")
 
 
 class ViewsOverlay(Architecture):
@@ -167,6 +169,12 @@ class ViewsOverlay(Architecture):
     """Subclasses have this parameter: the time between two rounds of upkeep; 0: none."""
     arrival: float
     """Subclasses have this parameter: the time between two joins."""
+
+    def promises(self, verdict: str, faults: Sequence[str]) -> bool:
+        """When a crash leaves at most one view, groups may form that have never heard of each other."""
+        crashes = (fault for fault in faults if fault.partition(":")[0] in LOSING)
+        wiped = any(peers_lost([fault], self.nodes) >= max(2, self.nodes - 1) for fault in crashes)
+        return not (wiped and verdict == _CONNECTED) and super().promises(verdict, faults)
 
     async def ready(self, x: Any) -> None:
         await formed(x, self.all_are_members, joining=until_joined(self, self.nodes), period=self.cycle)
