@@ -36,7 +36,7 @@ from planted.parts import Planted
 from planted.raft import Raft
 from planted.register import Register
 from planted.synod import Synod
-from planted.unseen import FIRST, SECOND
+from planted.unseen import ASIDE, SEEN
 from polyarch.compiled import kernel
 from waiting import checked_out
 
@@ -44,7 +44,7 @@ with warnings.catch_warnings(action="ignore"):  # the names of 2f39abb, which ev
     from polyarch.experiment.explore import check, explore
     from polyarch.experiment.schedule import Setting
 
-PROTOCOLS = (Raft, Register, Synod, Journal, Failover, Commit, Cached, Chain, *FIRST, *SECOND)
+PROTOCOLS = (Raft, Register, Synod, Journal, Failover, Commit, Cached, Chain, *SEEN, *ASIDE)
 BUGS = [(kind, bug) for kind in PROTOCOLS for bug in kind.bugs]
 APART = 1_000_000
 """Distance between two starting seeds."""
@@ -79,7 +79,7 @@ def search(made: Any, first: int, cap: float) -> tuple[float, int, int | None]:
 
 def measured(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]]]:
     for kind, bug in BUGS:
-        name, group = f"{kind.__name__.lower()} {bug}", "aside" if kind in SECOND else "tuning"
+        name, group = f"{kind.__name__.lower()} {bug}", "aside" if kind in ASIDE else "tuning"
         if options.set not in ("all", group) or not any(word in name for word in options.only.split(",")):
             continue
         made = setting(kind, bug)
