@@ -8,11 +8,13 @@ from typing import Any
 
 import pytest
 
+from polyarch.core import Operation
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import RANDOM_FAULTS, Setting, draw
+from polyarch.experiment.check.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, draw
 from polyarch.experiment.check.search import explore
+from polyarch.faults.spec import Fault
 
 SEEDS = int(os.environ.get("POLYARCH_SEEDS", "10"))
 QUICK = {"servers": 3, "election_timeout": 0.1, "heartbeat": 0.03}
@@ -78,3 +80,22 @@ def test_a_late_copy_of_an_assignment_does_not_undo_a_newer_write() -> None:
 
 def test_a_half_open_connection_gets_the_time_that_random_heartbeats_need() -> None:
     assert attempt(with_all_faults("hyparview"), 1).violations == []
+
+
+def test_a_lock_is_not_confirmed_before_the_grant_is_on_disk() -> None:
+    """The coordinator asks whether the holder is alive during its flush, and then crashes."""
+    kind = catalogue.architecture("central_mutex")
+    setting = Setting(kind(look_every=0.1), catalogue.offered(kind)[0]())
+    visits = tuple(PlannedVisit(n, 0.1 + 0.4 * n, (Operation("enter", (n, 2.0)),)) for n in range(2))
+    crash = Fault("crash", ("coordinator-0",), (), False, 0.0, 0.4, 0.401, "")
+    result = perform(Schedule(*setting.named, 0, 3.0, 2, "1ms", 0.5, (crash,), visits, True))
+    assert [done.outcome for done in result.history] == ["ok", "ok"]
+    assert result.violations == []
+
+
+@pytest.mark.parametrize("name", ["scamp", "hyparview", "cyclon"])
+def test_an_overlay_promises_one_piece_unless_a_crash_leaves_at_most_one_view(name: str) -> None:
+    overlay = catalogue.architecture(name)(nodes=4)
+    faults = ["crash:peer-0,peer-1@1", "crash:peer-2,peer-3@2", "poisson:1"]
+    assert overlay.promises("the overlay is in one piece", faults)
+    assert not overlay.promises("the overlay is in one piece", ["crash:peer-0,peer-1,peer-3@1"])

@@ -11,14 +11,15 @@ import pytest
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.cli import checking
 from polyarch.core import Random
-from polyarch.experiment.check import shrink
+from polyarch.experiment.check import shrink, themes
 from polyarch.experiment.check.adversary import DRAWN_EVERY, Adversary, attempt
 from polyarch.experiment.check.clients import probes_of
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.moments import BRIEF, in_a_sentence, is_of_one_message
+from polyarch.experiment.check.news import News
 from polyarch.experiment.check.quorums import Quorums
-from polyarch.experiment.check.schedule import PlannedVisit, Setting
-from polyarch.experiment.check.scouting import heartbeats
+from polyarch.experiment.check.schedule import PlannedVisit, Routine, Setting, draw
+from polyarch.experiment.check.scouting import heartbeats, routine
 from polyarch.experiment.check.search import check, explore, load, replay
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv
@@ -28,6 +29,7 @@ from polyarch.jobs.queue import Queue
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.cache import Cached
 from planted.failover import Failover
+from planted.fencing import Fencing
 from planted.journal import Journal
 from planted.raft import Raft
 from planted.register import Register
@@ -117,7 +119,7 @@ def test_heartbeats_are_measured_and_slow_ones_get_longer_outages():
 
 def test_a_bare_quorum_leaves_out_a_minority_and_not_always_the_same():
     quorums = Quorums(Random(1), setting(RaftStore()))
-    quorums.short = quorums.steady = 0.0
+    quorums.short = quorums.steady = quorums.contrary = 0.0
     sender, *others = (SimpleNamespace(name=f"server-{i}", role="server") for i in range(5))
     late = [
         frozenset(other.name for other in others if quorums.fate(now, "append", sender, other, None))
@@ -157,3 +159,41 @@ def test_leaving_out_a_visit_does_not_change_the_latencies_of_later_ones():
 
     assert took(visits[1:]) == took(visits)[1:]
     assert len({round(seconds, 7) for seconds in took(visits)}) == 5, "each link has its own"
+
+
+def test_only_what_ordinary_work_does_not_need_is_rare_news():
+    assert routine(setting(Raft())).work == {"append"}
+    news, second = News(Routine({"ping": 1.0}, frozenset({"append"}))), 10**9
+    events = [
+        ("ping", "a", 1, "stale"), ("ping", "a", 3, "fresh"), ("append", "a", 1, "fresh"),
+        ("append", "a", 1, "stale"), ("append", "b", 1, "fresh"), ("vote", "a", 1, "rare"),
+        ("vote", "b", 1, "fresh"),
+    ]  # fmt: skip
+    for now, (name, sender, gap, worth) in enumerate(events):
+        assert news.worth(("call", name, sender, "c"), now, gap * second) == worth
+        assert news.worth(("call", name, sender, "d"), now, gap * second) == "", "the same broadcast"
+
+
+@pytest.mark.parametrize(
+    ("architecture", "job", "theme"),
+    [
+        (Raft(bug="longest_log_wins"), Kv, "_SHIFTS"),
+        (Fencing(bug="reads_unfenced"), BankJob, "_STORMS"),
+        (Viewstamped(bug="status_forgotten"), Kv, "_LAGGARDS"),
+    ],
+)
+def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, monkeypatch):
+    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: getattr(themes, theme))
+    made = Setting(architecture, job(**job.small))
+    seeds = [seed for seed in range(60) if seed % DRAWN_EVERY != DRAWN_EVERY - 1]
+    failing = next(result for seed in seeds if (result := attempt(made, seed)).violations)
+    assert perform(failing.schedule, made=(made.architecture, made.job)).violations == failing.violations
+
+
+def test_no_clock_shows_a_time_before_zero():
+    made = setting(Journal(), kinds=("skew",))
+    runs = [attempt(made, seed) for seed in range(30)]
+    faults = [(run.begin, fault) for run in runs for fault in run.schedule.faults]
+    faults += [(0.0, fault) for seed in range(200) for fault in draw(made, seed).faults]
+    assert any(fault.amount < 0 for _, fault in faults)
+    assert all(begin + fault.start + fault.amount >= 0 for begin, fault in faults)

@@ -1,11 +1,11 @@
 """The adversary decides faults and operations while a schedule runs, from what the kernel shows it.
 
-It knows no protocol, and works in rounds: a burst of visits, a plot (``plots.py``), and reads until the
+It knows no protocol, and works in rounds: a burst of visits, a plot (``scenarios.py``), and reads until the
 system works again.  So faults meet a system that has something to lose, and no later change hides what it has
 lost.  Each schedule has its own mix (``themes.py``) of three ways to choose the moment of a plot:
 
 * One of the kinds of messages and flushes of the bursts, so that heartbeats get no more than any other kind.
-* News: a kind that its link has not carried for long, such as a vote or the first message in a new role.
+* News (``news.py``), such as a vote or the first message in a new role.
 * A message from a process that has unsynced writes.
 
 In many schedules some kinds of messages are also tampered with throughout the bursts, or quorums are bare
@@ -16,28 +16,28 @@ is replayed without it.
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 from typing import Any
-
-import msgspec
 
 from polyarch.core import Random
 from polyarch.experiment.check.clients import Clients, Doze, Steps, spread
 from polyarch.experiment.check.execute import Performance, Result, perform
 from polyarch.experiment.check.moments import Arrivals, Key, value_name
-from polyarch.experiment.check.nemesis import FaultGenerator, waits
+from polyarch.experiment.check.nemesis import FaultGenerator
+from polyarch.experiment.check.news import SILENCE, News
 from polyarch.experiment.check.plots import Event, Habit
 from polyarch.experiment.check.quorums import Quorums
 from polyarch.experiment.check.scenarios import Scenarios
 from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting, draw
-from polyarch.experiment.check.scouting import heartbeats
+from polyarch.experiment.check.scouting import heartbeats, routine
+from polyarch.experiment.check.shifts import shifts
 from polyarch.experiment.check.themes import theme_of
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 
-DRAWN_EVERY = 12
+DRAWN_EVERY = 16
 """One schedule in so many is drawn in advance, with the full duration and the patterns of ``nemesis``."""
 _NEVER = -ns(1000.0)
-_NEWS = ns(0.25)  # after which a message suggests that roles have changed
 _BEAT = 0.15  # seconds between heartbeats, above which outages grow in proportion
 _EVENTS = (500, 2200)
 """The range of the number of messages and flushes after which no round begins, for up to five processes."""
@@ -104,19 +104,21 @@ class Adversary:
         self.theme = theme = theme_of(seed - seed // DRAWN_EVERY, bool(beats))
         beat = beats[-random.chance(0.25)] if beats else 0.0
         self.scale = max(1.0, setting.duration / 10, min(beat / _BEAT, setting.duration / 3))
+        if beats and beat < _BEAT / 5 and random.chance(0.6):
+            self.scale *= max(0.25, beat * 5 / _BEAT)
         duration = self.scale * (spread(random, 2.5, 5.0) if theme.long else spread(random, 1.5, 3.0))
         # The user's own faults have their times.
         duration = setting.duration if setting.faults else min(setting.duration, round(duration, 3))
         kinds, names = setting.kinds, setting.processes
         generator = FaultGenerator(random.fork("faults"), kinds, names, setting.clients, duration)
         timed = list(setting.faults)
-        if random.chance(0.06):
-            timed += [msgspec.structs.replace(f, text="") if waits(f) else f for f in generator.faults()]
         self.machines = list(generator.machines(0.1)) if names and not timed and random.chance(0.2) else []
+        if names and not timed and random.chance(0.2):
+            self.machines += generator.clocks()
         links = random.choice((*LINKS, LINKS[1]))
         slow = random.chance(0.15 + 0.8 * theme.exposed)  # much can happen in a slow flush
         disks = random.choice((0.01, 0.02) if slow else (*DISKS, DISKS[2]))
-        limit = duration if timed else min(setting.duration, 2 * duration + 1)  # so that rounds can end
+        limit = setting.duration
         self.opening = Schedule(
             *setting.named, seed, limit, setting.clients, links, disks, tuple(timed), (), direct=True,
             per_link=links != LINKS[0],
@@ -125,8 +127,10 @@ class Adversary:
         size = max(1.0, len(names) / 5) ** 2 * max(1.0, self.clients.most / 70)
         self.budget = spread(random, *_EVENTS) * size
         """How many more messages and flushes there may be when a round begins."""
-        longest = self.scale * (random.choice((1.2, 1.2, 2.2)) if theme.long else 0.7)
+        longest = self.scale * (random.choice((1.2, 1.2, 2.2, 3.5)) if theme.long else 0.7)
+        longest = min(longest, max(1.2 * self.scale, 0.35 * limit))
         self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves)
+        self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
         alerts = (0.0, 0.2, 0.4) if theme.long else (0.0, 0.1, 0.3) if theme.exposed else (0.0,)
         self.alert = self.first_alert = random.choice(alerts)
         """How likely news begins a plot."""
@@ -144,13 +148,15 @@ class Adversary:
         self.aims: dict[Kind, _Aim] = {}
         self.inner = False
         """Whether the system's processes talk to each other.  Then messages of clients matter less."""
-        self.news: tuple[Any, ...] = ()
-        """The last event that was news."""
+        self.news = News(routine(setting))
+        self.silence = int(SILENCE * min(1.0, self.scale))
         self.tried: dict[Kind, int] = {}
         """How often each kind of message was followed by a loss of unsynced writes."""
         self.calm = 0
         """The time until which unsynced writes are left alone, so that the system gets on."""
         self.burst: _Burst | None = None
+        self.shifting = False
+        """Whether this round is one of shifting majorities."""
         self.eventful = False
         """Whether something new may have been written to a disk in this round, such as a snapshot."""
 
@@ -189,6 +195,8 @@ class Adversary:
         random, clients, plots = self.random, self.clients, self.plots
         if self.theme.long and random.chance(0.8):  # a system can take over only when it has formed
             yield clients.left(self.run.begin + ns(0.3 * self.scale))
+        if random.chance(self.theme.degraded):
+            yield from plots.degrade()
         if random.chance(0.5):
             self.habits = {}
         if "operate" in plots.kinds and random.chance(0.2):
@@ -199,11 +207,18 @@ class Adversary:
         if plot == "flood":
             self.eventful = True
             yield from clients.flood(5 + random.below(24))
+        elif plot == "shifts" and "partition" in plots.kinds:
+            self.shifting = True
+            yield from shifts(plots)
+            self.shifting = False
         elif plot == "unseat":
             self.alert = 0.7
             yield from plots.unseat()
         else:
             yield from self.plotted_burst(plot)
+        while plots.active and plots.absence >= 0:
+            yield Doze(1.0)
+        yield from plots.relieve()
 
     def plotted_burst(self, plot: str) -> Steps:
         random, clients, plots = self.random, self.clients, self.plots
@@ -222,7 +237,7 @@ class Adversary:
     def aim(self, plot: str) -> Kind | None:
         """Choose a kind of event for a plot: rather one that has not had its turn."""
         aims = {kind: aim for kind, aim in self.aims.items() if plot == "any" or kind[0] != "flush"}
-        if plot in ("stall", "echo"):
+        if plot in ("stall", "echo", "freeze"):
             aims = {kind: aim for kind, aim in aims.items() if aim.inner_request} or aims
         left = self.random.random() * sum(aim.weight for aim in aims.values())
         for kind, aim in aims.items() if plot != "quiet" else ():
@@ -246,7 +261,7 @@ class Adversary:
         if random.chance(0.85):
             since = self.kernel.now
             yield from clients.insist(True, 2 * self.scale)
-            if not outage and self.kernel.now - since > _NEWS * self.scale:
+            if not outage and self.kernel.now - since > SILENCE * self.scale:
                 plots.daring /= 2
             idle = self.run.plan.idle
             yield from clients.sweep(random.sample(idle, min(len(idle), random.choice((0, 0, 1, 2)))))
@@ -268,11 +283,12 @@ class Adversary:
             self.clients.serving = self.clients.homes[way.client] = sender.process.name
         if method is None:
             plots.synced[sender.address] = now + sender.process.spec.flush_ns
+            if self.exposed and way.ours and now >= self.calm and "torn" in plots.kinds:
+                plot = self.at_flush(value)
         elif self.exposed and way.ours and sender._disk and sender._disk._journal and now >= self.calm:
-            plot = self.at_unsynced(way)
-        if gap > _NEWS and way.inner and self.news != (news := (now, *key[:3])):
-            self.news = news
-            plot = self.at_news(way, method is None and gap > -_NEVER) or plot
+            plot = self.at_unsynced(way.kind, self.exposed)
+        if gap > self.silence and way.inner and (worth := self.news.worth(key, now, gap)):
+            plot = self.at_news(way, worth, method is None and gap > -_NEVER) or plot
         if (burst := self.burst) is not None:
             if way.kind == burst.aim or way.kind not in self.aims:
                 aimed = self.in_burst(way, burst)
@@ -304,34 +320,48 @@ class Adversary:
             plots.jostle(event, habit)
         return event.arrivals
 
-    # Each of these three returns the name of the plot that begins now, or an empty one.
+    # Each of these four returns the name of the plot that begins now, or an empty one.
 
-    def at_unsynced(self, way: _Way) -> str:
-        tried = self.tried.get(way.kind, 0)
+    def at_unsynced(self, kind: Kind, chance: float) -> str:
+        tried = self.tried.get(kind, 0)
         if self.plots.directed or not self.random.chance(
-            self.exposed * self.plots.daring * 0.25**self.clients.setbacks / (1 + 0.15 * tried)
+            chance * self.plots.daring * 0.25**self.clients.setbacks / (1 + 0.15 * tried)
         ):
             return ""
-        self.tried[way.kind], self.calm = tried + 1, self.kernel.now + ns(2 * self.clients.pace)
+        self.tried[kind], self.calm = tried + 1, self.kernel.now + ns(2 * self.clients.pace)
         return "exposed"
 
-    def at_news(self, way: _Way, first_flush: bool) -> str:
+    def at_flush(self, changes: Sequence[tuple[str, Any]]) -> str:
+        """Only several changes can be torn apart.  Those of different names are rare, such as a snapshot."""
+        if len(changes) < 2 and not any(type(change) is list and len(change) > 1 for _, change in changes):
+            return ""
+        first, last = changes[0][0], changes[-1][0]
+        kind = ("flush", f"{first} {last}")
+        chance = 0.5 if first != last and kind not in self.tried else self.exposed / 2
+        return self.at_unsynced(kind, chance) and "tear"
+
+    def at_news(self, way: _Way, worth: str, first_flush: bool) -> str:
         random, clients = self.random, self.clients
+        if worth == "stale" and random.chance(0.85):
+            return ""
         late_flush = first_flush and clients.made > 8
         self.eventful |= late_flush
         if self.glances > 0 and random.chance(0.5 if late_flush else 0.2 * way.asks):
             self.glances -= 1
             clients.play(clients.later(0.0 if late_flush else spread(random, 0.0001, 0.01), not late_flush))
-        if self.kernel.now < self.run.begin + _NEWS // 4 or clients.setbacks > 2:  # there is nothing to lose
-            return ""
         if (
-            self.plots.directed
-            or self.plots.active >= 3
-            or not random.chance(self.alert / (3 - 2 * way.asks))
-        ):
+            not clients.succeeded or clients.setbacks > 2 or self.plots.active >= 3
+        ):  # there is nothing to lose
+            return ""
+        if self.shifting:  # another outage would spoil it
+            return random.choice(("blink", "blink", "slip")) if random.chance(self.first_alert / 4) else ""
+        chance = max(self.alert, 0.4 * (worth == "rare")) / (3 - 2 * way.asks) * 0.3**self.plots.directed
+        if not random.chance(chance):
             return ""
         self.alert *= 0.7  # a system that is hit at each election never does anything else
-        return random.choice(("stall", "stall", "echo", "any", "slip") if way.asks else ("any", "slip"))
+        return random.choice(
+            ("stall", "stall", "echo", "any", "slip", "race") if way.asks else ("any", "slip")
+        )
 
     def in_burst(self, way: _Way, burst: _Burst) -> str:
         if way.kind not in self.aims:

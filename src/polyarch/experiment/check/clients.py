@@ -38,6 +38,10 @@ def subject(visit: Visit) -> str | None:
     return None
 
 
+def subjects(visit: Visit) -> set[str]:
+    return {argument for operation in visit for argument in operation.arguments if type(argument) is str}
+
+
 def probes_of(job: Job) -> list[Visit]:
     """Visits that the job itself repeats word for word: its reads, as a rule.  They can be added anywhere."""
     sample = list(itertools.islice(job.visits(Random(0)), 120))
@@ -93,6 +97,8 @@ class Clients:
         """Each list is emptied by whatever comes first: the end of the wait, or ``wake``."""
         self.setbacks = 1
         """The number of plots since the last visit succeeded.  The start counts as one."""
+        self.succeeded = False
+        """Whether any visit has."""
         self.last_arrival = 0
         """Of the messages that were tampered with."""
         self.reads = 0
@@ -155,8 +161,9 @@ class Clients:
 
     # -- visits ----------------------------------------------------------------------------------------------
 
-    def start(self, probe: bool, among: Sequence[int] = ()) -> Pending | None:
-        """Let an idle client begin a visit, if there is one."""
+    def start(self, probe: bool, among: Sequence[int] = (), within: set[str] | None = None) -> Pending | None:
+        """Let an idle client begin a visit, if there is one.  ``within``: the subjects that a change should
+        keep to; if it is empty, those of this change are added."""
         random, idle = self.random, self.run.plan.idle
         if among or self.witnesses:
             idle = [c for c in idle if (c in among if among else c not in self.witnesses)]
@@ -168,9 +175,13 @@ class Clients:
                 if subject(visit := random.choice(self.probes)) in (wanted, None):
                     break
         else:
-            for _ in range(4 if random.chance(0.9) else 1):  # there will be enough reads
-                if (visit := next(self.visits, ())) not in self.probes:
+            for _ in range(20 if within else 4 if random.chance(0.9) else 1):  # there will be enough reads
+                if (visit := next(self.visits, ())) not in self.probes and (
+                    not within or subjects(visit) <= within
+                ):
                     break
+            if within is not None and not within:
+                within |= subjects(visit)
             self.changed.append(subject(visit))
         self.made, self.latest = self.made + 1, self.kernel.now
         self.reads = self.reads + 1 if probe else 0
@@ -186,7 +197,7 @@ class Clients:
         visit.ok = ok
         self.failures = 0 if ok else self.failures + 1
         if ok:
-            self.setbacks = 0
+            self.setbacks, self.succeeded = 0, True
         elif self.failures > 2:
             self.spare //= 2
         if ok and not visit.probe:
@@ -244,14 +255,22 @@ class Clients:
     def flood(self, count: int, seconds: float = 1.0) -> Steps:
         """So many changes, by several clients at once, which fill logs and batches."""
         until, most = self.kernel.now + ns(seconds), self.random.choice((2, 3, 100))
+        hot: set[str] | None = set() if self.random.chance(0.5) else None  # the others grow old meanwhile
         for _ in range(count):
             yield self.pace * self.random.random() ** 2 / 4
             while self.kernel.now < until and (len(self.pending) >= most or not self.run.plan.idle):
                 yield Doze(self.left(until))
             if self.kernel.now >= until or self.failures > 3:
                 return
-            self.start(False)
+            self.start(False, within=hot)
         yield Doze(2 * self.pace)
+
+    def stream(self, count: int, seconds: float) -> Steps:
+        """About so many visits at random times, which do not wait for each other."""
+        until = self.kernel.now + ns(seconds)
+        while left := self.left(until):
+            yield min(left, self.random.exponential(seconds / count))
+            self.start(self.random.chance(0.25))
 
     def meanwhile(self, seconds: float) -> Steps:
         """Visits one after another, that overtake what is held up for so long."""

@@ -46,7 +46,7 @@ from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
-SIMULATOR = 3
+SIMULATOR = 4
 """The revision of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
 _HEALING = 60.0  # seconds within which a healed system must be ready again
 _ENDLESS = (
@@ -205,6 +205,7 @@ def perform(
         beside_clients=[Script(plan=given(plan))],
     )
     session.kernel.legacy, session.kernel.tardy = simulator == 1, simulator <= 2
+    session.kernel.punctual = simulator >= 4
     if not hashed:
         session.kernel.trace = None
     try:
@@ -342,7 +343,7 @@ class Performance:
             self._undone[place] = self.x.future()
         self.faults[place : place + 1] = [fault]
         self._missed.discard(place)
-        if fault.kind in OF_ONE_MESSAGE:
+        if fault.kind in OF_ONE_MESSAGE and fault.text:  # otherwise it concerns a link
             return meddled(fault, arrivals, self.end)
         self._inject(place, fault)
         return arrivals
@@ -391,7 +392,7 @@ class Performance:
             for name in fault.sources:
                 await x.control.crash(name, kept=fault.amount)  # type: ignore[call-arg]
         if fault.kind == "drift":
-            await self._drift(fault, begin, end)
+            await self._drift(fault, begin, end, self._undone.get(place))
         elif fault.kind in ("slow_disk", "slow_core"):
             await self._slow(fault, begin, end, self._undone.get(place))
         elif fault.kind == "operate":
@@ -434,7 +435,7 @@ class Performance:
             steps = -((now - kernel.next) // _GLANCE) or 1
             kernel.schedule(now + _GLANCE * steps, event)
 
-    async def _drift(self, fault: Fault, begin: float, end: float) -> None:
+    async def _drift(self, fault: Fault, begin: float, end: float, undone: Future[None] | None) -> None:
         """Make clocks run faster or slower for a while; they are corrected when the load is over, not
         before."""
         x, kernel = self.x, self.session.kernel
@@ -442,7 +443,7 @@ class Performance:
             clock, now = kernel.processes[name].spec, kernel.now * 1e-9
             offset = now * (clock.drift - fault.amount) + clock.offset
             await x.control.skew(name, offset=offset, drift=fault.amount)
-        await self._over(fault, begin, end)
+        await self._over(fault, begin, end, undone)
         for name in fault.sources:
             await x.control.skew(name)
 

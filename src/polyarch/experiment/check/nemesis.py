@@ -92,6 +92,15 @@ class FaultGenerator:
                     link = [*self.names, *self.clients] if kind == "delay" else []
                     yield self._fault(kind, 0.0, self.duration, [name], link, bool(link), amount)
 
+    def clocks(self) -> Iterator[Fault]:
+        """Some clocks are ahead, or run at the wrong speed, during a whole schedule."""
+        random = self.random
+        if kinds := [kind for kind in ("skew", "skew", "drift") if kind in self.kinds]:
+            kind = random.choice(kinds)
+            for name in self._some(1):
+                amount = random.between(0.001, 0.6) if kind == "skew" else random.between(0.5, 1.5)
+                yield self._fault(kind, 0.0, self.duration, [name], amount=round(amount, 3))
+
     # -- patterns --------------------------------------------------------------------------------------------
 
     def _patterns(self, chosen: Sequence[str]) -> Iterator[Fault]:
@@ -315,7 +324,8 @@ class FaultGenerator:
             yield self._fault("pause", start, end, [name])
 
     def _single_skew(self, start: float, end: float) -> Iterator[Fault]:
-        amount = round(self.random.between(-0.5, 0.5) * self.random.random(), 6)
+        # No real clock shows a time before 0, which programs use for "long ago".
+        amount = round(max(-start / 2, self.random.between(-0.5, 0.5) * self.random.random()), 6)
         yield self._fault("skew", start, end, self._victims()[:1], amount=amount)
 
     def _single_drift(self, start: float, end: float) -> Iterator[Fault]:

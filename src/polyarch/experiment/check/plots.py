@@ -5,7 +5,7 @@
 * Outage: a process is stopped or cut off until the others have gone on without it.  Then clients that stayed
   with it read, and often its successor fails just as it returns.
 
-Most plots combine moves at random; ``scenarios.py`` has the others.
+``outages.py`` has the third move, and ``scenarios.py`` combines them.
 """
 
 from __future__ import annotations
@@ -97,14 +97,9 @@ class Plots:
         )
         self.succession = random.choice((0.0, 0.4, 0.8))
         """How likely an outage is followed by that of the successor."""
-        self.needed: set[str] = set()
-        """The processes without which the others did not go on."""
         self.daring = 1.0
         """A factor for the probability of crashes that stop everything.  It falls if recovery is slow."""
         self.snares: dict[tuple[str, str], Snare] = {}
-        self.current: int | None = None
-        """The place of the current outage."""
-        self.outages_over = 0
         self.active = 0
         """The number of plots that are not over."""
         self.synced: dict[str, int] = {}
@@ -116,30 +111,6 @@ class Plots:
     @property
     def full(self) -> bool:
         return len(self.run.faults) >= _MOST_FAULTS
-
-    def combine(self, event: Event, of_message: bool, spare: int) -> None:
-        """Moves at random.  ``spare``: the visits that were left of the burst."""
-        random, late = self.random, 0.0
-        for _ in range(8):
-            tamper, bounce, outage = (random.chance(share) for share in self.moves)
-            if (tamper := tamper and of_message) or bounce or outage:
-                break
-        outage &= self.current is None or random.chance(0.2)  # two at once would stop most systems
-        if tamper:
-            late = self.ensnare(event, random.choice((ONE, ONE, ALL, OTHERS, OTHERS, SOME)))
-        if spare and not (bounce or outage) and random.chance(0.5):
-            self.clients.spare = spare
-        elif tamper:
-            self.follow(self.clients.meanwhile(late))
-        if bounce:
-            process, lag = self.handler(event)
-            self.follow(self.bounce(event, process, lag + late * random.chance(0.5), 0.25))
-        if outage:
-            lag = (
-                spread(random, 0.00001, 0.001) if random.chance(0.5) else self.clients.pace * random.random()
-            )
-            name = self.clients.serving if self.clients.serving and random.chance(0.7) else self.victim(event)
-            self.follow(self.outage(event, name, 1e-6 + lag + late * random.chance(0.4)))
 
     def throughout(self, f: Fault) -> int:
         """Add a fault that lasts until ``end``.  Returns its place."""
@@ -186,17 +157,27 @@ class Plots:
             self.clients.last_arrival = max([self.clients.last_arrival, *event.arrivals])
         return place
 
+    def lifted(self, place: int, seconds: float) -> Steps:
+        yield seconds
+        self.run.lift(place)
+
     # -- messages --------------------------------------------------------------------------------------------
 
     def transit(self, event: Event) -> float:
         return (event.arrivals[0] - self.kernel.now) * 1e-9 if event.arrivals else 0.001
 
+    def an_era(self) -> float:
+        """Seconds after which a message may well belong to an earlier term or view."""
+        return self.longest * self.random.between(0.2, 1.2)
+
     def lateness(self, event: Event, kind: str) -> float:
-        """Seconds: about as long as a message or some operations take, or as a caller waits."""
+        """Seconds: about as long as a message or some operations take, as a caller waits, or an era."""
         random = self.random
         style = random.random()
         if (kind != "loss" and not self.may_be_late) or style < (0.25 if kind == "duplicate" else 0.05):
             return spread(random, 0.0001, BRIEF)
+        if kind != "loss" and style > (0.8 if kind == "duplicate" else 0.95):
+            return self.an_era()
         if style < 0.7:
             return self.clients.pace * spread(random, 1.0, 5.0)
         return event.timeout * (random.between(0.7, 1.0) if style < 0.87 else random.between(1.0, 2.0))
@@ -205,7 +186,7 @@ class Plots:
         self, event: Event, shares: tuple[float, float], wanted: str = "", late: float = 0.0
     ) -> float:
         """Tamper with this message or those like it, if possible in the way that is ``wanted``.  Returns the
-        seconds until they have arrived."""
+        seconds to wait for them."""
         random = self.random
         kind = wanted if wanted in self.kinds else random.choice(self.tamperings)
         late = late or self.lateness(event, kind)
@@ -216,7 +197,8 @@ class Plots:
             asker, lasts = asker if random.chance(0.4) else None, late
         self.snares[event.key[:2]] = snare = Snare(kind, late, self.kernel.now + ns(lasts), asker, shares)
         self.catch(event, snare)
-        return late
+        # What is very late is left to meet the plots of later rounds, as a rule.
+        return late if late <= 2 * event.timeout or wanted or random.chance(0.3) else self.clients.pace
 
     def catch(self, event: Event, snare: Snare) -> None:
         asker, asked = event.ends
@@ -248,6 +230,8 @@ class Plots:
             if habit.overdue
             else self.clients.pace * spread(random, least, 5.0)
         )
+        if habit.kind == "duplicate" and random.chance(0.3):
+            late = self.an_era()
         self.tamper(event, habit.kind, late if self.may_be_late else min(late, BRIEF))
 
     # -- processes -------------------------------------------------------------------------------------------
@@ -273,8 +257,16 @@ class Plots:
         left = max(0.00001, (self.synced.get(event.key[2], 0) - self.kernel.now) * 1e-9)
         return left * (1 - 0.999 * self.random.random() ** 3) * 0.999
 
-    def bounce(self, event: Event, process: Any, lag: float, all_: float) -> Steps:
-        """``all_``: the probability that all processes crash.  If it is 0, the caller plans the visits."""
+    def restart_others(self, name: str, lag: float) -> None:
+        """Other processes forget what they have not stored about this one, such as its lease or its token."""
+        others = [other for other in self.names if other != name]
+        if others and "crash" in self.kinds:
+            victims = others if self.random.chance(0.6) else [self.random.choice(others)]
+            self.strike(None, "crash", victims, lag=lag, length=0.001)
+
+    def bounce(self, event: Event, process: Any, lag: float, all_: float, torn: float = 0.15) -> Steps:
+        """``all_``: the probability that all processes crash.  If it is 0, the caller plans the visits.
+        ``torn``: the probability that a part of the unsynced writes is kept."""
         random = self.random
         if process.name in self.own:
             length = (
@@ -283,118 +275,8 @@ class Plots:
                 else spread(random, 0.002, 0.2)
             )
             victims = self.names if random.chance(all_ * self.daring) else [process.name]
-            kept = random.between(0.01, 1.0) if "torn" in self.kinds and random.chance(0.1) else 0.0
+            kept = random.between(0.01, 1.0) if "torn" in self.kinds and random.chance(torn) else 0.0
             self.strike(event, "crash", victims, lag=lag, length=length, amount=kept)
             yield lag + length + spread(random, 0.00001, 0.003)
             if all_:
                 yield from self.clients.wait(self.clients.start(random.chance(0.75)), self.clients.pace)
-
-    def isolate(
-        self,
-        event: Event | None,
-        name: str,
-        lag: float,
-        length: float,
-        witnesses: Sequence[int],
-        doomed: bool,
-    ) -> tuple[int, bool]:
-        """Cut a process off; if ``doomed``, together with the witnesses.  Returns the fault's place, and
-        whether it is cut off from all others."""
-        random, inside = self.random, [name]
-        if len(self.names) > 4 and random.chance(0.4):
-            inside = list(dict.fromkeys([name, *random.sample(self.names, (len(self.names) - 3) // 2)]))
-        outside = [other for other in self.names if other not in inside]
-        if partly := len(outside) > 1 and not doomed and random.chance(0.4):  # some still reach both sides
-            outside = random.sample(outside, 1 + random.below(len(outside) - 1))
-        if not outside or doomed or random.chance(0.5):
-            for number, client in enumerate(self.clients_names):
-                (inside if number in witnesses else outside).append(client)
-        sides = (inside, outside) if random.chance(0.5) else (outside, inside)
-        place = self.strike(
-            event,
-            "partition",
-            *sides,
-            lag=lag,
-            length=length,
-            amount=1.0,
-            both_ways=doomed or random.chance(0.8),
-            open_ended=True,
-        )
-        return place, not partly
-
-    def outage(
-        self, event: Event | None, name: str, lag: float, kind: str = "", visits: str = "", quiet: float = 0.0
-    ) -> Steps:
-        """A process fails after ``lag`` seconds.  ``visits``: the reads (r) and changes (c) that must succeed
-        before it returns; they begin ``quiet`` seconds later."""
-        random, clients = self.random, self.clients
-        kind = kind or random.choice(self.outages)
-        in_vain = name in self.needed and random.chance(0.7)
-        length = self.longest * random.between(0.7, 1.0) * (0.15 if in_vain else 1.0)
-        wholly, doomed = True, kind == "partition" and random.chance(0.35)
-        witnesses = self.witnesses_of(name, many=doomed and random.chance(0.5))
-        if kind == "partition":
-            place, wholly = self.isolate(event, name, lag, length, witnesses, doomed)
-        else:
-            place = self.strike(event, kind, [name], lag=lag, length=length, open_ended=True)
-        until, led = self.kernel.now + ns(lag + length), event is None or name == self.clients.serving
-        if (
-            led and kind != "crash" and "drift" in self.kinds and random.chance(0.1)
-        ):  # so a lease lasts longer
-            self.strike(event, "drift", [name], lag=lag / 2, length=length, amount=random.between(0.2, 0.9))
-        if self.current is not None:
-            clients.play(self.lifted(self.current, lag + clients.pace * random.between(0.1, 1.5)))
-        self.current = place
-        yield lag + quiet
-        clients.witnesses, clients.spare = witnesses, 0
-        for client in witnesses if doomed else ():
-            clients.start(False, [client])  # a change that it cannot complete
-            yield clients.pace * random.random() / 4
-        if not wholly or random.chance(0.15):  # visits may succeed before the others have given up on it
-            yield length * random.between(0.3, 0.7)
-            clients.start(False)
-        for visit in visits or random.choice(("rc", "rc", "rc", "c", "r")):
-            went_on = yield from clients.insist(visit == "r", clients.left(until))
-        if went_on and not visits and random.chance(0.15):  # it falls far behind
-            yield from clients.flood(4 + random.below(10))
-            yield clients.left(until) * random.chance(0.5)
-        if self.current != place:
-            return
-        successor, clients.witnesses = self.clients.serving, ()
-        self.needed = self.needed - {name} if went_on or event is None else self.needed | {name}
-        yield from self.consult(witnesses, kind)
-        further = (self.succession + 0.5 * doomed) * (0.4 if visits == "r" else 1.0)  # reads risk little
-        if went_on and led and successor not in ("", name) and random.chance(further):
-            lag = clients.pace * random.between(0.01, 0.5)
-            yield from self.outage(None, successor, lag, visits=random.choice(("r", "")))
-            return
-        self.run.lift(place)
-        self.outages_over += 1
-        if self.current == place:
-            self.current = None
-        if random.chance(0.3):  # two processes may now believe that they lead
-            yield spread(random, 0.0001, 0.01)
-            yield from clients.flood(4, clients.pace)
-        else:
-            yield from clients.later(spread(random, 0.00001, 0.003), True)
-
-    def witnesses_of(self, name: str, many: bool) -> list[int]:
-        """Idle clients that stay with a process: first those that used it last."""
-        idle = self.random.sample(self.run.plan.idle, len(self.run.plan.idle))
-        idle.sort(key=lambda client: self.clients.homes.get(client) != name)
-        count = len(self.clients_names)
-        return idle[: count - 1 if many else min(count // 2, 1 + self.random.chance(0.7))]
-
-    def consult(self, witnesses: Sequence[int], kind: str) -> Steps:
-        """Ask a process that may not know yet that the others have gone on."""
-        if kind == "partition":
-            yield from self.clients.sweep(witnesses)
-        elif kind == "pause":  # the requests wait for it
-            for client in witnesses:
-                yield 0.0
-                self.clients.start(self.random.chance(0.8), [client])
-            yield self.clients.pace / 2
-
-    def lifted(self, place: int, seconds: float) -> Steps:
-        yield seconds
-        self.run.lift(place)

@@ -19,8 +19,10 @@ class Quorums:
 
     def __init__(self, random: Random, setting: Setting) -> None:
         self.random, self.roles = random, setting.roles
-        self.steady = random.choice((0.0, 0.0, 0.6))
+        self.steady = random.choice((0.0, 0.3, 0.6))
         """How likely the next request leaves out the same replicas."""
+        self.contrary = random.choice((0.0, 0.7))
+        """Otherwise, how likely it leaves out only replicas that the last one reached."""
         self.short = random.choice((0.0, 0.15))
         """How likely it leaves out one too many."""
         self.lost = random.choice((0.0, 0.3, 0.6)) * ("loss" in setting.kinds)
@@ -41,6 +43,8 @@ class Quorums:
                 replicas = self.roles[target.role]
                 others = [name for name in replicas if name != sender.name]
                 count = max(1, (len(replicas) - 1) // 2) + random.chance(self.short)
+                if random.chance(self.contrary):
+                    others = [name for name in others if name not in self.out] or others
                 self.out = random.sample(others, min(count, len(others)))
         if method in self.several and target.name in self.out:
             return Habit("loss" if random.chance(self.lost) else "reorder", 1.0, False)

@@ -4,22 +4,35 @@ from __future__ import annotations
 
 from polyarch.experiment.check.clients import Doze, Steps, spread
 from polyarch.experiment.check.moments import BRIEF
-from polyarch.experiment.check.plots import ALL, ONE, OTHERS, SOME, Event, Plots, Snare
+from polyarch.experiment.check.outages import Outages
+from polyarch.experiment.check.plots import ALL, ONE, OTHERS, SOME, Event, Snare
+from polyarch.experiment.check.weather import weather
 from polyarch.runtimes.sim.agenda import ns
 
 
-class Scenarios(Plots):
+class Scenarios(Outages):
     """The plots of one schedule."""
 
     directed = 0
     """The number of scenarios that other faults would spoil, until they are over."""
+    ages = 0.0
+    """Seconds that the longest weather may last."""
 
     def hatch(self, event: Event, plot: str) -> None:
-        """Begin a plot at an event: a scenario, ``exposed`` (the sender loses unsynced writes), ``slip``
-        (only the message is tampered with) or ``any``."""
+        """Begin a plot at an event: ``any``, ``weather``, a scenario below, or one of these.
+
+        * ``slip``: only the message is tampered with.  ``race``: visits overtake it.
+        * ``blink``: only a process restarts.
+        * ``exposed``: the sender loses its unsynced writes.  ``tear``: it loses the later ones.
+        * ``freeze``: the process that asks is paused until the others have made a change.
+        """
         if self.full:
             return
         random, of_message = self.random, bool(event.arrivals and self.tamperings)
+        if plot == "blink":
+            if self.moves.bounce:
+                self.follow(self.bounce(event, *self.handler(event), 0.0))
+            return
         if plot == "slip":
             if of_message:
                 self.ensnare(event, random.choice((ONE, ALL, SOME)), "loss" * random.chance(0.5))
@@ -29,17 +42,62 @@ class Scenarios(Plots):
         if plot == "exposed":
             if of_message and random.chance(0.6 * self.moves.tamper):
                 self.ensnare(event, random.choice((ONE, OTHERS)), "loss")
-            self.follow(self.bounce(event, event.sender, self.before_sync(event), 0.5))
+            self.lose(event, 0.5, 0.15)
+        elif plot == "tear":
+            self.lose(event, 0.2, 1.0)
         elif plot == "stall" and of_message and self.outages and event.sender.name in self.own:
             self.direct(self.stall(event))
         elif plot in ("abandon", "stall") and of_message and "loss" in self.kinds:
             self.follow(self.abandon(event))
         elif plot == "echo" and of_message and "duplicate" in self.kinds:
             self.direct(self.echo(event))
+        elif plot == "weather" and self.names:
+            self.follow(weather(self, event, self.ages))
+        elif plot == "freeze" and "pause" in self.kinds and (asker := event.ends[0].name) in self.own:
+            self.direct(self.outage(event, asker, 1e-6, "pause", "c", forgetting=0.4))
+        elif plot == "race" and of_message:
+            self.follow(self.clients.meanwhile(self.ensnare(event, ALL, "reorder")))
         elif plot == "overtake" and of_message:
             self.direct(self.overtake(event))
         else:
             self.combine(event, of_message, spare)
+
+    def combine(self, event: Event, of_message: bool, spare: int) -> None:
+        """Moves at random.  ``spare``: the visits that were left of the burst."""
+        random, late = self.random, 0.0
+        for _ in range(8):
+            tamper, bounce, outage = (random.chance(share) for share in self.moves)
+            if (tamper := tamper and of_message) or bounce or outage:
+                break
+        outage &= (
+            self.current is None or self.degraded or random.chance(0.2)
+        )  # two at once would stop most systems
+        if tamper:
+            late = self.ensnare(event, random.choice((ONE, ONE, ALL, OTHERS, OTHERS, SOME)))
+        if spare and not (bounce or outage) and random.chance(0.5):
+            self.clients.spare = spare
+        elif tamper:
+            self.follow(self.clients.meanwhile(late))
+        if bounce:
+            process, lag = self.handler(event)
+            self.follow(self.bounce(event, process, lag + late * random.chance(0.5), 0.25))
+        if outage:
+            lag = (
+                spread(random, 0.00001, 0.001) if random.chance(0.5) else self.clients.pace * random.random()
+            )
+            name = self.clients.serving if self.clients.serving and random.chance(0.7) else self.victim(event)
+            self.follow(
+                self.outage(event, name, 1e-6 + lag + late * random.chance(0.7 if self.degraded else 0.4))
+            )
+
+    def lose(self, event: Event, all_: float, torn: float) -> None:
+        """The sender crashes before its flush ends; see ``bounce``."""
+        lag = self.before_sync(event)
+        self.follow(self.bounce(event, event.sender, lag, all_, torn))
+        if self.degraded and self.clients.serving and self.random.chance(0.7):
+            self.follow(
+                self.outage(None, self.clients.serving, lag + spread(self.random, 1e-5, self.clients.pace))
+            )
 
     def direct(self, steps: Steps) -> None:
         def counted() -> Steps:
@@ -53,6 +111,12 @@ class Scenarios(Plots):
         """One process hears the sender before it fails, and perhaps restarts when it has answered.  Then the
         others go on."""
         random, lag = self.random, 0.0
+        if random.chance(0.25):  # nobody hears it, however often it tries, but it does not fail at once
+            lag = self.longest * spread(random, 0.05, 0.6)
+            self.snares[event.key[:2]] = Snare("loss", 0.0, self.kernel.now + ns(lag), event.sender, ALL)
+            self.tamper(event, "loss", 0.0)
+            yield from self.outage(event, event.sender.name, lag)
+            return
         self.ensnare(event, OTHERS, "loss")
         if "crash" in self.kinds and random.chance(0.7):
             lag = self.transit(event) + event.target.spec.flush_ns * 1e-9 * random.between(1.0, 1.2)
@@ -77,7 +141,10 @@ class Scenarios(Plots):
         random, clients = self.random, self.clients
         asker, asked = event.ends
         until = self.kernel.now + ns(2 * self.longest)
-        shares = OTHERS if len(self.roles.get(asked.role, ())) > 1 and random.chance(0.7) else ALL
+        replicas = len(self.roles.get(asked.role, ()))
+        shares = OTHERS if replicas > 1 and random.chance(0.7) else ALL
+        if replicas > 4 and random.chance(0.4):
+            shares = (0.0, 0.7)
         snare = self.snares[event.key[:2]] = Snare("loss", 0.0, until, random.choice((asker, None)), shares)
         self.catch(event, snare)
         stuck = list(clients.pending)[-1:]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
@@ -77,6 +77,15 @@ class Schedule(Record):
         return self.architecture.make(Architecture), self.job.make(Job)  # type: ignore[type-abstract]
 
 
+class Routine(NamedTuple):
+    """The requests that a system's processes send each other when nothing goes wrong."""
+
+    heartbeats: dict[str, float]
+    """Those of an idle system, and the seconds between them."""
+    work: frozenset[str]
+    """Those that are sent while clients visit it."""
+
+
 @dataclasses.dataclass
 class Setting:
     """The settings for ``draw``, the same for all seeds."""
@@ -100,8 +109,8 @@ class Setting:
             raise ValueError(why)
         self.probes: list[Visit] | None = None
         """The job's visits that can be added anywhere, once the adversary has looked for them."""
-        self.heartbeats: tuple[float, ...] | None = None
-        """Likewise, the periods of the system's heartbeats."""
+        self.routine: Routine | None = None
+        """Likewise, what the system does when nothing goes wrong."""
         self.system = System()
         self.architecture.build(self.system)
         self.roles = {role.name: role.process_names() for role in self.system.roles.values()}

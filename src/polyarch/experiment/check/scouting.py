@@ -1,41 +1,55 @@
-"""What a system does when nothing happens: its heartbeats tell whether it detects failures, and how soon."""
+"""What a system does when nothing goes wrong: its heartbeats tell whether it detects failures, and how soon,
+and any message that its ordinary work does not need belongs to a recovery or a change of roles."""
 
 from __future__ import annotations
 
+import itertools
 from typing import Any
 
+from polyarch.core import Random
 from polyarch.experiment.check.execute import Performance, perform
 from polyarch.experiment.check.moments import Arrivals
-from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting
+from polyarch.experiment.check.schedule import DISKS, LINKS, PlannedVisit, Routine, Schedule, Setting
+from polyarch.runtimes.sim.agenda import ns
 
 _SECONDS = 3.0
 _REGULAR = 3  # messages on one link
+_VISITS, _APART = 8, 0.04  # after the idle seconds
 
 
-def heartbeats(setting: Setting) -> tuple[float, ...]:
-    """The seconds between the requests that its processes keep sending each other, from the shortest."""
-    if setting.heartbeats is None:
+def routine(setting: Setting) -> Routine:
+    """Watch the system idle, and then with a few visits."""
+    if setting.routine is None:
         sent: dict[tuple[str, str, str], list[int]] = {}
-        own = frozenset(setting.processes)
+        working: set[str] = set()
+        own, idle = frozenset(setting.processes), min(_SECONDS, setting.duration)
 
         def begin(run: Performance) -> None:
             def note(kind: str, sender: Any, target: Any, method: Any, _: Any, at: Arrivals) -> Arrivals:
                 inner = sender.process.name in own and target.process.name in own
                 if inner and kind in ("call", "send") and kernel.now < run.end:
-                    sent.setdefault((method.name, sender.address, target.address), []).append(kernel.now)
+                    if kernel.now < busy:
+                        sent.setdefault((method.name, sender.address, target.address), []).append(kernel.now)
+                    else:
+                        working.add(method.name)
                 return at
 
-            kernel = run.session.kernel
+            kernel, busy = run.session.kernel, run.begin + ns(idle)
             kernel.meddle = note
 
-        idle = Schedule(
-            *setting.named, 0, min(_SECONDS, setting.duration), 1, LINKS[0], DISKS[0], (), (), True
-        )
-        perform(idle, made=(setting.architecture, setting.job), hashed=False, adversary=begin)
-        periods: dict[str, int] = {}
+        some = itertools.islice(setting.job.visits(Random(0)), _VISITS)
+        visits = tuple(PlannedVisit(0, idle + _APART * n, visit) for n, visit in enumerate(some))
+        calm = Schedule(*setting.named, 0, idle + _APART * _VISITS, 1, LINKS[0], DISKS[0], (), visits, True)
+        perform(calm, made=(setting.architecture, setting.job), hashed=False, adversary=begin)
+        periods: dict[str, float] = {}
         for (name, _, _), times in sent.items():
             if len(times) >= _REGULAR:
-                period = (times[-1] - times[0]) // (len(times) - 1)
+                period = (times[-1] - times[0]) // (len(times) - 1) * 1e-9
                 periods[name] = min(period, periods.get(name, period))
-        setting.heartbeats = tuple(sorted(period * 1e-9 for period in periods.values()))
-    return setting.heartbeats
+        setting.routine = Routine(periods, frozenset(working))
+    return setting.routine
+
+
+def heartbeats(setting: Setting) -> tuple[float, ...]:
+    """The periods of its heartbeats, from the shortest."""
+    return tuple(sorted(routine(setting).heartbeats.values()))

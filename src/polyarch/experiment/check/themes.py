@@ -11,8 +11,8 @@ from polyarch.experiment.check.plots import Moves
 class Theme(NamedTuple):
     moves: Moves
     plots: tuple[str, ...]
-    """Choices for each round: a scenario of ``scenarios.py``, ``flood``, ``quiet`` (a burst without a plot,
-    and then perhaps an outage) or ``any`` (moves at random)."""
+    """Choices for each round: a plot of ``scenarios.py``, ``shifts``, ``flood``, ``quiet`` (a burst without a
+    plot, and then perhaps an outage) or ``any`` (moves at random)."""
     exposed: float = 0.0
     """How likely a message from a process with unsynced writes begins a plot."""
     noise: tuple[float, ...] = (0.0, 0.0, 0.4)
@@ -21,6 +21,8 @@ class Theme(NamedTuple):
     """How likely the schedule has bare quorums."""
     burst: int = 4
     """The mean number of visits in a burst with noise or bare quorums."""
+    degraded: float = 0.0
+    """How likely a round has no spare replicas."""
 
     @property
     def long(self) -> bool:
@@ -28,7 +30,8 @@ class Theme(NamedTuple):
         return self.moves.outage > 0.5
 
 
-_OUTAGES = ("quiet", "quiet", "stall", "echo", "any", "any", "unseat")
+_OUTAGES = ("quiet", "quiet", "stall", "echo", "any", "any", "unseat", "freeze")
+_LOSSES = ("any", "any", "any", "echo", "echo", "stall", "flood", "flood")
 _DISKS = Theme(Moves(0.5, 0.5, 0.1), ("any",), 0.8, (0.0, 0.4))
 _RESTARTS = Theme(Moves(0.4, 0.6, 0.1), ("any",), 0.8)
 _MESSAGES = Theme(Moves(0.8, 0.3, 0.1), ("any", "any", "any", "stall"), 0.5, (0.0, 0.5, 0.8))
@@ -38,11 +41,19 @@ _FLOODS = Theme(Moves(0.3, 0.7, 0.0), ("flood", "flood", "overtake"), 0.1)
 _ALL = Theme(Moves(0.5, 0.3, 0.6), (*_OUTAGES, "any", "any", "any", "abandon"), 0.4, bare=0.5)
 _LEADERS = Theme(Moves(0.25, 0.05, 0.9), _OUTAGES, 0.1, bare=0.5)
 _SPLITS = Theme(Moves(0.6, 0.1, 0.7), (*_OUTAGES, "any", "any"), 0.2, (0.0, 0.5, 0.8), 0.5)
+_WEATHER = Theme(Moves(0.8, 0.2, 0.1), ("weather",), noise=(0.0, 0.0, 0.4), bare=0.1)
+_STORMS = Theme(Moves(0.6, 0.1, 0.6), ("weather", "weather", "freeze"), noise=(0.0, 0.0, 0.4))
+_LAGGARDS = Theme(Moves(0.6, 0.3, 0.8), _LOSSES, 0.1, (0.0, 0.0, 0.5), bare=0.0, degraded=0.9)
+_SHIFTS = Theme(Moves(0.3, 0.1, 0.9), ("shifts",), noise=(0.0,), bare=0.0)
 
-_WITHOUT_HEARTBEATS = (_DISKS, _ALL, _MESSAGES, _QUORUMS, _FLOODS, _RESTARTS, _GIVING_UP, _LEADERS, _MESSAGES)
+_WITHOUT_HEARTBEATS = (
+    _DISKS, _STORMS, _MESSAGES, _QUORUMS, _ALL, _FLOODS, _MESSAGES, _WEATHER, _RESTARTS, _GIVING_UP,
+    _MESSAGES, _STORMS, _QUORUMS, _LAGGARDS, _MESSAGES, _SHIFTS, _DISKS,
+)  # fmt: skip
 _WITH_HEARTBEATS = (
-    _ALL, _LEADERS, _RESTARTS, _SPLITS, _LEADERS, _MESSAGES, _ALL, _LEADERS, _FLOODS, _SPLITS, _LEADERS,
-    _DISKS, _ALL, _LEADERS, _GIVING_UP, _SPLITS, _QUORUMS,
+    _ALL, _SHIFTS, _LEADERS, _WEATHER, _LAGGARDS, _MESSAGES, _SPLITS, _STORMS, _RESTARTS, _LEADERS, _SHIFTS,
+    _FLOODS, _LAGGARDS, _LEADERS, _STORMS, _MESSAGES, _SHIFTS, _SPLITS, _GIVING_UP, _LEADERS, _LAGGARDS,
+    _DISKS, _LEADERS,
 )  # fmt: skip
 
 
