@@ -4,15 +4,16 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from polyarch.core import Operation
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, draw
+from polyarch.experiment.check.execute import Result, perform
+from polyarch.experiment.check.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, draw, typed
 from polyarch.experiment.check.search import explore
 from polyarch.faults.spec import Fault
 
@@ -64,22 +65,28 @@ def test_seeds_that_once_failed_are_clean(name: str, seed: int) -> None:
     assert not any(result.waived.values())
 
 
+def stored(name: str) -> Result:
+    """Perform a schedule from a file, because its seed gives another one whenever the search changes."""
+    file, made = Path(__file__).with_name("unshrunk") / f"{name}.json", with_all_faults(name)
+    schedule = msgspec.json.decode(file.read_bytes(), type=Schedule)
+    return perform(typed(schedule, made.architecture, made.job), simulator=3)
+
+
 @pytest.mark.parametrize(
-    ("name", "seed", "promise"),
-    [("quorum", 404, "no read is stale"), ("token_ring", 81, "never two in the critical section")],
+    ("name", "promise"), [("quorum", "no read is stale"), ("token_ring", "never two in the critical section")]
 )
-def test_a_fault_that_is_not_tolerated_really_breaks_a_promise(name: str, seed: int, promise: str) -> None:
-    assert attempt(with_all_faults(name), seed).waived[promise]
+def test_a_fault_that_is_not_tolerated_really_breaks_a_promise(name: str, promise: str) -> None:
+    assert stored(name).waived[promise]
 
 
 def test_a_late_copy_of_an_assignment_does_not_undo_a_newer_write() -> None:
-    result = attempt(with_all_faults("chunk_store"), 49)
+    result = stored("chunk_store")
     assert any(fault.kind == "duplicate" for fault in result.schedule.faults)
     assert result.violations == []
 
 
 def test_a_half_open_connection_gets_the_time_that_random_heartbeats_need() -> None:
-    assert attempt(with_all_faults("hyparview"), 1).violations == []
+    assert stored("hyparview").violations == []
 
 
 def test_a_lock_is_not_confirmed_before_the_grant_is_on_disk() -> None:

@@ -39,6 +39,7 @@ def subject(visit: Visit) -> str | None:
 
 
 def subjects(visit: Visit) -> set[str]:
+    """All texts of a visit, such as both accounts of a transfer."""
     return {argument for operation in visit for argument in operation.arguments if type(argument) is str}
 
 
