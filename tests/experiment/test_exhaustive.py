@@ -107,6 +107,7 @@ def test_two_phase_commit_is_clean_with_any_workers_and_says_what_was_covered():
     assert (one.exit_code, one.covered, one.cut) == (0, 1, 0)
     assert (one.seeds_tried, one.equivalent) == (two.seeds_tried, two.equivalent)
     assert f"No violation within this bound: {one.seeds_tried} schedules" in one.text()
+    assert "No client tries balance or balances; --operations adds more." in one.text()
 
 
 def test_a_missing_safeguard_is_found_and_replayed(tmp_path):

@@ -45,6 +45,8 @@ def coverage(record: ExhaustiveCheck) -> Iterator[Text]:
     """The bound, and whether it was reached without a violation."""
     for client, operations in enumerate(record.workload):
         yield Text(f"Client {client}: {operations}")
+    if record.untried:
+        yield Text(f"No client tries {' or '.join(record.untried)}; --operations adds more.", "yellow")
     yield Text(
         f"Bound: at most {counted(record.bound, 'deviation')} from the usual order, each one of these:"
     )

@@ -56,6 +56,8 @@ class ExhaustiveCheck(CheckRecord, kw_only=True):
     cut: int
     """Schedules that went on for more than ``most_steps`` or ``duration_s``; no deviation was tried there."""
     most_steps: int = MOST_STEPS
+    untried: tuple[str, ...] = ()
+    """The kinds of the job's operations that the workload lacks."""
 
     @property
     def exit_code(self) -> int:
@@ -94,6 +96,11 @@ def workload(setting: Setting, seed: int, count: int) -> tuple[PlannedVisit, ...
     if probes and len(changes) >= count:
         chosen = [random.choice(probes) if i % 4 > 1 else changes.pop(0) for i in range(count)]
     return tuple(PlannedVisit(i % min(2, setting.clients), _START, visit) for i, visit in enumerate(chosen))
+
+
+def _untried(setting: Setting, schedule: Schedule) -> tuple[str, ...]:
+    usual = {o.name for visit in itertools.islice(setting.job.visits(Random(0)), 120) for o in visit}
+    return tuple(sorted(usual - {o.name for visit in schedule.visits for o in visit.operations}))
 
 
 class Enumeration:
@@ -241,6 +248,7 @@ def exhaust(
         **msgspec.structs.asdict(common) | {"clients": schedule.clients},
         bound=bound, covered=enumeration.covered, deviations=enumeration.kinds, fifo=enumeration.fifo,
         workload=tuple(filter(None, clients)), equivalent=equivalent, cut=cut,
+        untried=_untried(setting, schedule),
     )  # fmt: skip
     if interrupted:
         raise Interrupted(record)
