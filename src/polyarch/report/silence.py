@@ -79,7 +79,7 @@ def differences(c: Comparison) -> list[Grid]:
     ]
     names = ["architecture", "without", "process dies", "machine is lost"]
     return (
-        [Grid("", names, rows, words=True, note=f"{_KINDS}.  For other parts, silence stops nothing more.")]
+        [Grid("", names, rows, words=True, note=f"{_KINDS}.  Unlisted parts fare about the same either way.")]
         if rows
         else []
     )
