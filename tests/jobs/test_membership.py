@@ -70,6 +70,13 @@ def test_what_proves_that_an_absence_was_noticed(notices: list[Notice], noticed:
     assert holds(*views, before=before) == [True, noticed, None]
 
 
+@pytest.mark.parametrize(("silence", "noticed"), [(1.9, True), (2.1, False)])
+def test_half_of_the_witnesses_may_take_twice_as_long(silence: float, noticed: bool) -> None:
+    of_b = [Notice("b", "alive", 0.1, None, 1), Notice("b", "alive", 6.0, 0.5, 2)]
+    views = view("a", "abc", ALIVE, back(silence), *of_b), view("b", "abc", life=2), view("c", "abc", life=2)
+    assert holds(*views, before=Present(BEFORE.lives, patience=1.0)) == [True, noticed, None]
+
+
 def test_a_death_of_somebody_who_stayed_is_an_error_and_a_suspicion_is_none() -> None:
     views = view("b", "abc"), view("c", "abc")
     suspicion = Notice("b", "suspect", 1.0, 0.1)

@@ -154,7 +154,8 @@ def _complete_at_the_end(views: Sequence[View]) -> Verdict:
 
 def _noticed(away: Sequence[str], stayed: Sequence[View], patience: float) -> Verdict:
     missed = []
-    patience *= (len(away) + len(stayed)) / max(1, len(stayed))  # fewer witnesses hear from it less often
+    # If some of a member's witnesses were away too, the rest hear from it less often.
+    patience *= (len(away) - 1 + len(stayed)) / max(1, len(stayed))
     for subject in away:
         seen = [(v.address, *_absence_seen(subject, v.notices)) for v in stayed]
         # The shortest silence approximates the absence; 0: some member suspected the subject.
