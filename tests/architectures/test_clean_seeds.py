@@ -92,8 +92,13 @@ def test_a_half_open_connection_gets_the_time_that_random_heartbeats_need() -> N
 
 def test_two_restarted_peers_that_know_only_each_other_join_the_rest(monkeypatch) -> None:
     """The contact of a restarted peer crashes just after it has accepted it, and restarts at once."""
+
+    async def stay(self) -> None:
+        pass
+
     assert stored("hyparview", "_island", 4).violations == []
-    monkeypatch.setattr(HyParView, "escape_island", lambda self: None)
+    monkeypatch.setattr(HyParView, "escape_island", stay)
+    monkeypatch.setattr(HyParView, "missed", lambda self, peer, failure: None)
     assert [one.detail for one in stored("hyparview", "_island", 4).violations] == ["2 parts"]
 
 

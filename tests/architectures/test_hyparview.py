@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import accumulate
 from statistics import pstdev
 from typing import Any
 
@@ -214,6 +215,62 @@ def test_who_leaves_is_replaced_at_once_and_who_is_alone_joins_again() -> None:
 
     assert session.perform(experiment) > 0
     assert not one_ended(session)
+
+
+@pytest.mark.parametrize("sizes", [(6, 10), (8, 8), (6, 6, 6), (12, 60), (45, 45)], ids=str)
+def test_islands_with_full_views_unite_although_all_have_forgotten_the_others(sizes: tuple[int, ...]) -> None:
+    everybody = peers(sum(sizes))
+    overlay = HyParViewOverlay(nodes=len(everybody), formation="converged")
+    session = SimSession(overlay, seed=1)
+
+    async def parts(x: Experimenter) -> list[int]:
+        return sorted(map(len, components(both_ways(await views_of(x, everybody)))))
+
+    async def experiment(x: Experimenter) -> None:
+        for end in accumulate(sizes[:-1]):
+            await x.control.disturb(everybody[:end], everybody[end:], loss=1.0)
+            await x.control.disturb(everybody[end:], everybody[:end], loss=1.0)
+        await x.sleep(30)
+        for node in nodes_of(session).values():  # as enough restarts would do
+            node.passive, node.lost = [], ()
+        for peer in everybody:
+            await x.control.crash(peer)
+            await x.control.restart(peer)
+            await x.sleep(0.5)
+        await x.sleep(30)
+        assert await parts(x) == sorted(sizes)
+        await x.control.heal()
+        await x.sleep(3)
+        assert await parts(x) == [len(everybody)]
+
+    session.perform(experiment)
+    assert not session.kernel.bugs
+
+
+@pytest.mark.parametrize("size", [6, 8, 36])
+def test_one_peer_in_doubt_unites_two_islands_and_then_the_connections_stay(size: int) -> None:
+    """Nobody remembers a lost peer, and the passive views do not show the split."""
+
+    class Islands(HyParViewOverlay):
+        def wired(self) -> tuple[tuple[int, ...], ...]:
+            one = HyParViewOverlay(nodes=size).wired()
+            return (*one, *(tuple(i + size for i in near) for near in one))
+
+    session = SimSession(Islands(nodes=2 * size, formation="converged"), seed=2, detailed=False)
+
+    async def experiment(x: Experimenter) -> None:
+        await x.sleep(3)
+        assert len(components(both_ways(await views_of(x, peers(2 * size))))) == 2
+        nodes_of(session)["peer-1"].in_doubt = True
+        await x.sleep(10)
+        views = await views_of(x, peers(2 * size))
+        assert len(components(both_ways(views))) == 1
+        await x.sleep(10)
+        later = await views_of(x, peers(2 * size))
+        assert all(set(view) <= set(later[peer]) for peer, view in views.items())
+        assert not any(node.in_doubt for node in nodes_of(session).values())
+
+    session.perform(experiment)
 
 
 def test_a_shuffle_brings_new_addresses_and_forgets_what_it_gave_first() -> None:

@@ -11,8 +11,11 @@ only addresses, which shuffles refresh.  When a neighbour fails, a peer of the p
 A connection consists of two calls, one in each direction, which are answered when it is closed.  If the other
 end dies the call fails, as a TCP connection would.
 
-The paper's peers join once and never restart.  Here a peer may join through a contact that then restarts, and
-the two know only each other.  So a peer that has room for a neighbour, but no address to ask, joins again.
+The paper's peers join once and never restart, and its network is never split.  Otherwise a group can become
+an *island*, with connections only inside, and stay one: full active views ask for no neighbours.  So a peer
+that has restarted or lost a neighbour follows the connections until it has seen more peers than its views
+hold.  If they end before that, it connects to a peer outside.  Larger islands find each other only through
+peers that did not answer, and that somebody still remembers.
 
 What is the problem with this?  A flood sends each message over every connection in at least one direction,
 about 4 copies for each peer; and with so few neighbours, paths are more than twice as long as with Cyclon's
@@ -23,15 +26,27 @@ peer without a live one in either view is isolated.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from itertools import islice
 from math import inf
 from typing import Any, Literal
 
 from polyarch.blocks.overlays.broadcast import COVERAGE, BroadcastClient, News
 from polyarch.blocks.overlays.graphs import random_regular
 from polyarch.blocks.overlays.lost import remember, try_lost_one
-from polyarch.blocks.overlays.overlay import place_in
+from polyarch.blocks.overlays.overlay import NotAMember, place_in
 from polyarch.blocks.overlays.partial_views import ViewKeeper, ViewsOverlay, enter, try_to_join, views_of
-from polyarch.core import Failure, Future, Random, Refused, System, Verdict, oneway, parameter, rpc
+from polyarch.core import (
+    Failure,
+    Future,
+    Random,
+    Refused,
+    System,
+    Unreachable,
+    Verdict,
+    oneway,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.broadcast import members_of
 
 
@@ -70,7 +85,7 @@ class HyParView(ViewKeeper):
         self.passive: list[str] = []
         self.given: list[str] = []  # peers sent in the last shuffle, which are replaced first
         self.repairing = False
-        self.stranded = False  # whether it had no address to ask in the last cycle
+        self.in_doubt = self.restarted  # whether it may have come to be on an island since it last looked
         self.lost: tuple[str, ...] = ()
         if self.connections and not self.restarted:
             self.begin_connected()
@@ -95,7 +110,11 @@ class HyParView(ViewKeeper):
     # -- joining (algorithm 1) -----------------------------------------------------------------------------
 
     async def join_through(self, contact: str) -> None:
-        await self.at(contact).join(self.address)
+        try:
+            await self.at(contact).join(self.address)
+        except Failure as failure:
+            self.missed(contact, failure)
+            raise
 
     @rpc
     async def join(self, newcomer: str) -> None:
@@ -127,6 +146,7 @@ class HyParView(ViewKeeper):
             dropped = self.random.choice(list(self.active))
             self.active.pop(dropped).set(None)
             self.add_to_passive(dropped)
+            self.in_doubt = True
         closed = self.active[peer] = self.future()
         self.spawn(self.connect(peer, closed))
 
@@ -176,6 +196,7 @@ class HyParView(ViewKeeper):
         closed = self.active.pop(peer, None)
         if closed is not None:
             closed.set(None)
+            self.in_doubt = True
             if self.repairs:
                 self.spawn(self.repair())
 
@@ -214,14 +235,32 @@ class HyParView(ViewKeeper):
         await self.at(peer).neighbour(self.address, True)
         self.add_to_active(peer)
         self.lost = ()
+        self.in_doubt = True  # there may be more parts, or the peer was in this one
 
-    def escape_island(self) -> None:
-        """Join again if a whole cycle has brought no address for a free place in the active view.  In a group
-        that is cut off, and too small to fill the views, this happens to every peer."""
-        before = self.stranded
-        self.stranded = not self.passive and len(self.active) < min(self.active_size, len(self.addresses) - 1)
-        if before and self.stranded and self.repairs:
-            self.spawn(try_to_join(self))
+    def missed(self, peer: str, failure: Failure) -> None:
+        """Remember a peer that may be cut off.  One that is down, or no member, will join by itself."""
+        if not isinstance(failure, Unreachable | NotAMember):
+            self.lost = remember(self.lost, peer)
+
+    async def escape_island(self) -> None:
+        """If the connections lead to few peers, connect to one of the others."""
+        self.in_doubt = False
+        enough = min(self.active_size + self.passive_size + 2, len(self.addresses))
+        seen = [self.address, *self.active]
+        for peer in islice(seen, 1, None):  # breadth first: the list grows
+            if len(seen) >= enough:
+                return
+            try:
+                seen += [n for n in await self.at(peer).view() if n not in seen]
+            except Failure:
+                self.in_doubt = True
+                return
+        outside = [a for a in self.addresses if a not in seen]
+        for peer in self.random.sample(outside, len(outside)):
+            try:
+                return await self.reunite(peer) if self.belongs() else None
+            except Failure as failure:
+                self.missed(peer, failure)
 
     # -- shuffles (section 4.4) ----------------------------------------------------------------------------
 
@@ -232,7 +271,8 @@ class HyParView(ViewKeeper):
             return await try_to_join(self) if self.entered else None
         if len(self.active) < self.active_size and self.repairs:
             self.spawn(self.repair())
-        self.escape_island()
+        if self.in_doubt and self.repairs:
+            self.spawn(self.escape_island())
         neighbours = list(self.active)
         active = self.random.sample(neighbours, min(self.active_share, len(neighbours)))
         self.given = self.random.sample(self.passive, min(self.passive_share, len(self.passive)))
