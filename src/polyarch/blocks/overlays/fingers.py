@@ -21,22 +21,18 @@ def finger_tables(ring: Sequence[Peer], bits: int) -> Sequence[tuple[Peer, ...]]
 
 def _tables(ring: Sequence[Peer], bits: int) -> list[tuple[Peer, ...]]:
     """From one peer to the next, each finger moves on by about one peer, so nothing has to be searched."""
-    mask = (1 << bits) - 1
-    ids = [peer.id for peer in ring]
-    ids.append(mask + 1)  # beyond the last peer comes the first
+    whole, n = 1 << bits, len(ring)
+    ids = [peer.id + lap for lap in (0, whole) for peer in ring]  # twice around: no finger passes 0
     steps = [1 << i for i in reversed(range(bits))]
     reached = [0] * bits
-    tables, n = [], len(ring)
+    tables: list[tuple[Peer, ...]] = [()] * n
     for at in range(n):
         me, fingers = ids[at], []
-        arc = (ids[(at + 1) % n] - me) & mask or mask  # fingers within it would be the successor
-        for i in range(bits - arc.bit_length()):
-            key, to = (me + steps[i]) & mask, reached[i]
-            if ids[to - 1] >= key:  # the key has passed 0
-                to = 0
+        for i in range(bits - (ids[at + 1] - me).bit_length()):  # the others would be the successor
+            key, to = me + steps[i], reached[i]
             while ids[to] < key:
                 to += 1
             reached[i] = to
-            fingers.append(ring[to if to < n else 0])
-        tables.append(tuple(fingers))
+            fingers.append(ring[to - n])
+        tables[at] = tuple(fingers)
     return tables

@@ -408,6 +408,8 @@ class Trial:
 
     def footprint(self) -> tuple[int | None, float | None]:
         """Number of processes, including components but not clients, and their memory (10^6 bytes)."""
+        if self.question.runtime == "sim":  # which has no memory, but may have a million processes to ask
+            return None, None
 
         async def ask(x: Experimenter) -> dict[str, dict[str, float]]:
             return await x.control.resources()
