@@ -54,7 +54,7 @@ from polyarch.experiment.studies.timing import LONGEST, Pace
 from polyarch.experiment.trial.aggregate import backlog_in, latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import STOPPING, Trial, record_of
-from polyarch.experiment.workers.pool import forks_allowed, spread_over
+from polyarch.experiment.workers.pool import forks_allowed
 from polyarch.experiment.workers.steps import Steps
 from polyarch.measure.machine import flushing_disk, processors
 from polyarch.measure.rounds import contenders
@@ -330,8 +330,7 @@ def _simulate(
         if saturates and pace.rounds > 1:
             loaded = [entry for entry in entries if entry.saturation]
             entrants = [Entrant.of(e.trial.question, e.found, e.saturation) for e in loaded if e.found]
-            with spread_over(workers):
-                again.extend(rematches(entrants, _effort(pace)))
+            again.extend(rematches(entrants, _effort(pace), steps.spread_out))
         steps.wait(crowds + breaks)
 
 

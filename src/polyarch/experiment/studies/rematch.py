@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import statistics
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from polyarch.experiment.load.generator import LoadResult
@@ -68,8 +68,10 @@ _Pairing = tuple[str, _Side, _Side]
 """The change, the leader and the rival."""
 
 
-def rematches(entrants: Sequence[Entrant], effort: Effort) -> Iterator[Rematch]:
-    """The measurements under other conditions, made side by side."""
+def rematches(
+    entrants: Sequence[Entrant], effort: Effort, spread: Callable[..., Iterable[tuple[int, Any]]] = spread_out
+) -> Iterator[Rematch]:
+    """The measurements under other conditions, made side by side by ``spread``."""
     pairings = list(_pairings(entrants))
     sides = [side for _, *both in pairings for side in both]
     carried = {at: side.carried for at, side in enumerate(sides)}
@@ -77,7 +79,7 @@ def rematches(entrants: Sequence[Entrant], effort: Effort) -> Iterator[Rematch]:
     unknown = sorted((at for at in carried if carried[at] is None), key=lambda at: bool(sides[at].found))
     if unknown:
         entrants[0].question.progress("under other assumptions", 0, len(unknown))
-    for job, figure in spread_out(lambda at: _carried(sides[at].question, effort, sides[at].found), unknown):
+    for job, figure in spread(lambda at: _carried(sides[at].question, effort, sides[at].found), unknown):
         carried[unknown[job]] = figure
     for at, (change, leader, rival) in enumerate(pairings):
         if (one := carried[2 * at]) and (other := carried[2 * at + 1]) and one[0] and other[0]:

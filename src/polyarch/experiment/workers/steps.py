@@ -61,6 +61,19 @@ class Steps(contextlib.ExitStack):
                 del self._running[pipe]
                 self._asked.pop(job)(result)
 
+    def spread_out(self, function: Callable[[Any], Any], jobs: Iterable[Any]) -> Iterable[tuple[int, Any]]:
+        """As ``pool.spread_out``, on these workers: jobs of a single step."""
+
+        def once(job: Any) -> Generator[Any, None, None]:
+            yield function(job)
+
+        results: dict[int, Any] = {}
+        added = [self.add(partial(once, job)) for job in jobs]
+        for at, job in enumerate(added):
+            self.ask(job, partial(results.__setitem__, at))
+        self.wait(added)
+        return results.items()
+
     def _start(self, jobs: Iterable[int], most: int) -> None:
         for job in jobs:
             if len(self._running) < most and self._pipes[job] not in self._running:
