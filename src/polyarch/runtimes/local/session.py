@@ -147,6 +147,7 @@ class LocalSession(Session):
         self._children = Children(self.process, pooled, self.deaths, self._found)
         pools = Pools(self._children, self.control)
         self.process.add("hub", Hub(children=given(self._children), pools=given(pools)))
+        schema_of(Agent)  # now, while there is nothing to do but wait for the starter
         operations = schema_of(type(self.system.client))
         experimenter = Experimenter(control=given(self.control), client=given(operations))
         self.process.add(EXPERIMENTER, experimenter)

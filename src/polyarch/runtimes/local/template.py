@@ -21,8 +21,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from polyarch.core import Architecture, System
+from polyarch.core import Architecture, Node, System
 from polyarch.core.messages import schema_of
+from polyarch.core.node import bind
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local import child
 from polyarch.runtimes.local.agent import Agent, Hub
@@ -79,14 +80,16 @@ def prepare(file: Path) -> None:
     loop_factory()  # which imports the event loop
     for module in ("encodings.idna", *preparation.modules):  # the loop needs the first for addresses
         importlib.import_module(module)
-    kinds: set[type] = {Hub, Agent}
+    msgspec.json.Decoder(child.ChildSpec)
+    schema_of(Hub)
+    nodes: list[Node] = [Agent(process=None)]
     with contextlib.suppress(Exception):  # a fork fails in the same way, and reports it
         if preparation.architecture is not None:
             system = System()
             preparation.architecture.make(Architecture).build(system)  # type: ignore[type-abstract]
-            kinds |= {type(node) for process in system.processes() for _, node in process.nodes}
-        for kind in kinds:
-            schema_of(kind)
+            nodes += [node for process in system.processes() for _, node in process.nodes]
+        for node in nodes:
+            bind(node, None, lambda wire: wire)  # type: ignore[arg-type]  # the first prepares its class
 
 
 def serve(path: Path) -> None:
