@@ -217,11 +217,11 @@ if not TYPE_CHECKING:  # otherwise type checkers would accept every name
             raise AttributeError(f"module 'polyarch' has no attribute {name!r}")
         from polyarch import core
 
-        if name in core.__all__:
-            return getattr(core, name)
+        if name in core.__all__:  # handlers use these for each message
+            return globals().setdefault(name, getattr(core, name))
         from polyarch import api
 
         return getattr(api, name)
 
     def __dir__():
-        return [*globals(), *__all__]
+        return [*{*globals(), *__all__}]
