@@ -79,6 +79,13 @@ cdef class Future(Suspension):
     cdef _wake(self)
 
 
+cdef class _Quorum:
+    cdef Task parent
+    cdef Py_ssize_t needed, possible
+    cdef list results
+    cdef Future decided
+
+
 cdef class Disk:
     pass
 
@@ -128,5 +135,6 @@ cdef class Env:
     cpdef answer_failure(self, Task task, error)
     cpdef start_timer(self, double seconds, Timer timer)
     cpdef release(self, error)
+    cpdef soon(self, function)
     cpdef fire(self, Timer timer)
     cpdef run_callback(self, function, arguments)

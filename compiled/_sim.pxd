@@ -7,6 +7,8 @@ from polyarch._fast cimport Py_TYPE, Queue, Trace, frame_size, round, step
 from polyarch._fast cimport fetch, fetch_attributes, fetch_referents, fetch_tables, foresee_with, items
 
 
+cdef int _WHEEL_BITS
+
 cpdef long long ns(double seconds) except? -1
 
 
@@ -64,7 +66,7 @@ cdef class Links(Agenda):
     cdef object _sample
     cdef bint _fifo, _calm
     cdef double _least, _width, _mean
-    cdef dict _disturbed
+    cdef dict _disturbed, _steady
 
     cpdef long long delay(self, Host source, Host target, long long wait)
     cpdef tuple carry(
@@ -82,7 +84,7 @@ cdef class SimProcess(Host):
 
 
 cdef class SimDisk(Journal):
-    cdef public object _env
+    cdef public SimEnv _env
     cdef public dict _durable
 
 

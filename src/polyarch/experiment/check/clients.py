@@ -81,6 +81,7 @@ class Clients:
         if self.probes and random.chance(0.7) and (focus := subject(random.choice(self.probes))):
             self.visits = about(focus, self.visits)
             self.probes = [visit for visit in self.probes if subject(visit) in (focus, None)]
+        self.distinct = [visit for at, visit in enumerate(self.probes) if self.probes.index(visit) == at]
         self.most = max(1.0, max(duration, _SHARE * setting.duration) * setting.rate / setting.job.mean_visit)
         self.made, self.latest = 0, -1
         """The number of visits so far, and when the last one began."""
@@ -177,7 +178,7 @@ class Clients:
                     break
         else:
             for _ in range(20 if within else 4 if random.chance(0.9) else 1):  # there will be enough reads
-                if (visit := next(self.visits, ())) not in self.probes and (
+                if (visit := next(self.visits, ())) not in self.distinct and (
                     not within or subjects(visit) <= within
                 ):
                     break

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import itertools
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
@@ -337,7 +338,7 @@ class Performance:
 
     def visit(self, client: int, operations: Visit) -> None:
         """Let an idle client begin a visit now."""
-        visit = PlannedVisit(client, round((self.session.kernel.now - self.begin) * 1e-9, 9), operations)
+        visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations)
         self.visits.append(visit)
         self._script(client, lambda script: script.improvise(visit))
 
@@ -355,7 +356,7 @@ class Performance:
 
     def lift(self, place: int) -> None:
         """End an open-ended fault now, if it still lasts."""
-        fault, now = self.faults[place], round((self.session.kernel.now - self.begin) * 1e-9, 9)
+        fault, now = self.faults[place], (self.session.kernel.now - self.begin) / 1e9
         if fault.end is not None and fault.start < now < fault.end:
             self.faults[place] = msgspec.structs.replace(fault, end=now)
             self._undone.pop(place).set(None)
@@ -558,6 +559,7 @@ class Performance:
         )  # fmt: skip
 
 
+@functools.cache
 def _script_of(client: int) -> str:
     return f"script-{client}" if client else "script"
 

@@ -69,7 +69,7 @@ def in_a_sentence(fault: Fault) -> str:
 def tied(fault: Fault, key: Key, at: int, lag: int, gap: int) -> Fault:
     """The fault, moved to ``lag`` ns after an event at ``at`` ns of the load.  ``gap``: ns since the previous
     event with this key, which a replay must not mistake for this one."""
-    start = round((at + lag) * 1e-9, 9)
+    start = (at + lag) / 1e9
     end = None if fault.end is None else round(start + fault.end - fault.start, 9)
     text = "at {} {} from {} to {} +{:.9f} -{:.9f}".format(*key, lag * 1e-9, min(_SLACK, gap // 2) * 1e-9)
     return msgspec.structs.replace(fault, start=start, end=end, text=text)

@@ -23,9 +23,9 @@ class Links(Agenda):
     """The network of a simulation."""
 
     __slots__ = (
-        "_calm", "_chance", "_disturbed", "_fifo", "_least", "_mean", "_sample", "_width", "by_method",
-        "bytes", "caused", "constant", "disturbable", "legacy", "meddle", "messages", "muting", "network",
-        "observer", "punctual", "random", "rules", "tardy", "transfers",
+        "_calm", "_chance", "_disturbed", "_fifo", "_least", "_mean", "_sample", "_steady", "_width",
+        "by_method", "bytes", "caused", "constant", "disturbable", "legacy", "meddle", "messages", "muting",
+        "network", "observer", "punctual", "random", "rules", "tardy", "transfers",
     )  # fmt: skip
 
     def __init__(self, seed: int, network: Network | None, *, disturbable: bool, trace: bool = True) -> None:
@@ -72,7 +72,10 @@ class Links(Agenda):
             self._width = self.network.latency.high - self._least
         elif type(self.network.latency) is Exponential:
             self._least, self._mean = self.network.latency.least, self.network.latency.mean
-        self._fifo = self.constant < 0 and not getattr(self.network.latency, "steady", False)
+        steady = getattr(self.network.latency, "steady", False)
+        self._steady: dict[tuple[Host, Host], int] | None = {} if steady else None
+        """The latency of each link, if it never changes."""
+        self._fifo = self.constant < 0 and not steady
         self._calm = not (self.network.loss or self.network.duplicate or self.network.reorder)
         if not self.disturbable and not self._calm:
             raise ValueError("loss, duplication and reordering need a simulation with links")
@@ -84,8 +87,12 @@ class Links(Agenda):
             delay: int = round((self._least + self._width * self._chance.random()) * 1e9)
         elif self._mean:
             delay = round((self._least - self._mean * log(1.0 - self._chance.random())) * 1e9)
-        else:
+        elif self._steady is None:
             delay = self._sample(source, target, self._chance)
+        elif (known := self._steady.get((source, target))) is not None:
+            delay = known
+        else:
+            delay = self._steady[source, target] = self._sample(source, target, self._chance)
         delay += wait
         if self._fifo:
             arrival = self.now + delay

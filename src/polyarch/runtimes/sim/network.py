@@ -79,13 +79,9 @@ class PerLink:
 
     def __init__(self, latency: Latency, random: Random) -> None:
         self.latency, self.random = latency, random
-        self._delays: dict[tuple[str, str], int] = {}
 
     def sample(self, source: Endpoint, target: Endpoint, random: Random) -> int:
-        delay = self._delays.get(link := (source.name, target.name))
-        if delay is None:
-            delay = self._delays[link] = self.latency.sample(source, target, self.random.fork(">".join(link)))
-        return delay
+        return self.latency.sample(source, target, self.random.fork(f"{source.name}>{target.name}"))
 
 
 class Regional:
