@@ -258,7 +258,8 @@ class HyParView(ViewKeeper):
         outside = [a for a in self.addresses if a not in seen]
         for peer in self.random.sample(outside, len(outside)):
             try:
-                return await self.reunite(peer) if self.belongs() else None
+                self.must_belong()
+                return await self.reunite(peer)
             except Failure as failure:
                 self.missed(peer, failure)
 
