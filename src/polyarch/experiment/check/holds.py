@@ -72,6 +72,8 @@ class Holds:
         if kind == "partition" or (kind != "crash" and names[0] == self.clients.serving):
             self.clients.witnesses = witnesses
         self.held.append(Hold(plots.kernel.now + ns(lag), place, names))
+        if plots.forgetful and random.chance(0.5):
+            plots.restart_others(names[0], lag + self.clients.pace * random.random())
 
     def clog(self, names: Sequence[str]) -> None:
         """Slow down the disks of processes, so that much can happen while a write is unsynced."""

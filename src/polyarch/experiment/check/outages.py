@@ -131,7 +131,7 @@ class Outages(Plots):
             self.strike(event, "drift", [name], lag=lag / 2, length=length, amount=random.between(0.2, 0.9))
         deaf = kind == "pause" and "partition" in self.kinds and len(self.names) > 1 and random.chance(0.4)
         deafness = [self.deafen(event, name, lag, length)] if deaf else []
-        if random.chance(0.1):
+        if random.chance(0.6 if self.forgetful else 0.05):
             self.restart_others(name, lag + clients.pace * random.random())
         if self.current is not None:
             clients.play(self.lifted(self.current, lag + clients.pace * random.between(0.1, 1.5)))
@@ -159,7 +159,7 @@ class Outages(Plots):
         if self.current != place:
             return
         further = (self.succession + 0.5 * doomed) * (0.4 if visits == "r" else 1.0)  # reads risk little
-        if kind != "crash" and random.chance(forgetting):
+        if kind != "crash" and random.chance(max(forgetting, 0.3 * self.forgetful)):
             self.restart_others(name, 1e-6)
             yield 0.0012
         elif went_on and led and successor not in ("", name) and random.chance(further):

@@ -97,6 +97,8 @@ class Plots:
         )
         self.succession = random.choice((0.0, 0.4, 0.8))
         """How likely an outage is followed by that of the successor."""
+        self.forgetful = random.chance(0.35)
+        """Whether the other processes often restart during an outage."""
         self.daring = 1.0
         """A factor for the probability of crashes that stop everything.  It falls if recovery is slow."""
         self.snares: dict[tuple[str, str], Snare] = {}
