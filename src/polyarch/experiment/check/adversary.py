@@ -10,7 +10,8 @@ lost.  Each schedule has its own mix (``themes.py``) of three ways to choose the
 
 In many schedules some kinds of messages are also tampered with throughout the bursts, or quorums are bare
 (``quorums.py``), for as long as visits succeed.  In a third of them, the rounds are stories (``stories.py``)
-instead.  All that it does is written into an ordinary schedule, which is replayed without it.
+instead.  Whatever the round, it is interrupted when a value is on too few disks (``custody.py``).  All that
+the adversary does is written into an ordinary schedule, which is replayed without it.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from typing import Any
 
 from polyarch.core import Random
 from polyarch.experiment.check.clients import Clients, Doze, Steps, spread
+from polyarch.experiment.check.custody import Custody
 from polyarch.experiment.check.execute import Performance, Result, perform
 from polyarch.experiment.check.holds import Holds
 from polyarch.experiment.check.moments import Arrivals, Key, value_name
@@ -102,7 +104,7 @@ class Adversary:
 
     def __init__(self, setting: Setting, seed: int) -> None:
         self.random = random = Random(seed).fork("adversary")
-        beats = heartbeats(setting)
+        usual, beats = routine(setting), heartbeats(setting)
         self.theme = theme = theme_of(seed - seed // DRAWN_EVERY, bool(beats))
         beat = beats[-random.chance(0.25)] if beats else 0.0
         self.scale = max(1.0, setting.duration / 10, min(beat / _BEAT, setting.duration / 3))
@@ -125,7 +127,7 @@ class Adversary:
             *setting.named, seed, limit, setting.clients, links, disks, tuple(timed), (), direct=True,
             per_link=links != LINKS[0],
         )  # fmt: skip
-        self.clients = Clients(setting, random.fork("clients"), duration, 0.008 + 2 * disks)
+        self.clients = Clients(setting, random.fork("clients"), duration, 0.008 + 2 * disks, usual.skip)
         size = max(1.0, len(names) / 5) ** 2 * max(1.0, self.clients.most / 70)
         self.budget = spread(random, *_EVENTS) * size
         """How many more messages and flushes there may be when a round begins."""
@@ -133,6 +135,7 @@ class Adversary:
         longest = min(longest, max(1.2 * self.scale, 0.35 * limit))
         self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves)
         self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
+        self.custody = Custody(self.plots, usual.copies, 1.1 * self.scale)
         alerts = (0.0, 0.2, 0.4) if theme.long else (0.0, 0.1, 0.3) if theme.exposed else (0.0,)
         self.alert = self.first_alert = random.choice(alerts)
         """How likely news begins a plot."""
@@ -150,7 +153,7 @@ class Adversary:
         self.aims: dict[Kind, _Aim] = {}
         self.inner = False
         """Whether the system's processes talk to each other.  Then messages of clients matter less."""
-        self.news = News(routine(setting))
+        self.news = News(usual)
         self.silence = int(SILENCE * min(1.0, self.scale))
         self.tried: dict[Kind, int] = {}
         """How often each kind of message was followed by a loss of unsynced writes."""
@@ -192,7 +195,7 @@ class Adversary:
             faults, outages, self.eventful = len(self.run.faults), self.plots.outages_over, False
             yield from self.attack(random.choice(self.theme.plots))
             yield from self.inspect(len(self.run.faults) > faults, self.plots.outages_over > outages)
-        self.end = self.kernel.now
+        self.end, self.custody.trials = self.kernel.now, 0
         yield from self.plots.end(lasting)
 
     def attack(self, plot: str) -> Steps:
@@ -282,13 +285,15 @@ class Adversary:
             self.inner |= way.inner and method is not None
         gap, way.last = now - way.last, now
         self.budget -= 1
-        if way.spared or gap < 4 or now >= self.end:
+        if way.spared or gap < 4 or now >= self.end or self.clients.alone:
             return arrivals
         plot, habit = "", None
         if way.serves:
             self.clients.serving = self.clients.homes[way.client] = sender.process.name
         if method is None:
             plots.synced[sender.address] = now + sender.process.spec.flush_ns
+            if self.custody.trials:
+                self.custody.flushes(sender, value)
             if self.exposed and way.ours and now >= self.calm and "torn" in plots.kinds:
                 plot = self.at_flush(value)
         elif self.exposed and way.ours and sender._disk and sender._disk._journal and now >= self.calm:

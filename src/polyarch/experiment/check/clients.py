@@ -10,6 +10,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import Any
 
 from polyarch.core import Job, Random, Visit
+from polyarch.core.messages import FOREVER_NS
 from polyarch.experiment.check.execute import Performance
 from polyarch.experiment.check.schedule import Setting
 from polyarch.runtimes.sim.agenda import ns
@@ -61,8 +62,10 @@ def probes_of(job: Job) -> list[Visit]:
 class Pending:
     """A visit that has begun."""
 
+    visit: Visit
     probe: bool
     since: int
+    until: int = FOREVER_NS
     ok: bool | None = None
     """None while it lasts."""
 
@@ -70,14 +73,15 @@ class Pending:
 class Clients:
     """Lets clients work: in crowds, one right after another, and while faults last."""
 
-    def __init__(self, setting: Setting, random: Random, duration: float, pace: float) -> None:
+    def __init__(self, setting: Setting, random: Random, duration: float, pace: float, skip: int = 0) -> None:
+        """``skip``: so many of the job's first visits are left out."""
         self.random, self.duration = random, duration
         self.pace = pace
         """Seconds that a change usually takes."""
         if setting.probes is None:
             setting.probes = probes_of(setting.job)
         self.probes = setting.probes
-        self.visits = setting.job.visits(random.fork("job"))
+        self.visits: Iterator[Visit] = itertools.islice(setting.job.visits(random.fork("job")), skip, None)
         if self.probes and random.chance(0.7) and (focus := subject(random.choice(self.probes))):
             self.visits = about(focus, self.visits)
             self.probes = [visit for visit in self.probes if subject(visit) in (focus, None)]
@@ -116,6 +120,13 @@ class Clients:
         self.pending: dict[int, Pending] = {}
         self.witnesses: Sequence[int] = ()
         """These clients are left idle, so that they stay with the server that they used last."""
+        self.alone: Steps | None = None
+        """The steps that have interrupted all others."""
+        self.interrupted: list[Steps] = []
+        self.changes: Callable[[Pending], None] = lambda visit: None
+        """Called when a visit begins that is no probe."""
+        self.served: Callable[[Pending, Any], None] = lambda visit, result: None
+        """Called when a visit has succeeded."""
 
     def begin(self, run: Performance) -> None:
         self.run, self.kernel = run, run.session.kernel
@@ -127,10 +138,24 @@ class Clients:
         """Go through these steps, for as long as the load lasts."""
         self._step((self._step, [steps]))
 
+    def interrupt(self, steps: Steps) -> None:
+        """Go through these steps while all others wait."""
+
+        def alone() -> Steps:
+            yield from steps
+            self.alone, others, self.interrupted = None, self.interrupted, []
+            for other in others:
+                self._resume([other], 0.0)
+
+        self.alone, self.spare = alone(), 0
+        self._resume([self.alone], 0.0)
+
     def _step(self, event: tuple[Any, ...]) -> None:
         if event[1] and self.kernel.now < self.run.end:
             steps = event[1].pop()
-            if (seconds := next(steps, None)) is not None:
+            if self.alone and steps is not self.alone:
+                self.interrupted.append(steps)
+            elif (seconds := next(steps, None)) is not None:
                 self._resume(cell := [steps], seconds)
                 if type(seconds) is Doze:
                     self.dozing.append(cell)
@@ -190,16 +215,19 @@ class Clients:
         if random.chance(self.roaming):
             idle = [c for c in idle if self.homes.get(c) != self.serving] or idle
         client = random.choice(idle)
-        self.pending[client] = pending = Pending(probe, self.kernel.now)
+        self.pending[client] = pending = Pending(visit, probe, self.kernel.now)
+        if not probe:
+            self.changes(pending)
         self.run.visit(client, visit)
         return pending
 
     def ended(self, client: int, ok: bool) -> None:
         visit, random = self.pending.pop(client), self.random
-        visit.ok = ok
+        visit.ok, visit.until = ok, self.kernel.now
         self.failures = 0 if ok else self.failures + 1
         if ok:
             self.setbacks, self.succeeded = 0, True
+            self.served(visit, self.run.plan.history[-1].value if visit.visit else None)
         elif self.failures > 2:
             self.spare //= 2
         if ok and not visit.probe:

@@ -354,6 +354,10 @@ class Performance:
         self._inject(place, fault)
         return arrivals
 
+    def open_ended(self, *kinds: str) -> list[int]:
+        """The places of the faults of these kinds that ``lift`` may still end."""
+        return [place for place in self._undone if self.faults[place].kind in kinds]
+
     def lift(self, place: int) -> None:
         """End an open-ended fault now, if it still lasts."""
         fault, now = self.faults[place], (self.session.kernel.now - self.begin) / 1e9

@@ -15,7 +15,7 @@ class News:
     """Judges the events of one schedule that come after a silence."""
 
     def __init__(self, routine: Routine) -> None:
-        self.heartbeats, self.work = routine
+        self.heartbeats, self.work = routine.heartbeats, routine.work
         self.latest: tuple[object, ...] = ()
         self.senders: dict[tuple[str, str], str] = {}
         """The last sender of each kind."""

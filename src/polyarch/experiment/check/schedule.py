@@ -78,12 +78,16 @@ class Schedule(Record):
 
 
 class Routine(NamedTuple):
-    """The requests that a system's processes send each other when nothing goes wrong."""
+    """What a system does when nothing goes wrong."""
 
     heartbeats: dict[str, float]
-    """Those of an idle system, and the seconds between them."""
+    """The requests that its processes send each other when it is idle, and the seconds between them."""
     work: frozenset[str]
     """Those that are sent while clients visit it."""
+    copies: int = 0
+    """On how many disks a change ends up; 0 if that cannot be seen."""
+    skip: int = 0
+    """How many of the job's first visits have values that cannot be found on a disk."""
 
 
 @dataclasses.dataclass

@@ -6,7 +6,8 @@ from __future__ import annotations
 import itertools
 from typing import Any
 
-from polyarch.core import Random
+from polyarch.core import Job, Random
+from polyarch.experiment.check.copies import Marks, holders
 from polyarch.experiment.check.execute import Performance, perform
 from polyarch.experiment.check.moments import Arrivals
 from polyarch.experiment.check.schedule import DISKS, LINKS, PlannedVisit, Routine, Schedule, Setting
@@ -15,6 +16,7 @@ from polyarch.runtimes.sim.agenda import ns
 _SECONDS = 3.0
 _REGULAR = 3  # messages on one link
 _VISITS, _APART = 8, 0.04  # after the idle seconds
+_SKIPS = (0, 288)  # values that count up from 1 are too small at first
 
 
 def routine(setting: Setting) -> Routine:
@@ -22,6 +24,7 @@ def routine(setting: Setting) -> Routine:
     if setting.routine is None:
         sent: dict[tuple[str, str, str], list[int]] = {}
         working: set[str] = set()
+        processes: list[Any] = []
         own, idle = frozenset(setting.processes), min(_SECONDS, setting.duration)
 
         def begin(run: Performance) -> None:
@@ -36,8 +39,10 @@ def routine(setting: Setting) -> Routine:
 
             kernel, busy = run.session.kernel, run.begin + ns(idle)
             kernel.meddle = note
+            processes.extend(run.processes)
 
-        some = itertools.islice(setting.job.visits(Random(0)), _VISITS)
+        skip = _unmarked(setting.job)
+        some = list(itertools.islice(setting.job.visits(Random(0)), skip or 0, (skip or 0) + _VISITS))
         visits = tuple(PlannedVisit(0, idle + _APART * n, visit) for n, visit in enumerate(some))
         calm = Schedule(*setting.named, 0, idle + _APART * _VISITS, 1, LINKS[0], DISKS[0], (), visits, True)
         perform(calm, made=(setting.architecture, setting.job), hashed=False, adversary=begin)
@@ -46,8 +51,21 @@ def routine(setting: Setting) -> Routine:
             if len(times) >= _REGULAR:
                 period = (times[-1] - times[0]) // (len(times) - 1) * 1e-9
                 periods[name] = min(period, periods.get(name, period))
-        setting.routine = Routine(periods, frozenset(working))
+        marks = [*filter(None, map(Marks().of, some))] if skip is not None else []
+        copies = [count for mark in marks if (count := len(holders(processes, [mark])))]
+        setting.routine = Routine(
+            periods, frozenset(working), min(copies[-2:], default=0), (skip or 0) * bool(copies)
+        )
     return setting.routine
+
+
+def _unmarked(job: Job) -> int | None:
+    """After how many visits the job's changes have marks (``copies.py``), if they ever do."""
+    for skip in _SKIPS:
+        marks = [*map(Marks().of, itertools.islice(job.visits(Random(0)), skip, skip + 40))]
+        if sum(map(bool, marks[20:])) > 3:
+            return skip
+    return None
 
 
 def heartbeats(setting: Setting) -> tuple[float, ...]:
