@@ -108,7 +108,12 @@ MAY_IMPORT = {
     "experiment": BELOW_EXPERIMENT,
     **{name: [*EXPERIMENT[at:], *BELOW_EXPERIMENT] for at, name in enumerate(EXPERIMENT)},
     # Only the settings know that a target may be the user's own system
-    "experiment.settings": [*EXPERIMENT[1:], *BELOW_EXPERIMENT, "own_systems.system"],
+    "experiment.settings": [
+        *EXPERIMENT[1:],
+        *BELOW_EXPERIMENT,
+        "own_systems.system",
+        "own_systems.readers.detect",
+    ],
     # Programs in other languages are an architecture, with jobs and a search of their own
     "foreign": ["core", "checkers", "jobs", "faults", "runtimes", "experiment", "foreign"],
     "stores": ["core", "checkers", "components.base", "supervise", "own_systems", "experiment", "stores"],

@@ -7,7 +7,6 @@ from collections.abc import Callable, Coroutine
 from typing import Any, ParamSpec, TypeVar
 
 from polyarch.experiment.trial.spec import Question
-from polyarch.experiment.workers.background import awaited_in_a_fork, in_a_fork, in_a_loop
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -25,11 +24,16 @@ def reporting(questions: list[Question], tell: Progress | None) -> list[Question
 
 def performed(work: Callable[[Progress | None], T], runtime: str, progress: Progress | None) -> T:
     """Do the work: here, unless it needs its own event loop and one is already running."""
-    return in_a_fork(work, progress) if runtime != "sim" and in_a_loop() else work(progress)
+    if runtime == "sim":
+        return work(progress)
+    from polyarch.experiment.workers.background import in_a_fork, in_a_loop  # with asyncio
+
+    return in_a_fork(work, progress) if in_a_loop() else work(progress)
 
 
 def awaitable(verb: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
     """The same function for async programs: their event loop continues, and cancellation ends the work."""
+    from polyarch.experiment.workers.background import awaited_in_a_fork
 
     @functools.wraps(verb)
     async def awaitable(*args: P.args, **kwargs: P.kwargs) -> T:

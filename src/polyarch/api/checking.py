@@ -24,10 +24,10 @@ from polyarch.experiment.settings.options import workers as parse_workers
 from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
 from polyarch.experiment.settings.resolve import one_line
 from polyarch.runtimes.hints import say
-from polyarch.stores.records import StoreCheck, StoreReplay
 
 if TYPE_CHECKING:
     from polyarch.diagnosis.exploring import SystemCheck
+    from polyarch.stores.records import StoreCheck, StoreReplay
 
 
 def check(

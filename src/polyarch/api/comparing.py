@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Literal, overload
 
 from polyarch.api.background import Progress, performed, reporting
-from polyarch.api.own_system import choosing_the_sandbox
+from polyarch.api.sandbox import choosing_the_sandbox
 from polyarch.api.watching import recorded
 from polyarch.api.wording import held_against, in_words, judged, scaled
 from polyarch.core.job import Job
@@ -35,8 +35,7 @@ from polyarch.experiment.studies.transparency import Transparency
 from polyarch.experiment.studies.transparency import transparency as _transparency
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_over
-from polyarch.own_systems.system import is_system, setups_of
-from polyarch.own_systems.workload.job import Requests
+from polyarch.own_systems.readers.detect import is_system
 from polyarch.report.sweep import complete, figure_named
 
 
@@ -167,6 +166,9 @@ def compare(
         conditions = Conditions.among(locals())
         gaps: dict[str, str] | None = None
         if isinstance(job, str | Path) and is_system(str(job)):
+            from polyarch.own_systems.system import setups_of
+            from polyarch.own_systems.workload.job import Requests
+
             if vary is not None:
                 architectures = architectures or str(job)
             elif profile is not None:

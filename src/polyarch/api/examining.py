@@ -7,12 +7,13 @@ import functools
 import shlex
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, cast
+from typing import cast
 
 import msgspec
 
+from polyarch.api.diagnosis_options import DiagnosisOptions
 from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.core.durations import parse_duration
 from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
@@ -40,36 +41,15 @@ _LIMIT = 1800.0
 """Seconds after which no further experiment begins."""
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
-class Examination:
-    """The options of a diagnosis, as ``run`` names them."""
-
-    quick: bool
-    parts: str | Sequence[str]
-    fault_kinds: str | Sequence[str]
-    time_limit: float | str | None
-    traffic: str | None
-    baseline: str | Path | None
-    fix: bool
-    save_fix: str | Path | None
-    junit: str | Path | None
-    summary: str | Path | None
-
-    @classmethod
-    def among(cls, values: Mapping[str, Any]) -> Examination:
-        """Its options among others."""
-        return cls(**{field.name: values[field.name] for field in dataclasses.fields(cls)})
+class Examination(DiagnosisOptions):
+    """A diagnosis with its options."""
 
     def check(self, question: Question, *, examined: bool) -> None:
         """Refuse what cannot work, before anything starts."""
         if isinstance(question.job, Requests):
             _ = question.job.scripts, question.job.listing
         if not examined:
-            if given := next((name for name, value in vars(self).items() if value and name != "quick"), None):
-                raise BadUse(
-                    f"--{given.replace('_', '-')} needs your own system, and cannot be combined with "
-                    "--duration, --clients, --fault, --trace, --record or --view"
-                )
+            self.refuse()
             return
         self._scope(question)
         for option, file in (

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import functools
-import inspect
 import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, TypeVar
 
 from polyarch.core.listing import items_of, listed
 from polyarch.experiment.errors import BadUse
@@ -22,21 +20,7 @@ from polyarch.own_systems.setups import LOCAL_ONLY
 from polyarch.own_systems.system import OwnSystem, is_system, settled
 from polyarch.runtimes.hints import say
 
-P = ParamSpec("P")
 T = TypeVar("T")
-
-
-def choosing_the_sandbox(verb: Callable[P, T]) -> Callable[P, T]:
-    """A function whose first argument may be an own system, with ``on`` chosen if the caller left it open."""
-    first = next(iter(inspect.signature(verb).parameters))
-
-    @functools.wraps(verb)
-    def chosen(*arguments: P.args, **keywords: P.kwargs) -> T:
-        call: Callable[..., T] = verb
-        target = arguments[0] if arguments else keywords.get(first)
-        return in_a_sandbox(target, keywords, lambda on: call(*arguments, **{**keywords, **on}))
-
-    return chosen
 
 
 def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[str, str]], T]) -> T:

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from polyarch.api.background import Progress, performed, reporting
-from polyarch.api.examining import Examination
-from polyarch.api.own_system import choosing_the_sandbox
+from polyarch.api.diagnosis_options import DiagnosisOptions
+from polyarch.api.sandbox import choosing_the_sandbox
 from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import held_against, in_words
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
-from polyarch.diagnosis.baseline import expectations
-from polyarch.diagnosis.calibrate import OwnCalibration
-from polyarch.diagnosis.diagnose import Costs, Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.recording.format import command_line
 from polyarch.experiment.results import targets
@@ -25,9 +22,10 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.resolve import one_line
-from polyarch.experiment.studies import calibration
 from polyarch.experiment.trial.trial import run as _run
-from polyarch.own_systems.system import OwnSystem
+
+if TYPE_CHECKING:
+    from polyarch.diagnosis.diagnose import Costs, Diagnosis
 
 
 @choosing_the_sandbox
@@ -96,13 +94,19 @@ def run(
         conditions = Conditions.among(locals())
         question = resolve.question(architecture, job, conditions, parameters)
         check_file("--record", record)
-        own = isinstance(question.architecture, OwnSystem) and question.runtime != "sim"
+        own = resolve.is_own(question.architecture) and question.runtime != "sim"
         if quick and not own:
             raise BadUse("--quick requires your own system (a Compose file or a Procfile)")
         examined = own and not any((duration, clients, trace, faults, record, view))
-        asked = Examination.among(locals())
-        asked.check(question, examined=examined)
-        of_findings, expect = expectations(expect) if examined else ([], expect)
+        if resolve.is_own(question.architecture):
+            from polyarch.api.examining import Examination
+            from polyarch.diagnosis.baseline import expectations
+
+            asked = Examination.among(locals())
+            asked.check(question, examined=examined)
+            of_findings, expect = expectations(expect) if examined else ([], expect)
+        else:
+            DiagnosisOptions.among(locals()).refuse()
         wanted = targets.parse(expect, type(question.job), [type(question.architecture)])
     line = command_line(
         "run", question.called, type(question.job).name, options=conditions, parameters=parameters
@@ -135,6 +139,9 @@ def calibrate(
     It takes about a minute, and should run alone on the machine: ``busy`` allows other programs.
     ``Profile.save`` writes the profile; ``run``, ``compare`` and ``scale`` accept it as ``profile``.
     """
+    from polyarch.diagnosis.calibrate import OwnCalibration
+    from polyarch.experiment.studies import calibration
+
     with one_line():
         conditions = Conditions.among(locals(), on="local")
         question = resolve.question(architecture, job, conditions, parameters)
@@ -142,7 +149,7 @@ def calibrate(
             calibration.check_quiet()
 
     def work(tell: Progress | None) -> Profile:
-        steps = OwnCalibration if isinstance(question.architecture, OwnSystem) else calibration.Calibration
+        steps = OwnCalibration if resolve.is_own(question.architecture) else calibration.Calibration
         return calibration.calibrate(reporting([question], tell)[0], steps)
 
     return performed(work, "local", progress)

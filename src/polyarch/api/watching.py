@@ -17,8 +17,8 @@ from polyarch.experiment.recording.format import Recording, Run, command_line
 from polyarch.experiment.recording.steering import LONGEST
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.resolve import is_own
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.system import OwnSystem
 
 if TYPE_CHECKING:
     from polyarch.report.view.live import LivePage
@@ -46,7 +46,7 @@ class Recorded:
 
         def again(**changed: Any) -> str:
             changed["faults"] = (*conditions.faults, *changed["faults"])
-            if changed["duration"] == USUAL and not isinstance(q.architecture, OwnSystem):
+            if changed["duration"] == USUAL and not is_own(q.architecture):
                 changed["duration"] = None
             options = dataclasses.replace(conditions, **changed)
             return command_line("run", q.called, type(q.job).name, options=options, parameters=parameters)

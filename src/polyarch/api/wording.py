@@ -3,25 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
 from polyarch.core.records import Record
-from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.experiment.studies.scale import Scale, ScalePoint
-from polyarch.report.diagnosis import diagnosis_sentences
-from polyarch.report.scale import scale_sentence
 from polyarch.report.verdict import answer, sentences
+
+if TYPE_CHECKING:
+    from polyarch.diagnosis.record import Diagnosis
+    from polyarch.experiment.studies.scale import Scale
 
 R = TypeVar("R", bound=Record)
 
 
 def diagnosed(result: Diagnosis) -> Diagnosis:
     """A diagnosis with its sentences."""
+    from polyarch.report.diagnosis import diagnosis_sentences
+
     return msgspec.structs.replace(result, sentences=diagnosis_sentences(result))
 
 
@@ -29,6 +31,9 @@ def held_against(expected: Sequence[targets.Target], found: R) -> R:
     """A result whose runs, or sizes, contain the judged targets."""
     if not expected:
         return found
+    from polyarch.diagnosis.record import Diagnosis
+    from polyarch.experiment.studies.scale import ScalePoint
+
     if isinstance(found, RunRecord | ScalePoint):
         return msgspec.structs.replace(found, targets=targets.judge(expected, found))
     if isinstance(found, Diagnosis):  # judged by the load before any fault
@@ -40,6 +45,8 @@ def held_against(expected: Sequence[targets.Target], found: R) -> R:
 
 def scaled(result: Scale) -> Scale:
     """A scaling result with its sentence."""
+    from polyarch.report.scale import scale_sentence
+
     return msgspec.structs.replace(result, sentence=scale_sentence(result))
 
 

@@ -23,7 +23,7 @@ from typing import Annotated, Any
 import cyclopts
 from cyclopts import Parameter as Option
 
-from polyarch import api  # noqa: F401  (it reserves its options first)
+from polyarch import api
 from polyarch.cli import options, output
 from polyarch.cli.app import EXPLORE, LEARN, MEASURE, VERIFY, app, performed
 from polyarch.cli.remembered import remembered
@@ -36,7 +36,7 @@ from polyarch.experiment.interrupts import never_lost
 from polyarch.experiment.results.base import write_text
 from polyarch.experiment.settings.own_parameters import classes_in, own_options_first
 from polyarch.experiment.settings.paths import check_file
-from polyarch.experiment.settings.reserved import RESERVED, reserve
+from polyarch.experiment.settings.reserved import RESERVED, options_of, reserve
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import Watched, say
 from polyarch.runtimes.loading import users_line
@@ -120,6 +120,11 @@ def _reserve_options() -> None:
 RESERVED.pending.append(_reserve_options)
 
 
+def _options_of(command: str) -> list[str]:
+    """The options of one command and of its function, found without importing the other commands."""
+    return [*options_of(app[command].default_command), *options_of(getattr(api, command))]  # type: ignore[arg-type]
+
+
 # -- the way in -----------------------------------------------------------------------------------------
 
 
@@ -173,7 +178,7 @@ def _run(tokens: list[str]) -> int:
     if "--" in tokens:  # a user's own program, with its arguments
         at = tokens.index("--")
         tokens = [*tokens[:1], f"$ {shlex.join(tokens[at + 1 :])}", *tokens[1:at]]
-    code = _with_switches(own_options_first(tokens))
+    code = _with_switches(own_options_first(tokens, _options_of))
     if code == 0 and "-" not in tokens and any(token.endswith((".py", ".md")) for token in given):
         from polyarch.cli.lesson import solved
 

@@ -9,7 +9,6 @@ from typing import Annotated, Literal
 from cyclopts import Parameter as Option
 
 from polyarch import api
-from polyarch.api.own_system import in_a_sandbox
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.serve import serve as serve_
@@ -93,6 +92,8 @@ def run_(
     own = {"ask": "\n".join(ask), "allow": allow, "logs": logs}
     parameters = {**parameters, **{name: value for name, value in own.items() if value}}
     if serve:
+        from polyarch.api.own_system import in_a_sandbox
+
         for name, given in ("record", record), ("view", view), *vars(examination).items():
             if given:
                 raise BadUse(f"--{name.replace('_', '-')} cannot be combined with --serve")

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import ast
 import builtins
+import functools
 import inspect
 import sys
-import textwrap
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from types import ModuleType
@@ -36,29 +37,64 @@ def forgotten_awaits(cls: type, fields: dict[str, Any]) -> tuple[str, ...]:
 def read(cls: type, fields: dict[str, Any]) -> Iterator[str]:
     """Like ``forgotten_awaits``, without the cache."""
     try:
-        lines, first = inspect.getsourcelines(cls)
-        tree = ast.parse(textwrap.dedent("".join(lines)))
-    except (OSError, TypeError, SyntaxError):  # entered at a prompt, or generated
+        classes = _classes(inspect.getsource(sys.modules[cls.__module__]))
+    except (KeyError, OSError, TypeError, SyntaxError):  # entered at a prompt
+        return
+    first = cls.__dict__.get("__firstlineno__", 0)  # since Python 3.13; a name may be defined twice
+    tree = next((node for name, node in classes if name == cls.__qualname__ and node.lineno >= first), None)
+    if tree is None:  # generated
         return
     file = Path(inspect.getsourcefile(cls) or "?").name
-    parents = {child: parent for parent in ast.walk(tree) for child in ast.iter_child_nodes(parent)}
-    later = {ast.unparse(node) for node in parents if _is_handed_on(node, parents)}
-    for function in ast.walk(tree):
-        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
-            references = {
-                statement.targets[0].id: _reference(cls, statement.value)
-                for statement in ast.walk(function)
-                if isinstance(statement, ast.Assign) and isinstance(statement.targets[0], ast.Name)
-            }
-            for call in ast.walk(function):
-                if (
-                    isinstance(call, ast.Call)
-                    and isinstance(call.func, ast.Attribute)
-                    and not _is_handed_on(call, parents)
-                    and _waits(cls, fields, references, call.func)
-                    and later.isdisjoint(_names(call, parents))
-                ):
-                    yield f"{file}:{first + call.lineno - 1}: {ast.unparse(call.func)}(…)"
+    parents: dict[ast.AST, ast.AST] = {}
+    for parent in (nodes := list[ast.AST]([tree])):  # grows during the iteration
+        for child in ast.iter_child_nodes(parent):
+            parents[child] = parent
+            nodes.append(child)
+    references: dict[ast.AST, dict[str, Any]] = defaultdict(dict)
+    for node in nodes:
+        if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):
+            for function in _functions_around(node, parents):
+                references[function][node.targets[0].id] = _reference(cls, node.value)
+    suspects = [
+        call
+        for call in nodes
+        if isinstance(call, ast.Call)
+        and isinstance(call.func, ast.Attribute)
+        and not _is_handed_on(call, parents)
+        and any(_waits(cls, fields, references[f], call.func) for f in _functions_around(call, parents))
+    ]
+    later = {ast.unparse(node) for node in nodes if _is_handed_on(node, parents)} if suspects else set()
+    for call in sorted(suspects, key=lambda call: call.lineno):
+        if later.isdisjoint(_names(call, parents)):
+            yield f"{file}:{call.lineno}: {ast.unparse(call.func)}(…)"
+
+
+def statements(tree: ast.AST) -> Iterator[ast.AST]:
+    """Like ``ast.walk``, without the expressions, which are most of a tree."""
+    for node in (nodes := [tree]):  # grows during the iteration
+        yield node
+        nodes += _inner(node)
+
+
+def _inner(node: ast.AST) -> list[ast.AST]:
+    blocks = ("body", "handlers", "orelse", "finalbody", "cases")
+    return [inner for block in blocks for inner in getattr(node, block, ())]
+
+
+@functools.lru_cache(maxsize=8)
+def _classes(source: str) -> list[tuple[str, ast.ClassDef]]:
+    """The classes of a module, with their qualified names.  ``inspect`` would parse it for each."""
+
+    def within(node: ast.AST, outer: str) -> Iterator[tuple[str, ast.ClassDef]]:
+        if isinstance(node, ast.ClassDef):
+            yield outer + node.name, node
+            outer += f"{node.name}."
+        elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+            outer += f"{node.name}.<locals>."
+        for inner in _inner(node):
+            yield from within(inner, outer)
+
+    return list(within(ast.parse(source), ""))
 
 
 _Parents = Mapping[ast.AST, ast.AST]
@@ -68,6 +104,12 @@ _HANDS_ON = (
 )  # fmt: skip
 """Positions from which a call may still be awaited, now or later.  Anywhere else it is mistaken for its
 result."""
+
+
+def _functions_around(node: ast.AST, parents: _Parents) -> Iterator[ast.AST]:
+    while node in parents:
+        if isinstance(node := parents[node], ast.FunctionDef | ast.AsyncFunctionDef):
+            yield node
 
 
 def _around(node: ast.AST, parents: _Parents) -> ast.AST:

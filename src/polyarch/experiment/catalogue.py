@@ -19,7 +19,7 @@ from functools import cache
 from importlib.machinery import PathFinder
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import polyarch.architectures
 import polyarch.course
@@ -95,9 +95,18 @@ def jobs() -> dict[str, type[Job]]:
     return discover(defining_modules(polyarch.jobs), Job)  # type: ignore[type-abstract]
 
 
+def imported(base: type[T], also: str = "") -> dict[str, type[T]]:
+    """The architectures or the jobs of the catalogue that have been imported, which this gives their names.
+    ``also``: the name of one to import first, if there is one."""
+    everything: Callable[[], Any] = jobs if base is Job else architectures
+    if plugins() or (also and not _in_its_file(also, base)):
+        return cast("dict[str, type[T]]", everything())
+    return _loaded(base)
+
+
 def architecture(name: str) -> type[Architecture]:
     """An architecture by its name, or by the path of the file that defines it."""
-    return _in_its_file(name) or _find(name, "architecture", Architecture, architectures)  # type: ignore[type-abstract]
+    return _find(name, "architecture", Architecture, architectures)  # type: ignore[type-abstract]
 
 
 def job(name: str) -> type[Job]:
@@ -107,7 +116,6 @@ def job(name: str) -> type[Job]:
 
 def offered(architecture: type[Architecture]) -> tuple[type[Job], ...]:
     """The jobs that an architecture offers."""
-    jobs()  # this sets the names of jobs
     all_ = tuple(job for kind in (architecture, *architecture.variants) for job in kind.jobs)
     for job in all_:
         if job.__module__ == "__main__":
@@ -130,8 +138,7 @@ def variant(architecture: type[Architecture], job: Any) -> type[Architecture]:
 def called(kind: Any) -> str:
     """The name of a class: its name in the catalogue, otherwise that of the class."""
     if not kind.__dict__.get("name"):
-        jobs()  # these set the names of the classes in the catalogue
-        architectures() if plugins() else _loaded()
+        _name_imported()
     if not kind.__dict__.get("name"):
         kind.name = kind.__name__
     return str(kind.name)
@@ -237,31 +244,38 @@ def _name(kind: Any, module: ModuleType) -> str:
     return str(kind.name)
 
 
-@cache
-def _in_its_file(name: str) -> type[Architecture] | None:
-    """The architecture of this name, if its file has the same; found without importing all the others."""
+def _in_its_file(name: str, base: type[T]) -> type[T] | None:
+    """The architecture or job of this name, if its file has the same; found without importing the others."""
     if not (name.isidentifier() and name.islower()):
         return None
-    package = polyarch.architectures
-    for family in Path(package.__path__[0]).iterdir():
-        if os.path.isfile(family / f"{name}.py") or os.path.isfile(family / name / "__init__.py"):
-            jobs()
-            importlib.import_module(f"{package.__name__}.{family.name}.{name}")
-            return _loaded().get(name)
+    package = polyarch.jobs if base is Job else polyarch.architectures
+    root = Path(package.__path__[0])
+    for folder in [root] if base is Job else root.iterdir():
+        if os.path.isfile(folder / f"{name}.py") or os.path.isfile(folder / name / "__init__.py"):
+            importlib.import_module(".".join([package.__name__, *folder.relative_to(root).parts, name]))
+            _loaded(Job)
+            return _loaded(base).get(name)
     return None
 
 
-def _loaded() -> dict[str, type[Architecture]]:
-    """The architectures of the catalogue that have been imported, which this gives their names."""
-    inside = f"{polyarch.architectures.__name__}."
-    modules = [m for name, m in list(sys.modules.items()) if name.startswith(inside) and name.count(".") == 3]
-    return discover(modules, Architecture)  # type: ignore[type-abstract]
+def _loaded(base: Any) -> dict[str, Any]:
+    """Like ``imported``, without plugins."""
+    package, depth = (polyarch.jobs, 2) if base is Job else (polyarch.architectures, 3)
+    inside = f"{package.__name__}."
+    modules = [m for n, m in list(sys.modules.items()) if n.startswith(inside) and n.count(".") == depth]
+    return discover(modules, base)
+
+
+def _name_imported() -> None:
+    for base in Job, Architecture:
+        imported(base)
 
 
 def _find(name: str, what: str, base: type[T], all_: Callable[[], dict[str, type[T]]]) -> type[T]:
     if name.endswith(".py") or "/" in name:
-        jobs()
         return _load(Path(name), what, base)
+    if not (base is Job and plugins()) and (alone := _in_its_file(name, base)):
+        return alone
     known = all_()
     if name in known:
         return known[name]
@@ -328,7 +342,7 @@ def own_module(path: Path, *bases: type) -> ModuleType:
         except BaseException as error:  # a file may even exit
             raise UnknownName(_why(path, file, error)) from error
         _texts[name] = text
-    _loaded()  # those that it builds on
+    _name_imported()  # those that it builds on
     for base in bases:
         kinds: list[type] = defined_in(module, base)
         for kind in kinds:

@@ -8,10 +8,13 @@ are imported for that.
 from __future__ import annotations
 
 import ast
+import functools
 import pkgutil
 import sys
 from importlib.machinery import PathFinder
 from pathlib import Path
+
+from polyarch.core.forgotten import statements
 
 
 def may_define(file: Path, kinds: tuple[type, ...]) -> bool:
@@ -31,7 +34,7 @@ class _Names:
         self.origins: dict[str, str] = {}
         """The source of each imported name: ``package.module.Name``, with leading dots if relative."""
         self.stars: list[str] = []
-        for node in ast.walk(tree):
+        for node in statements(tree):
             if isinstance(node, ast.ClassDef):
                 parts = [part for base in node.bases for part in ast.walk(base)]
                 self.bases[node.name] = [
@@ -51,6 +54,11 @@ class _Names:
                         self.origins[alias.asname or alias.name] = module + alias.name
 
 
+@functools.lru_cache(maxsize=16)
+def _names_in(source: bytes) -> _Names:
+    return _Names(ast.parse(source))
+
+
 class _Search:
     """Follows base classes from file to file."""
 
@@ -63,7 +71,7 @@ class _Search:
         """The names in a file; None if it is not valid Python."""
         if file not in self._names:
             try:
-                self._names[file] = _Names(ast.parse(file.read_bytes()))
+                self._names[file] = _names_in(file.read_bytes())
             except (SyntaxError, ValueError, RecursionError):
                 self._names[file] = None
         return self._names[file]

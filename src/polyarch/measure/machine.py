@@ -20,8 +20,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import ClassVar, NamedTuple
 
-import psutil
-
 BUSY = 10.0
 """Per cent of the processors' time: if other programs use more, the figures are unreliable."""
 _OWN_STEAL = 0.25
@@ -85,6 +83,8 @@ def spent(pid: int) -> float:
     with contextlib.suppress(OSError, AttributeError):
         if sys.platform == "linux":
             return time.clock_gettime(~pid << 3 | 2)
+    import psutil
+
     times = psutil.Process(pid).cpu_times()
     return float(times.user + times.system)
 
@@ -116,12 +116,16 @@ def _all() -> float:
 
 
 def _busy(*kinds: str) -> float:
+    import psutil
+
     times = psutil.cpu_times(percpu=True)
     return sum(getattr(times[at], name, 0.0) for at in processors() if at < len(times) for name in kinds)
 
 
 def _kernel_threads() -> dict[int, float]:
     """Core seconds of the threads of Linux, by id; empty if they are hidden, as in a container."""
+    import psutil
+
     found = {}
     with contextlib.suppress(OSError):
         if Path("/proc/2/comm").read_text() == "kthreadd\n":
@@ -134,6 +138,8 @@ def _kernel_threads() -> dict[int, float]:
 def _own() -> float:
     """Core seconds of this process and all processes that it has started; those of ended ones are reported by
     their parents."""
+    import psutil
+
     children: dict[int, list[int]] = {}
     ticks: dict[int, int] = {}
     for pid in psutil.pids():

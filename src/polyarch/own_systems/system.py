@@ -24,7 +24,7 @@ from polyarch.jobs.pay_per_use import METRICS
 from polyarch.own_systems.description import WEB_SERVERS, Description, Service, front_of, members_with
 from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
-from polyarch.own_systems.readers.detect import described, is_system_file
+from polyarch.own_systems.readers.detect import described, is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
 from polyarch.own_systems.workload.job import Requests
@@ -152,12 +152,6 @@ def modelled(
             raise ValueError(f"--profile: {own.name} has no service {name}, which was measured")
     ask = "\n".join(f"{one.weight:g} {one.request}" for one in wanted)
     return Modelled(own, wanted), ModelledRequests(file=job.file, ask=ask)
-
-
-def is_system(name: str) -> bool:
-    """Whether the name refers to the user's own system: a file that describes it, or ``$`` and a command
-    line."""
-    return name.startswith("$ ") or is_system_file(name)
 
 
 def setups_of(file: str, engine: bool = False) -> tuple[list[str], dict[str, str]]:

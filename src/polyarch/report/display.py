@@ -2,47 +2,29 @@
 
 from __future__ import annotations
 
-import html
-import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable
 from functools import singledispatch
 from pathlib import Path
 from typing import Any
 
-import msgspec
 from rich.console import RenderableType
-from rich.markup import escape
-from rich.text import Text
 
 from polyarch.deploy.plan import Exported
 from polyarch.diagnosis.diagnose import Costs, Diagnosis
-from polyarch.experiment.check.search import (
-    CheckRecord,
-    Example,
-    Replay,
-    command,
-    load,
-    recorded,
-    remake,
-    with_parameters,
-)
-from polyarch.experiment.recording.format import Recording
-from polyarch.experiment.results.base import ResultRecord, as_text, page, parts, write
+from polyarch.experiment.results.base import ResultRecord, page, parts, write
 from polyarch.experiment.results.choice import Choice
-from polyarch.experiment.results.evidence import broken
 from polyarch.experiment.results.profile import Profile
-from polyarch.experiment.results.run import Comparison, RunRecord, never
+from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.experiment.studies.transparency import Transparency
-from polyarch.report import histories, stores, story, transactions  # noqa: F401  (three register displays)
+from polyarch.report import checks, histories, stores, transactions  # noqa: F401  (they register displays)
 from polyarch.report.choosing import choice_document
 from polyarch.report.comparison import comparison_document, environment, run_document
 from polyarch.report.diagnosis import costs_document, diagnosis_document
 from polyarch.report.document import Document
 from polyarch.report.exporting import exported_document
-from polyarch.report.figures import counted, number, percent
 from polyarch.report.page import elements, framed, write_page
 from polyarch.report.placing import placed_document
 from polyarch.report.predicting import profile_document
@@ -50,13 +32,7 @@ from polyarch.report.scale import scale_document
 from polyarch.report.sweep import sweep_document
 from polyarch.report.table import Command, shown
 from polyarch.report.transparency import transparency_document
-from polyarch.report.view.page import write_recording
-from polyarch.report.view.telling import tell
 
-_COLOURS = {
-    "contradicts": "bold red", "violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green",
-    "several": "dim", "head": "bold", "operation": "cyan", "answer": "cyan",
-}  # fmt: skip
 _Command = Command
 """Its name in ``programs.py``."""
 
@@ -96,120 +72,3 @@ def _(record: ResultRecord, folder: Path) -> Path:
 @page.register
 def _(record: ResultRecord) -> str:
     return framed(elements(document(record)))
-
-
-@parts.register
-def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[RenderableType]:
-    cores = counted(record.cores, "core")
-    speed = f" ({record.seeds_per_s:g} schedules/s on {cores})" if record.seeds_per_s else ""
-    tried = (
-        f"{counted(record.seeds_tried, 'schedule')} of up to {record.duration_s:g} s with "
-        f"{counted(record.clients, 'client')} and {counted(record.operations, 'operation')}{speed}"
-    )
-    found = record.violation
-    if found is not None:
-        assert found.example is not None
-        yield from _told(story.tell(found.example, remake(found.example)), width)
-        yield f"Found with seed {found.seed}, after {tried}."
-        if found.shrunk_events < found.events:
-            yield f"Reduced from {found.events} operations and faults to {found.shrunk_events}."
-        if found.unsaved:
-            yield Text(f"It could not be saved: {found.unsaved}")
-        else:
-            yield Command(f"To see it again: {command(found.file or 'FILE', found.example)}")
-        yield ""
-        headline = tell(recorded(found.example, remake(found.example))).headline
-        if not headline.startswith(f"Broken: {found.kind}"):
-            yield Text(headline, style="bold")
-        yield Text(broken(found.kind, found.detail), style="bold red")
-        return
-    for kind in (failing := never(record.operations_by_kind)):
-        attempted = record.operations_by_kind[kind].attempted
-        yield f"[bold red]FAILED[/]: {kind} never succeeded in {attempted:,} attempts"
-    if record.undecided:
-        yield f"[yellow]Undecided[/]: {counted(record.undecided, 'schedule')} exceeded the checker's budget"
-    if record.untested:
-        yield f"[yellow]Not tested[/]: {escape('; '.join(record.untested))}"
-    for promise, how in record.waived.items():
-        often = (
-            f"in {how.schedules:,} of {counted(record.seeds_tried, 'schedule')}, violated in {how.violated:,}"
-        )
-        yield f"[yellow]Not promised[/]: {escape(promise)} (waived {often})"
-    if record.faults_left_out:
-        yield f"[yellow]Not injected[/] (not tolerated): {', '.join(record.faults_left_out)}"
-    if failing:
-        yield f"This was found in {tried}."
-    elif record.seeds_tried:
-        # If more than this share failed, at least one of these would have failed with a probability of 95 %.
-        share = 1 - 0.05 ** (1 / record.seeds_tried)
-        yield f"[bold green]No violation[/] in {tried}."
-        most = percent(share, 1) if share >= 0.001 else f"{100 * share:.1g} %"
-        yield f"With 95 % confidence, less than {most} of such schedules break a promise."
-    if record.seeds_per_s and not failing:
-        hours = 1e6 / record.seeds_per_s / 3600
-        spent = f"{number(hours)} h on these cores, which is {number(hours * record.cores)} core-hours"
-        yield f"A million such schedules would take {spent}."
-
-
-@parts.register
-def _(record: Replay, width: int, full: bool = False) -> Iterator[RenderableType]:
-    example = _replayed(record)
-    yield from _told(story.tell(example, remake(example)), width)
-    if record.exact:
-        yield f"[green]Reproduced exactly[/]: the trace {record.trace_hash} is the same."
-    else:
-        what = "fails too" if record.violations else "does not fail any more"
-        yield f"[yellow]This run differs from the saved one[/]: it {what}."
-        yield f"Its trace is {record.trace_hash}; the saved one is {record.saved_trace_hash}."
-
-
-def _told(told: story.Story, width: int) -> Iterator[RenderableType]:
-    yield f"[bold]{escape(told.title)}[/]\n"
-    for line in told.summary:
-        yield Text(line, "bold red" if line.startswith(("violated", "  ")) else "")
-    yield ""
-    for kind, line in story.diagram(told, width):
-        yield Text(line, _COLOURS.get(kind, ""))
-    yield ""
-
-
-@write.register
-def _(record: CheckRecord, folder: Path) -> Path | None:
-    found = record.violation
-    return None if found is None or found.example is None else _page(found.file, found.example, folder, {})
-
-
-@write.register
-def _(record: Replay, folder: Path) -> Path | None:
-    return _page(record.file, _replayed(record), folder, record.parameters)
-
-
-def _replayed(record: Replay) -> Example:
-    return with_parameters(load(Path(record.file)), record.parameters)
-
-
-def _page(file: str | None, example: Example, folder: Path, changed: Mapping[str, Any]) -> Path:
-    run = recorded(example, remake(example))
-    options = [shlex.quote(f"--{name.replace('_', '-')}={value}") for name, value in changed.items()]
-    run = msgspec.structs.replace(run, command=" ".join([command(file or "FILE", example), *options]))
-    return write_recording(Recording((run,)), folder / "index.html")
-
-
-# -- in notebooks -----------------------------------------------------------------------------------------
-
-
-@page.register
-def _(record: CheckRecord) -> str:
-    found = record.violation
-    return as_text(record) if found is None or found.example is None else _pictured(found.example)
-
-
-@page.register
-def _(record: Replay) -> str:
-    return _pictured(_replayed(record))
-
-
-def _pictured(example: Example) -> str:
-    told = story.tell(example, remake(example))
-    lines = "".join(f"<li>{html.escape(line.strip())}</li>" for line in told.summary)
-    return framed(f"<b>{html.escape(told.title)}</b><ul>{lines}</ul>{story.picture(told)}")

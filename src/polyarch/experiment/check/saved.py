@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from polyarch.core import Record
+from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.results.stored import SCHEDULE
 from polyarch.runtimes.loading import ImportPath
@@ -17,14 +17,14 @@ from polyarch.runtimes.loading import ImportPath
 R = TypeVar("R", bound=Record)
 
 
-def _catalogued(field: str) -> dict[str, ImportPath]:
-    """The architectures or the jobs of the catalogue; a variant is called ``name/job``."""
-    kinds: dict[str, type] = {**catalogue.jobs()}
-    if field == "architecture":
-        kinds = {**catalogue.architectures()}
-        for name, kind in catalogue.architectures().items():
-            kinds |= {f"{name}/{variant.jobs[0].name}": variant for variant in kind.variants}  # type: ignore[attr-defined]
-    return {name: ImportPath.to(kind) for name, kind in kinds.items()}
+def catalogued(field: str, also: str = "") -> dict[str, type]:
+    """The imported architectures or jobs of the catalogue; a variant is called ``name/job``.  ``also``: the
+    name of one to import first."""
+    base: Any = Job if field == "job" else Architecture
+    kinds = {**catalogue.imported(base, also.partition("/")[0])}
+    for name, kind in list(kinds.items()) if base is Architecture else ():
+        kinds |= {f"{name}/{catalogue.offered(variant)[0].name}": variant for variant in kind.variants}
+    return kinds
 
 
 def encoded(example: Record, folder: Path) -> bytes:
@@ -32,7 +32,7 @@ def encoded(example: Record, folder: Path) -> bytes:
     document = msgspec.json.decode(msgspec.json.encode(example))
     for field in "architecture", "job":
         saved = document["schedule"][field]
-        names = {(path.module, path.name): name for name, path in _catalogued(field).items()}
+        names = {(kind.__module__, kind.__qualname__): name for name, kind in catalogued(field).items()}
         if name := names.get((saved["module"], saved["name"])):
             document["schedule"][field] = {"name": name, "values": saved["values"]}
         elif file := saved["file"]:
@@ -57,9 +57,10 @@ def read(file: Path, of: type[R]) -> R:
 def _located(field: str, saved: dict[str, Any], file: Path) -> dict[str, str]:
     """Where a saved class is on this machine."""
     if "module" not in saved:
-        path = _catalogued(field).get(str(saved.get("name")))
-        if path is None:
+        name = str(saved.get("name"))
+        if (kind := catalogued(field, name).get(name)) is None:
             raise ValueError(f"{file}: the {field} {saved.get('name')!r} is not in the catalogue")
+        path = ImportPath.to(kind)
         return {"module": path.module, "name": path.name, "file": path.file}
     own = saved.get("file")
     if own and isinstance(own, str) and os.path.exists(file.parent / own):

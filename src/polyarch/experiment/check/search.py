@@ -15,7 +15,7 @@ import shlex
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import Any, ClassVar, Literal, TypeVar
 
 import msgspec
 
@@ -70,6 +70,8 @@ class Waived(Record):
 
 class CheckRecord(ResultRecord):
     """The result of ``polyarch check``."""
+
+    shown_by: ClassVar[str] = "checks"
 
     architecture: str
     job: str
@@ -130,6 +132,8 @@ class Example(Record):
 
 class Replay(ResultRecord):
     """The result of replaying a saved schedule."""
+
+    shown_by: ClassVar[str] = "checks"
 
     file: str
     architecture: str
@@ -452,7 +456,13 @@ def with_parameters(example: Example, parameters: Mapping[str, Any]) -> Example:
 
 def _needed(example: Example) -> tuple[tuple[ImportPath, Mapping[str, type], type], ...]:
     s = example.schedule
-    return (s.architecture, catalogue.architectures(), Architecture), (s.job, catalogue.jobs(), Job)
+    bases: tuple[type, type] = Architecture, Job
+    if not (s.architecture.loaded(bases[0]) and s.job.loaded(bases[1])):
+        catalogue.architectures()  # the files of early releases name modules
+    return (
+        (s.architecture, saved.catalogued("architecture"), Architecture),
+        (s.job, saved.catalogued("job"), Job),
+    )
 
 
 def replay(

@@ -5,7 +5,6 @@ All processes use the machine's monotonic clock.  Messages to real components ar
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import dataclasses
 import time
@@ -96,6 +95,8 @@ class LiveRecorder:
 
     async def recent(self, x: Experimenter) -> tuple[Taken, list[tuple[int, Done]]]:
         """Events since the last call: a sample of the messages, and completed operations."""
+        import asyncio  # simulations do not need it
+
         load, ended = x.at("loadclient", LoadClient), list[tuple[int, Done]]()
         with contextlib.suppress(Failure):
             page = await load.past(self._ended, _PAGE)

@@ -1,7 +1,7 @@
 """Results: records that can display themselves, and that other tools can read.
 
 ``report/display.py`` registers the display functions ``parts``, ``page`` and ``write`` for each kind of
-record.  It is imported when a record is first displayed.
+record.  It is imported when a record is first displayed, unless the record names a smaller module.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ class ResultRecord(Record):
     """The result of an experiment: a prompt shows its answer, a notebook also its charts."""
 
     stored_as: ClassVar[Format] = RECORD
+    shown_by: ClassVar[str] = "display"
+    """The module of ``polyarch.report`` that is tried first for its display."""
 
     def to_dict(self) -> dict[str, Any]:
         """The record as dictionaries, lists and plain values, as in its JSON file."""
@@ -98,9 +100,12 @@ def flat(values: Any, above: str = "") -> dict[str, Any]:
 
 
 def _registered(display: Any, record: object) -> bool:
-    """Whether there is a function for this kind of record, once all have been imported."""
-    import_module("polyarch.report.display")
-    return display.dispatch(type(record)) is not display.dispatch(object)
+    """Whether there is a function for this kind of record, once its module has been imported."""
+    for module in getattr(record, "shown_by", "display"), "display":
+        import_module(f"polyarch.report.{module}")
+        if display.dispatch(type(record)) is not display.dispatch(object):
+            return True
+    return False
 
 
 @singledispatch

@@ -15,9 +15,8 @@ import platform
 import statistics
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from importlib import metadata
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import Any, ClassVar, Literal, TypeVar
 
 import msgspec
 
@@ -248,6 +247,8 @@ class Prediction(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """One architecture, doing one job, on one runtime, under one workload and one set of faults."""
+
+    shown_by: ClassVar[str] = "runs"
 
     architecture: str
     """Its name; in comparisons including its own settings (``two_tier:split=a``)."""
@@ -481,6 +482,8 @@ class Rematch(Record, frozen=True, kw_only=True, omit_defaults=True):
 class Comparison(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """Several architectures with the same job, seed and load, measured alternately."""
 
+    shown_by: ClassVar[str] = "runs"
+
     job: str
     runtime: str
     runs: tuple[RunRecord, ...]
@@ -533,6 +536,8 @@ def load(file: str | Path, of: type[R]) -> R:
 
 def environment() -> Environment:
     """The environment of this process.  It contains no time, so identical runs write identical records."""
+    from importlib import metadata
+
     try:
         version = metadata.version("polyarch")
     except metadata.PackageNotFoundError:  # run from a source tree that was never installed

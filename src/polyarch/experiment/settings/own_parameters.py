@@ -16,7 +16,6 @@ from typing import Any, TypeVar, cast
 
 from polyarch.core import Architecture, Job
 from polyarch.experiment import catalogue
-from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.runtimes.loading import runs_are_asked_for
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -70,8 +69,9 @@ def own_parameters_first(verb: F) -> F:
     return cast("F", wrapped)
 
 
-def own_options_first(words: Sequence[str]) -> list[str]:
-    """A command line, with the options that belong to a user's class marked as its parameters."""
+def own_options_first(words: Sequence[str], options_of: Callable[[str], Iterable[str]]) -> list[str]:
+    """A command line, with the options that belong to a user's class marked as its parameters.
+    ``options_of``: a command's own options."""
     if not words or words[0] not in (*_FIRST, *_LATER):
         return list(words)
     options = [word[2:].partition("=")[0] if word.startswith("--") else "" for word in words]
@@ -80,7 +80,7 @@ def own_options_first(words: Sequence[str]) -> list[str]:
         for word, before in zip(words[1:], words)
         if not word.startswith("-") and (before == "--architectures" or not before.startswith("-"))
     ]
-    theirs = {option for option in _shadowed(words[0], {*options} - {""}, named) if option in RESERVED}
+    theirs = _shadowed(words[0], {*options} & {*options_of(words[0])}, named)
     return [
         word.replace(f"--{option}", f"--{option}_", 1) if option in theirs else word
         for word, option in zip(words, options)

@@ -29,9 +29,15 @@ RESERVED = _Options(["help"])
 """The options of the functions and commands that also take parameters; ``reserve`` fills it."""
 
 
+def options_of(function: Callable[..., Any]) -> list[str]:
+    """The keywords of a function or a command, as options."""
+    return [
+        p.name.replace("_", "-")
+        for p in inspect.signature(function).parameters.values()
+        if p.kind is p.KEYWORD_ONLY and not dataclasses.is_dataclass(p.default)
+    ]
+
+
 def reserve(function: Callable[..., Any]) -> None:
     """Add the keywords of a function or a command to ``RESERVED``."""
-    for p in inspect.signature(function).parameters.values():
-        option = p.name.replace("_", "-")
-        if p.kind is p.KEYWORD_ONLY and option not in RESERVED and not dataclasses.is_dataclass(p.default):
-            RESERVED.append(option)
+    RESERVED.extend([option for option in options_of(function) if option not in RESERVED])

@@ -15,7 +15,7 @@ import sys
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeGuard, TypeVar
 
 from polyarch.core import Architecture, Job, Random, System
 from polyarch.core.listing import compact
@@ -32,8 +32,11 @@ from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, h
 from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
-from polyarch.own_systems.system import OwnSystem, is_system, settled
+from polyarch.own_systems.readers.detect import is_system
 from polyarch.runtimes.hints import say, takes
+
+if TYPE_CHECKING:
+    from polyarch.own_systems.system import OwnSystem
 
 K = TypeVar("K", bound=Architecture | Job)
 
@@ -41,6 +44,7 @@ MOST_PROCESSES = 1000
 """Maximum number of processes in a live run on one machine."""
 MOST_OPERATIONS = 10_000_000
 """Maximum number of operations in a history, which is checked as a whole."""
+_OWN_SYSTEMS = "polyarch.own_systems.system"
 _LONG = 600.0
 """A live load of more seconds may be a mistake, so its duration is announced."""
 
@@ -60,7 +64,7 @@ class Chosen(Generic[K]):
     def name(self) -> str:
         """``raft:servers=7``, or ``compose.yaml`` for a user's own system."""
         settings, options = dict(self.settings), {n: p.option for n, p in self.kind.parameters.items()}
-        called = Path(settings.pop("file")).name if self.kind is OwnSystem else self.kind.name
+        called = Path(settings.pop("file")).name if _is_own_kind(self.kind) else self.kind.name
         return ":".join([called, *(f"{options.get(n, n)}={word(v)}" for n, v in settings.items())])
 
     def has(self, option: str) -> bool:
@@ -75,6 +79,16 @@ class Chosen(Generic[K]):
         """Create an instance; its own settings have priority over ``values``."""
         made: K = make(self.kind, {**values, **self.settings})
         return made
+
+
+def is_own(architecture: object) -> TypeGuard[OwnSystem]:
+    """Whether it is a user's own system.  Their many modules are imported only when one is named."""
+    module = sys.modules.get(_OWN_SYSTEMS)
+    return module is not None and isinstance(architecture, module.OwnSystem)
+
+
+def _is_own_kind(kind: type) -> bool:
+    return kind is getattr(sys.modules.get(_OWN_SYSTEMS), "OwnSystem", None)
 
 
 def word(value: Any) -> str:
@@ -98,9 +112,13 @@ def architecture(given: Any, job: Any = None) -> Chosen[Architecture]:
     if not isinstance(given, str | Path):
         return _object(given, Architecture, "raft")  # type: ignore[type-abstract]
     name, *pairs = _SETTING.split(str(given))
-    own = is_system(name)
-    kind = OwnSystem if own else catalogue.variant(catalogue.architecture(name), job)
-    settings = {"file": name} if own else {}
+    kind: type[Architecture]
+    if is_system(name):
+        from polyarch.own_systems.system import OwnSystem
+
+        kind, settings = OwnSystem, {"file": name}
+    else:
+        kind, settings = catalogue.variant(catalogue.architecture(name), job), {}
     for pair in pairs:
         option, _, value = pair.partition("=")
         parameter = kind.parameter_called(field_of(option))
@@ -168,7 +186,9 @@ def values_of(
 ) -> tuple[list[dict[str, Any]], dict[str, Any]]:
     """Separate the remaining options into the parameters of each architecture and of the job."""
     values = {field_of(name.rstrip("_-")): value for name, value in given.items()}  # see own_parameters.py
-    if chosen[0].kind is OwnSystem:
+    if _is_own_kind(chosen[0].kind):
+        from polyarch.own_systems.system import settled
+
         values = settled(values, chosen[0].settings["file"], on)
     elif on == "docker":
         name = chosen[0].kind.name
@@ -278,9 +298,9 @@ def check_question(question: Question) -> None:
     name = question.called
     system = built(question.architecture, name, question.options.get("per_process", 1))
     question.placement.check(system)
-    if isinstance(question.architecture, OwnSystem):
+    if is_own(question.architecture):
         _read_secrets(question.architecture, question.job)
-    if question.placement.isolation != "none" and isinstance(question.architecture, OwnSystem):
+    if question.placement.isolation != "none" and is_own(question.architecture):
         raise BadUse("--isolation: your own system's services always run in separate namespaces")
     load = load_of(question)
     expected = (load.rate or 0.0) * load.duration

@@ -15,13 +15,19 @@ from polyarch.core.limits import decoded
 from polyarch.own_systems.description import Description, Note
 from polyarch.own_systems.masking import remember_secrets
 
-__all__ = ["described", "is_compose_file", "is_system_file", "read", "read_command"]
+__all__ = ["described", "is_compose_file", "is_system", "is_system_file", "read", "read_command"]
 
 _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
 _SERVICES = re.compile(r"^(services|include)\s*:", re.MULTILINE)
 _OURS = ("client", "loadclient")
 """Reserved names: Polyarch's own clients in every run."""
+
+
+def is_system(name: str) -> bool:
+    """Whether the name refers to the user's own system: a file that describes it, or ``$`` and a command
+    line."""
+    return name.startswith("$ ") or is_system_file(name)
 
 
 def is_system_file(path: str | Path) -> bool:

@@ -1,0 +1,39 @@
+"""The options of ``run`` that only the diagnosis of a user's own system takes."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Self
+
+from polyarch.experiment.errors import BadUse
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class DiagnosisOptions:
+    """The options of a diagnosis, as ``run`` names them."""
+
+    quick: bool
+    parts: str | Sequence[str]
+    fault_kinds: str | Sequence[str]
+    time_limit: float | str | None
+    traffic: str | None
+    baseline: str | Path | None
+    fix: bool
+    save_fix: str | Path | None
+    junit: str | Path | None
+    summary: str | Path | None
+
+    @classmethod
+    def among(cls, values: Mapping[str, Any]) -> Self:
+        """Its options among others."""
+        return cls(**{field.name: values[field.name] for field in dataclasses.fields(cls)})
+
+    def refuse(self) -> None:
+        """``BadUse`` if one is given, for a run without a diagnosis."""
+        if given := next((name for name, value in vars(self).items() if value and name != "quick"), None):
+            raise BadUse(
+                f"--{given.replace('_', '-')} needs your own system, and cannot be combined with "
+                "--duration, --clients, --fault, --trace, --record or --view"
+            )
