@@ -1,6 +1,7 @@
 """``check --exhaustive``: the reduction loses nothing, the bound is true, and a violation can be replayed."""
 
 import itertools
+import re
 import sys
 from pathlib import Path
 
@@ -114,7 +115,7 @@ def test_a_missing_safeguard_is_found_and_replayed(tmp_path):
     setting = Setting(TwoPhaseCommit(without="forced_prepare"), BankJob(**BankJob.small))
     record = exhaust(Enumeration(setting, 0, 2), 1, workers=1, folder=tmp_path)
     assert (record.exit_code, record.violation.kind) == (1, "no money was made or lost")
-    assert "crash:shard" in record.text()
+    assert re.search(r"fault at \S+ s: shard-\d crashes, and restarts at once", record.text())
     assert pa.replay(record.violation.file).exact
 
 

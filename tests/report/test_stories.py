@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
+from polyarch.experiment.check.moments import tied
+from polyarch.faults.spec import KINDS, Fault
+from polyarch.report.fault_sentences import FaultSentences, wrapped
 from polyarch.report.story import Event, Story, diagram
 
 
@@ -14,3 +19,50 @@ def test_a_diagram_is_not_wider_than_the_terminal() -> None:
     for width in 80, 100:
         lines = [line for _, line in diagram(Story("", [], columns, [event], nothing, True), width)]
         assert max(map(len, lines)) <= width
+
+
+SERVERS, CLIENTS = "s-0,s-1,s-2", "client,client-1,client-2"
+SENTENCES = FaultSentences(
+    2.0, {"server": SERVERS.split(","), "client": CLIENTS.split(",")}, {"client": "client-0"}
+)
+
+
+def fault(kind, sources, targets="", amount=0.0, *, both=False, end=1.25):
+    sides = (tuple(filter(None, side.split(","))) for side in (sources, targets))
+    return Fault(kind, *sides, both, amount, 0.25, end, "")
+
+
+@pytest.mark.parametrize(
+    ("one", "said"),
+    [
+        (fault("pause", "client"), "client-0 is paused for 1.0 s; its messages and timers wait"),
+        (fault("crash", "s-0,s-1", end=0.25), "s-0 and s-1 crash, and restart at once"),
+        (fault("crash", SERVERS, end=9), "every server crashes, and restarts 1.8 s later"),
+        (fault("partition", "s-0", "s-1,s-2", 1, both=True), "s-0 is cut off from s-1 and s-2 for 1.0 s"),
+        (fault("partition", "s-0", "s-1", 1), "for 1.0 s, messages from s-0 to s-1 are lost"),
+        (
+            fault("delay", "s-0", f"s-1,s-2,{CLIENTS}", 0.356615),
+            "for 1.0 s, messages from s-0 take 0.36 s longer",
+        ),
+        (
+            fault("delay", CLIENTS, "s-1", 0.02),
+            "for 1.0 s, messages from every client to s-1 take 20 ms longer",
+        ),
+        (fault("loss", *[f"{SERVERS},{CLIENTS}"] * 2, 0.004), "for 1.0 s, 0.4 % of all messages are lost"),
+        (fault("skew", "s-2", amount=-0.5), "for 1.0 s, the clock of s-2 is 0.50 s behind"),
+        (
+            tied(fault("reorder", "s-0", "s-1", 7.0), ("answer", "vote", "s-0", "s-1"), 10**9, 0, 0),
+            "the answer to vote() from s-0 to s-1 is 1.0 s late",
+        ),
+    ],
+)
+def test_a_fault_is_told_in_a_sentence(one, said) -> None:
+    assert SENTENCES.begins(one) == said
+
+
+@pytest.mark.parametrize("kind", [*KINDS, "drift", "slow_disk", "slow_core", "operate"])
+def test_each_kind_of_fault_is_told_within_80_columns(kind) -> None:
+    one = fault(kind, "s-0,s-1,client-1,client-2", "s-1,s-2,client,client-1", 0.5)
+    lines = wrapped(SENTENCES.line(one), 200).splitlines()
+    assert lines[0].startswith("fault at 0.2500 s: ")
+    assert max(map(len, [*lines, SENTENCES.ends(one)])) <= 80

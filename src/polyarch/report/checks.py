@@ -28,6 +28,7 @@ from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.evidence import broken
 from polyarch.experiment.results.run import never
 from polyarch.report import story
+from polyarch.report.fault_sentences import wrapped
 from polyarch.report.figures import counted, number, percent
 from polyarch.report.table import Command
 from polyarch.report.view.telling import tell
@@ -106,7 +107,7 @@ def _(record: Replay, width: int, full: bool = False) -> Iterator[RenderableType
 def _told(told: story.Story, width: int) -> Iterator[RenderableType]:
     yield f"[bold]{escape(told.title)}[/]\n"
     for line in told.summary:
-        yield Text(line, "bold red" if line.startswith(("violated", "  ")) else "")
+        yield Text(wrapped(line, width), "bold red" if line.startswith(("violated", "  ")) else "")
     yield ""
     for kind, line in story.diagram(told, width):
         yield Text(line, _COLOURS.get(kind, ""))

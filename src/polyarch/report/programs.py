@@ -21,6 +21,7 @@ from polyarch.experiment.results.run import never
 from polyarch.foreign.protocol import printable
 from polyarch.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
 from polyarch.report import display, story
+from polyarch.report.fault_sentences import FaultSentences, wrapped
 from polyarch.report.figures import counted
 from polyarch.report.page import framed, whole_page
 from polyarch.report.story import Event
@@ -58,8 +59,10 @@ def _caveats(record: Any) -> Iterator[Text]:
 # -- what happened -----------------------------------------------------------------------------------------
 
 
-def _words(fault: Any) -> str:
-    return re.sub(r"node-(\d+)", r"n\1", story.words(fault))
+def _sentences(account: Account) -> FaultSentences:
+    processes = [name for fault in account.faults for name in (*fault.sources, *fault.targets)]
+    names = {name: re.sub(r"node-(\d+)", r"n\1", name) for name in processes}
+    return FaultSentences(account.duration, {}, names)
 
 
 def _event(line: Line) -> Event:
@@ -74,11 +77,12 @@ def _events(account: Account, most: int) -> list[Event]:
     events = [
         _event(line) for line in account.lines if (early or line.time >= 0) and line.time <= account.end
     ]
+    sentences = _sentences(account)
     for fault in account.faults:
         if fault.start <= account.end:
-            events.append(Event(fault.start, "fault", _words(fault)))
+            events.append(Event(fault.start, "fault", sentences.begins(fault)))
         if fault.end is not None and (healed := min(fault.end, account.duration)) < account.end:
-            events.append(Event(healed, "healed", f"end of {_words(fault)}"))
+            events.append(Event(healed, "healed", sentences.ends(fault)))
     events.sort(key=lambda event: event.time)
     if account.violated:
         events.append(Event(account.end, "violation", f"{account.violated}: violated"))
@@ -135,7 +139,7 @@ def _story(title: str, account: Account, most: int) -> story.Story:
     names = {name for event in events for name in (event.source, event.target) if name}
     columns = sorted(names, key=lambda name: ("cn".find(name[0]) % 3, len(name), name))
     summary = [f"network latency {account.latency}; {account.duration:g} s of load"]
-    summary += [f"fault: {_words(fault)}" for fault in account.faults] or ["no faults"]
+    summary += [*map(_sentences(account).line, account.faults)] or ["no faults"]
     if account.violated:
         summary.append(f"violated: {account.violated}: {account.detail}")
     if account.conflict:
@@ -154,7 +158,7 @@ def _told(title: str, account: Account, width: int) -> Iterator[RenderableType]:
     told = _story(title, account, _IN_TERMINAL)
     yield Text(f"{title}\n", "bold")
     for line in told.summary:
-        yield Text(line, "bold red" if line.startswith(("violated", "  ")) else "")
+        yield Text(wrapped(line, width), "bold red" if line.startswith(("violated", "  ")) else "")
     yield ""
     yield from (Text(line, _STYLES.get(kind, "")) for kind, line in _diagram(told, width))
     yield ""

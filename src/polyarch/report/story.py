@@ -15,16 +15,16 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from typing import Any
 
-import msgspec
-
 from polyarch.core import Architecture, Done, Job
 from polyarch.experiment.check.execute import Result
 from polyarch.experiment.check.moments import in_a_sentence, is_of_one_message
+from polyarch.experiment.check.schedule import Schedule
 from polyarch.experiment.check.search import Example, replay
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, in_words
 from polyarch.experiment.results.evidence import readable
 from polyarch.faults.spec import Fault
 from polyarch.report import folding
+from polyarch.report.fault_sentences import FaultSentences
 from polyarch.report.figures import percent
 
 _SHORT = 30
@@ -100,10 +100,11 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     result = replay(example, made, watch=watcher)
     conflict = list(made[1].conflict(result.history, result.audit)) if result.violations else []
     end = max([v.at for v in result.violations[:1]], default=example.schedule.duration)
+    sentences = _sentences(result.schedule, made[0])
     events = sorted(
         [
             *_operations(result.history, conflict),
-            *_faults(result, end),
+            *_faults(result, end, sentences),
             *_messages(watcher, result, end),
         ],
         key=lambda e: e.time,
@@ -120,7 +121,8 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     columns = clients + [n for n in used if n not in clients]
     columns[len(clients) :] = sorted(columns[len(clients) :], key=_natural)
     title = f"{example.architecture} · {example.job}: {(*result.violations, example.violation)[0].kind}"
-    return Story(title, _summary(example, result, conflict), columns, events, result, example.is_run(result))
+    summary = _summary(example, result, conflict, sentences)
+    return Story(title, summary, columns, events, result, example.is_run(result))
 
 
 def _natural(name: str) -> tuple[str, int]:
@@ -131,14 +133,16 @@ def _natural(name: str) -> tuple[str, int]:
 # -- what happened -----------------------------------------------------------------------------------------
 
 
-def _summary(example: Example, result: Result, conflict: Sequence[Done]) -> list[str]:
+def _summary(
+    example: Example, result: Result, conflict: Sequence[Done], sentences: FaultSentences
+) -> list[str]:
     s = example.schedule
     values = {**s.architecture.values, **s.job.values}
     given = ", ".join(f"{name}={value}" for name, value in values.items())
     lines = [f"{example.architecture} with {given}"] if given else []
     latency = s.latency + ", fixed for each link" * s.per_link
     lines.append(f"seed {example.found_with_seed}; network latency {latency}; disk flush {s.disk_sync:g} s")
-    lines += [f"fault: {words(fault)}" for fault in _as_injected(result)] or ["no faults"]
+    lines += [sentences.line(fault) for fault in _in_order(result)] or ["no faults"]
     violated = [": ".join(filter(None, (v.kind, readable(v.detail)))) for v in result.violations[:1]]
     lines += [f"violated: {text}" for text in violated] or ["no violation in this run"]
     if conflict:
@@ -147,22 +151,14 @@ def _summary(example: Example, result: Result, conflict: Sequence[Done]) -> list
     return lines
 
 
-def _as_injected(result: Result) -> list[Fault]:
-    """The faults in order of time, ending with the load at the latest, and as precise as the diagram."""
-    last = result.schedule.duration
-    return [
-        msgspec.structs.replace(
-            fault,
-            start=round(fault.start, 4),
-            end=None if fault.end is None else round(max(fault.start, min(fault.end, last)), 4),
-            amount=min(fault.amount, max(0.0, last - fault.start)) if _is_late(fault) else fault.amount,
-        )
-        for fault in sorted(result.schedule.faults, key=lambda fault: fault.start)
-    ]
+def _sentences(schedule: Schedule, architecture: Architecture) -> FaultSentences:
+    roles = {role.name: role.process_names() for role in architecture.system().roles.values()}
+    clients = [_client(number) for number in range(schedule.clients)]
+    return FaultSentences(schedule.duration, {**roles, "client": clients}, {"client": "client-0"})
 
 
-def _is_late(fault: Fault) -> bool:
-    return fault.kind != "loss" and is_of_one_message(fault)
+def _in_order(result: Result) -> list[Fault]:
+    return sorted(result.schedule.faults, key=lambda fault: fault.start)
 
 
 def words(fault: Fault) -> str:
@@ -216,13 +212,12 @@ def _operations(history: Sequence[Done], conflict: Sequence[Done]) -> Iterator[E
             yield Event(done.end, "answer", text, _client(done.client), contradicts=marked)
 
 
-def _faults(result: Result, end: float) -> Iterator[Event]:
-    exact = sorted(result.schedule.faults, key=lambda fault: fault.start)
-    for fault, text in zip(exact, map(words, _as_injected(result))):
+def _faults(result: Result, end: float, sentences: FaultSentences) -> Iterator[Event]:
+    for fault in _in_order(result):
         where = fault.sources[0] if fault.kind not in _LINKS and len(fault.sources) == 1 else ""
-        yield Event(fault.start, "fault", text, where)
+        yield Event(fault.start, "fault", sentences.begins(fault), where)
         if fault.end is not None and (healed := min(fault.end, result.schedule.duration)) < end:
-            yield Event(healed, "healed", f"end of {text.partition('@')[0]}", where)
+            yield Event(healed, "healed", sentences.ends(fault), where)
 
 
 def _messages(watcher: _Watcher, result: Result, end: float) -> Iterator[Event]:

@@ -1,0 +1,143 @@
+"""The faults of a failing schedule in plain English."""
+
+from __future__ import annotations
+
+import dataclasses
+import textwrap
+from collections.abc import Mapping, Sequence
+
+from polyarch.experiment.check.moments import OF_ONE_MESSAGE, moment_of
+from polyarch.experiment.check.nemesis import UNSYNCED
+from polyarch.faults.spec import LEADER, OTHERS, Fault
+from polyarch.report.figures import percent, several
+from polyarch.report.view.telling import seconds
+
+_HEAD = "fault at "
+_WIDEST = 80
+_AIMS = {LEADER: "the leader", OTHERS: "every other process", UNSYNCED: "a process with unsynced writes"}
+_FATES = {"loss": "are lost", "duplicate": "arrive twice", "reorder": "are overtaken by later ones"}
+_NOUNS = {
+    "duplicate": "duplication", "reorder": "reordering", "mute": "loss of answers", "skew": "clock error",
+    "drift": "clock error", "slow_disk": "slowness", "slow_core": "slowness",
+}  # fmt: skip
+
+
+@dataclasses.dataclass(frozen=True)
+class FaultSentences:
+    """Describes the faults of a load that lasted ``duration`` seconds."""
+
+    duration: float
+    roles: Mapping[str, Sequence[str]]
+    """The processes of each role, including the clients."""
+    names: Mapping[str, str]
+    """Processes that the reader knows by another name."""
+
+    def line(self, fault: Fault) -> str:
+        """``fault at 0.0314 s: server-1 crashes, and restarts 1.5 ms later``"""
+        return f"{_HEAD}{fault.start:.4f} s: {self.begins(fault)}"
+
+    def begins(self, fault: Fault) -> str:
+        """What happens, and for how long."""
+        if fault.kind in OF_ONE_MESSAGE and (moment := moment_of(fault)):
+            return self._of_one_message(fault, *moment.key)
+        end = self.duration if fault.end is None else min(fault.end, self.duration)
+        length = max(0.0, end - fault.start)
+        who, span = self._who(fault), f"for {_time(length)}"
+        match fault.kind:
+            case "crash" | "power":
+                stops = ("crashes", "crash") if fault.kind == "crash" else ("loses power", "lose power")
+                later = f"{_time(length)} later" if length else "at once"
+                torn = f"; {percent(fault.amount)} of the unsynced data was written" if fault.amount else ""
+                restarts = self._verb(fault, "restarts", "restart")
+                return f"{who} {self._verb(fault, *stops)}, and {restarts} {later}{torn}"
+            case "pause":
+                is_, its = self._verb(fault, "is", "are"), self._verb(fault, "its", "their")
+                return f"{who} {is_} paused {span}; {its} messages and timers wait"
+            case "partition" if fault.both_ways:
+                others = several(self._listed(fault.targets))
+                return f"{who} {self._verb(fault, 'is', 'are')} cut off from {others} {span}"
+            case "operate":
+                return "an operator acts (the architecture's operate hook)"
+        return f"{span}, {self._meanwhile(fault, who)}"
+
+    def ends(self, fault: Fault) -> str:
+        """What happens when it is healed."""
+        if fault.kind in ("crash", "power"):
+            return f"{self._who(fault)} {self._verb(fault, 'restarts', 'restart')}"
+        if fault.kind == "pause":
+            return f"{self._who(fault)} {self._verb(fault, 'continues', 'continue')}"
+        return f"the {_NOUNS.get(fault.kind, fault.kind)} that began at {fault.start:.4f} ends"
+
+    def _meanwhile(self, fault: Fault, who: str) -> str:
+        amount = fault.amount
+        match fault.kind:
+            case "skew":
+                return f"the clock of {who} is {_time(abs(amount))} {'behind' if amount < 0 else 'ahead'}"
+            case "drift":
+                return f"the clock of {who} runs at {amount:.3g} times its speed"
+            case "slow_disk":
+                return f"a disk flush of {who} takes {_time(amount)}"
+            case "slow_core":
+                return f"a message takes {_time(amount)} to process on {who}"
+            case "load":
+                return f"the load is {amount:g} times the usual"
+            case "mute":
+                return f"the answers of {who} are lost"
+            case "delay":
+                return f"{self._messages(fault)} take {_time(amount)} longer"
+            case "partition":
+                return f"{self._messages(fault)} are lost"
+        share = f"{100 * amount:.3g} % of " if amount < 1 else ""
+        return f"{share}{self._messages(fault)} {_FATES[fault.kind]}"
+
+    def _of_one_message(self, fault: Fault, kind: str, method: str, sender: str, target: str) -> str:
+        what = f"{method}()" if kind in ("call", "send") else f"the answer to {method}()"
+        late = min(fault.amount, max(0.0, self.duration - fault.start))  # nothing is held back for longer
+        fate = {
+            "loss": "is lost",
+            "reorder": f"is {_time(late)} late" if late else "is overtaken",
+            "duplicate": f"arrives again {_time(late)} later" if late else "arrives twice",
+        }
+        sender, target = (self.names.get(name, name) for name in (sender, target))
+        return f"{what} from {sender} to {target} {fate[fault.kind]}"
+
+    def _messages(self, fault: Fault) -> str:
+        everybody = {name for names in self.roles.values() for name in names}
+        a, b = set(fault.sources), set(fault.targets)
+        sources, targets = (several(self._listed(side)) for side in (fault.sources, fault.targets))
+        if a == b:
+            return "all messages" if everybody and a >= everybody else f"messages among {sources}"
+        if everybody and (b >= everybody or (len(a) == 1 and a | b >= everybody)):
+            return f"messages {'from and to' if fault.both_ways else 'from'} {sources}"
+        if everybody and (a >= everybody or (len(b) == 1 and a | b >= everybody)):
+            return f"messages {'from and to' if fault.both_ways else 'to'} {targets}"
+        return f"messages from {sources} to {targets}{' (and back)' * fault.both_ways}"
+
+    def _who(self, fault: Fault) -> str:
+        names = several(self._listed(fault.sources))
+        return f"the {fault.best} best connected of {names}" if fault.best else names
+
+    def _verb(self, fault: Fault, one: str, more: str) -> str:
+        return more if (fault.best or len(self._listed(fault.sources))) > 1 else one
+
+    def _listed(self, processes: Sequence[str]) -> list[str]:
+        """Their names, with ``every server`` in place of a whole role."""
+        whole = {
+            name: f"every {role}"
+            for role, names in self.roles.items()
+            if len(names) > 2 and set(names) <= set(processes)
+            for name in names
+        }
+        known = {**_AIMS, **self.names, **whole}
+        return list(dict.fromkeys(known.get(name, name) for name in processes)) or ["nobody"]
+
+
+def wrapped(line: str, width: int) -> str:
+    """A line of a story's summary; that of a fault is broken into lines of at most 80 columns."""
+    if not line.startswith(_HEAD):
+        return line
+    return textwrap.fill(line, min(width, _WIDEST), subsequent_indent="    ", break_on_hyphens=False)
+
+
+def _time(length: float) -> str:
+    return seconds(length * 1e6)
