@@ -1,7 +1,9 @@
 """Protocols written without knowledge of the search: tune it on ``SEEN``, and judge it on ``ASIDE``."""
 
+from planted.aries import Aries
 from planted.barriers import Barriers
 from planted.bookies import Bookies
+from planted.calvin import Calvin
 from planted.certifier import Certified
 from planted.chunks import Chunks
 from planted.corfu import Corfu
@@ -28,8 +30,14 @@ from planted.outbox import Outbox
 from planted.pacifica import PacificA
 from planted.peering import Peering
 from planted.percolator import Percolator
+from planted.pipelined import Pipelined
 from planted.rambo import Rambo
+from planted.reclaim import Reclaim
+from planted.redelivery import Redelivery
 from planted.regions import Regions
+from planted.remus import Remus
+from planted.rifl import Rifl
+from planted.ring import Ring
 from planted.semisync import Semisync
 from planted.seqnos import SequenceNumbers
 from planted.shards import Shards
@@ -50,5 +58,6 @@ SEEN = (
 )  # fmt: skip
 ASIDE = (
     QuorumJournal, SequenceNumbers, Standbys, Lightweight, Mirrors, Megastore, Handover, Staging, Unbundled,
-    Lsm, Lookaside, Ephemeral, Barriers, Lakehouse,
+    Lsm, Lookaside, Ephemeral, Barriers, Lakehouse, Pipelined, Ring, Remus, Reclaim, Aries, Calvin,
+    Redelivery, Rifl,
 )  # fmt: skip
