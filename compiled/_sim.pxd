@@ -57,7 +57,7 @@ cdef class Links(Agenda):
     cdef public Random random
     cdef public object meddle, network, observer, transfers
     cdef public long long constant
-    cdef public object rules
+    cdef public object rules, unconnected
     cdef public long long messages, bytes
     cdef public dict by_method
     cdef public list caused

@@ -47,7 +47,7 @@ from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
-SIMULATOR = 4
+SIMULATOR = 5
 """The revision of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
 _HEALING = 60.0  # seconds within which a healed system must be ready again
 _ENDLESS = (
@@ -207,6 +207,7 @@ def perform(
     )
     session.kernel.legacy, session.kernel.tardy = simulator == 1, simulator <= 2
     session.kernel.punctual = simulator >= 4
+    session.kernel.unconnected = set() if simulator >= 5 else None
     if not hashed:
         session.kernel.trace = None
     try:
@@ -350,7 +351,7 @@ class Performance:
         self.faults[place : place + 1] = [fault]
         self._missed.discard(place)
         if fault.kind in OF_ONE_MESSAGE and fault.text:  # otherwise it concerns a link
-            return meddled(fault, arrivals, self.end)
+            return meddled(fault, arrivals, self.end, self.session.kernel.unconnected)
         self._inject(place, fault)
         return arrivals
 

@@ -75,11 +75,14 @@ def tied(fault: Fault, key: Key, at: int, lag: int, gap: int) -> Fault:
     return msgspec.structs.replace(fault, start=start, end=end, text=text)
 
 
-def meddled(fault: Fault, arrivals: Arrivals, end: int) -> Arrivals:
-    """When a message arrives that this fault concerns.  Nothing is held back beyond the load's ``end``."""
+def meddled(fault: Fault, arrivals: Arrivals, end: int, unconnected: set[int] | None = None) -> Arrivals:
+    """When a message arrives that this fault concerns.  Nothing is held back beyond the load's ``end``.  A
+    long delay comes before the message has a connection, which is noted in the kernel's ``unconnected``."""
     if fault.kind == "loss" or not arrivals:
         return ()
     late = max(arrivals[-1], min(arrivals[-1] + ns(fault.amount), end))
+    if fault.kind == "reorder" and fault.amount > BRIEF and unconnected is not None:
+        unconnected.add(late)
     return (late,) if fault.kind == "reorder" else (*arrivals, late)
 
 

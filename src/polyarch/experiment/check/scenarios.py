@@ -175,8 +175,8 @@ class Scenarios(Outages):
         until, stuck = self.kernel.now + ns(late), list(clients.pending.values())
         yield clients.pace
         yield from clients.flood(random.choice((1, 3, 7, 15)), min(late, event.timeout) * 0.8)
-        # A message does not outlive the process that it is sent to.
-        names = [name for name in self.names if kind == "loss" or name != event.target.name]
+        # A copy does not outlive the process that it is sent to.
+        names = [name for name in self.names if kind != "duplicate" or name != event.target.name]
         if names and self.moves.bounce and random.chance(0.6):
             victims = names if random.chance(0.6 * self.daring) else [random.choice(names)]
             self.strike(None, "crash", victims, lag=clients.pace * random.random(), length=0.001)

@@ -222,7 +222,10 @@ def on_oneway(event: tuple[Any, ...]) -> None:
     _, env, method, arguments, operation, depth = event
     kernel = env.kernel
     if not env.up:
-        kernel.held(env, event)
+        if kernel.reconnects(env):
+            on_oneway((on_oneway, kernel.directory[env.address], *event[2:]))
+        else:
+            kernel.held(env, event)
         return
     if env.inbox is not None:
         env.inbox.append(event)

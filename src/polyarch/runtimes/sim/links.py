@@ -25,7 +25,7 @@ class Links(Agenda):
     __slots__ = (
         "_calm", "_chance", "_disturbed", "_fifo", "_least", "_mean", "_sample", "_steady", "_width",
         "by_method", "bytes", "caused", "constant", "disturbable", "legacy", "meddle", "messages", "muting",
-        "network", "observer", "punctual", "random", "rules", "tardy", "transfers",
+        "network", "observer", "punctual", "random", "rules", "tardy", "transfers", "unconnected",
     )  # fmt: skip
 
     def __init__(self, seed: int, network: Network | None, *, disturbable: bool, trace: bool = True) -> None:
@@ -61,6 +61,9 @@ class Links(Agenda):
         self.punctual = False
         """Whether a request that waits for a core beyond its deadline times out then, and not at its turn,
         which saved schedules need."""
+        self.unconnected: set[int] | None = None
+        """When messages arrive that were held back before they had a connection.  They reach the process that
+        runs then, even if it has restarted meanwhile."""
         self._chance = self.random.fork("network")
         self._sample = self.network.latency.sample
         seconds = getattr(self.network.latency, "seconds", None)

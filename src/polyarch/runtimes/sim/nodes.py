@@ -444,12 +444,19 @@ class Nodes(Links):
         if process.paused and self.directory.get(env.address) is env:
             self.backlogs[process.name].append(event)
 
+    def reconnects(self, env: SimEnv) -> bool:
+        """Whether the message that arrives now reaches this node's successor, after a restart."""
+        restarted = env.process.up and self.directory[env.address] is not env
+        return restarted and self.unconnected is not None and self.now in self.unconnected
+
     def undelivered(
         self, event: tuple[Any, ...], caller: Task, token: int, env: SimEnv, deadline: int, method: Method
     ) -> None:
         """A request for a node that does not run."""
         current = self.directory[env.address]
-        if env.process.paused and env is current:
+        if self.reconnects(env):
+            event[0]((*event[:3], current, *event[4:]))
+        elif env.process.paused and env is current:
             self.held(env, event)
             self.guard(caller, token, deadline, method)
         elif env.process.name in self.silent:
