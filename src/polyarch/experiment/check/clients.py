@@ -82,14 +82,14 @@ class Clients:
             setting.probes = probes_of(setting.job)
         self.probes = setting.probes
         self.visits: Iterator[Visit] = itertools.islice(setting.job.visits(random.fork("job")), skip, None)
-        if self.probes and random.chance(0.7) and (focus := subject(random.choice(self.probes))):
-            self.visits = about(focus, self.visits)
-            self.probes = [visit for visit in self.probes if subject(visit) in (focus, None)]
+        focus = subject(random.choice(self.probes)) if self.probes and random.chance(0.8) else None
+        if focus:  # the others grow old, as data must if it is to be lost in a snapshot or a transfer
+            self.visits = about(focus, self.visits, lambda: random.chance(0.25))
         self.distinct = [visit for at, visit in enumerate(self.probes) if self.probes.index(visit) == at]
         self.most = max(1.0, max(duration, _SHARE * setting.duration) * setting.rate / setting.job.mean_visit)
         self.made, self.latest = 0, -1
         """The number of visits so far, and when the last one began."""
-        self.changed: list[str | None] = [None]
+        self.changed = [focus]
         """The subjects of the visits that were no probes."""
         self.crowd = random.choice((1, 2, 2, 3, 3, 4))
         """The number of visits at a time in a burst."""
@@ -198,7 +198,7 @@ class Clients:
             return None
         if probe and self.probes:
             wanted = random.choice(self.changed[-2:])
-            for _ in range(8):
+            for _ in range(12):
                 if subject(visit := random.choice(self.probes)) in (wanted, None):
                     break
         else:
@@ -339,11 +339,13 @@ class Clients:
             yield from self.wait(self.start(True, [client]), 2 * self.pace)
 
 
-def about(focus: str, visits: Iterator[Visit]) -> Iterator[Visit]:
-    """The visits that concern one subject, so that they conflict; others if these are too rare."""
+def about(focus: str, visits: Iterator[Visit], also: Callable[[], bool] = bool) -> Iterator[Visit]:
+    """The visits that concern one subject, so that they conflict; others if these are too rare, or if
+    ``also`` says so."""
     skipped = 0
     for visit in visits:
         skipped += 1
-        if skipped > 20 or subject(visit) is None or any(focus in o.arguments for o in visit):
+        wanted = subject(visit) is None or any(focus in o.arguments for o in visit)
+        if wanted or skipped > 20 or also():
             skipped = 0
             yield visit
