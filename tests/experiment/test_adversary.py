@@ -30,6 +30,7 @@ from polyarch.jobs.queue import Queue
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.cache import Cached
+from planted.commit import Commit
 from planted.failover import Failover
 from planted.fencing import Fencing
 from planted.journal import Journal
@@ -194,6 +195,7 @@ def test_only_what_ordinary_work_does_not_need_is_rare_news():
         (Fencing(bug="reads_unfenced"), BankJob, "_STORMS"),
         (Viewstamped(bug="status_forgotten"), Kv, "_LAGGARDS"),
         (Fencing(bug="target_unfenced"), BankJob, "_STORIES"),
+        (Commit(bug="abort_presumed_early"), BankJob, "_PATTERNS"),
     ],
 )
 def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, monkeypatch):

@@ -9,9 +9,11 @@ lost.  Each schedule has its own mix (``themes.py``) of three ways to choose the
 * A message from a process that has unsynced writes.
 
 In many schedules some kinds of messages are also tampered with throughout the bursts, or quorums are bare
-(``quorums.py``), for as long as visits succeed.  In a third of them, the rounds are stories (``stories.py``)
-instead.  Whatever the round, it is interrupted when a value is on too few disks (``custody.py``).  All that
-the adversary does is written into an ordinary schedule, which is replayed without it.
+(``quorums.py``), for as long as visits succeed.  In many others, the rounds are stories (``stories.py``)
+or faults at random times (``patterns.py``) instead, and processes may restart when they have
+answered (``amnesia.py``).  Any round is interrupted when a value is on too few disks (``custody.py``), or two
+processes lead (``rivals.py``).  All that the adversary does is written into an ordinary schedule, which is
+replayed without it.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from polyarch.core import Random
+from polyarch.experiment.check.amnesia import Amnesia
 from polyarch.experiment.check.clients import Clients, Doze, Steps, spread
 from polyarch.experiment.check.custody import Custody
 from polyarch.experiment.check.execute import Performance, Result, perform
@@ -28,22 +31,25 @@ from polyarch.experiment.check.holds import Holds
 from polyarch.experiment.check.moments import Arrivals, Key, value_name
 from polyarch.experiment.check.nemesis import FaultGenerator
 from polyarch.experiment.check.news import SILENCE, News
+from polyarch.experiment.check.patterns import patterns
 from polyarch.experiment.check.plots import Event, Habit
 from polyarch.experiment.check.quorums import Quorums
+from polyarch.experiment.check.rivals import Rivals
 from polyarch.experiment.check.scenarios import Scenarios
 from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting, draw
 from polyarch.experiment.check.scouting import heartbeats, routine
 from polyarch.experiment.check.shifts import shifts
 from polyarch.experiment.check.stories import Story
 from polyarch.experiment.check.themes import theme_of
+from polyarch.faults.spec import Fault
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 
-DRAWN_EVERY = 16
+DRAWN_EVERY = 32
 """One schedule in so many is drawn in advance, with the full duration and the patterns of ``nemesis``."""
 _NEVER = -ns(1000.0)
 _BEAT = 0.15  # seconds between heartbeats, above which outages grow in proportion
-_EVENTS = (500, 2200)
+_EVENTS = (300, 2000)
 """The range of the number of messages and flushes after which no round begins, for up to five processes."""
 
 Kind = tuple[str, str]
@@ -78,6 +84,7 @@ class _Way:
         self.asks = key[0] in ("call", "send")
         self.request = self.asks and target.name in plots.own
         self.serves = self.ours and key[0] in ("answer", "send") and target.name in plots.clients_names
+        self.replies = self.inner and key[0] == "answer"
         self.client = plots.clients_names.index(target.name) if self.serves else 0
 
 
@@ -116,7 +123,9 @@ class Adversary:
         kinds, names = setting.kinds, setting.processes
         generator = FaultGenerator(random.fork("faults"), kinds, names, setting.clients, duration)
         timed = list(setting.faults)
-        self.machines = list(generator.machines(0.1)) if names and not timed and random.chance(0.2) else []
+        self.machines: list[Fault] = []
+        if names and not timed and random.chance(0.35):
+            self.machines += generator.machines(random.choice((0.1, 0.35, 1.0)))
         if names and not timed and random.chance(0.2):
             self.machines += generator.clocks()
         links = random.choice((*LINKS, LINKS[1]))
@@ -136,6 +145,8 @@ class Adversary:
         self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves)
         self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
         self.custody = Custody(self.plots, usual.copies, 1.1 * self.scale)
+        self.rivals, self.leaders = Rivals(self.plots, 0.8 * self.scale), usual.leaders
+        self.amnesia = Amnesia(self.plots, usual) if "crash" in kinds and random.chance(0.5) else None
         alerts = (0.0, 0.2, 0.4) if theme.long else (0.0, 0.1, 0.3) if theme.exposed else (0.0,)
         self.alert = self.first_alert = random.choice(alerts)
         """How likely news begins a plot."""
@@ -195,7 +206,7 @@ class Adversary:
             faults, outages, self.eventful = len(self.run.faults), self.plots.outages_over, False
             yield from self.attack(random.choice(self.theme.plots))
             yield from self.inspect(len(self.run.faults) > faults, self.plots.outages_over > outages)
-        self.end, self.custody.trials = self.kernel.now, 0
+        self.end, self.custody.trials, self.rivals.trials = self.kernel.now, 0, 0
         yield from self.plots.end(lasting)
 
     def attack(self, plot: str) -> Steps:
@@ -206,6 +217,8 @@ class Adversary:
             yield from plots.degrade()
         if random.chance(0.5):
             self.habits = {}
+        if self.amnesia:
+            self.amnesia.shares.clear()
         plots.perhaps_operate()
         self.bare = self.quorums is not None and random.chance(0.3 if plot in ("overtake", "flood") else 0.9)
         if plot == "flood":
@@ -220,6 +233,10 @@ class Adversary:
             self.holds = story.holds
             yield from story.tell()
             self.holds = None
+        elif plot == "patterns" and plots.names:
+            self.burst = _Burst("quiet")
+            yield from patterns(plots)
+            self.burst = None
         elif plot == "unseat":
             self.alert = 0.7
             yield from plots.unseat()
@@ -285,6 +302,8 @@ class Adversary:
             self.inner |= way.inner and method is not None
         gap, way.last = now - way.last, now
         self.budget -= 1
+        if way.asks and way.inner and key[1] in self.leaders and now < self.end:
+            self.rivals.beats(key[1], sender.process.name, target.process.name, self.news.heartbeats[key[1]])
         if way.spared or gap < 4 or now >= self.end or self.clients.alone:
             return arrivals
         plot, habit = "", None
@@ -322,12 +341,15 @@ class Adversary:
             ordinary = beat or key[1] in self.news.work or (not way.inner and way.kind in self.aims)
             minor = beat or (way.asks and not way.ours and bool(self.news.work))
             plot = "story" if holds.springs(key, ordinary, minor) else plot
-        if not (plot or snare or habit):
+        forgets = way.replies and self.amnesia and self.amnesia.strikes(key[1], sender)
+        if not (plot or snare or habit or forgets):
             return arrivals
         timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
         event = Event(
             key, gap, sender.process, target.process, min(timeout, self.clients.duration / 4), arrivals
         )
+        if forgets:
+            plots.strike(event, "crash", [sender.process.name], lag=1e-6, length=1e-5)
         if snare:
             plots.catch(event, snare)
         elif holds and plot == "story":

@@ -88,6 +88,8 @@ class Routine(NamedTuple):
     """On how many disks a change ends up; 0 if that cannot be seen."""
     skip: int = 0
     """How many of the job's first visits have values that cannot be found on a disk."""
+    leaders: frozenset[str] = frozenset()
+    """The heartbeats that only one process sends."""
 
 
 @dataclasses.dataclass

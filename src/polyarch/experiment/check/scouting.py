@@ -47,14 +47,17 @@ def routine(setting: Setting) -> Routine:
         calm = Schedule(*setting.named, 0, idle + _APART * _VISITS, 1, LINKS[0], DISKS[0], (), visits, True)
         perform(calm, made=(setting.architecture, setting.job), hashed=False, adversary=begin)
         periods: dict[str, float] = {}
-        for (name, _, _), times in sent.items():
+        senders: dict[str, set[str]] = {}
+        for (name, sender, _), times in sent.items():
             if len(times) >= _REGULAR:
+                senders.setdefault(name, set()).add(sender)
                 period = (times[-1] - times[0]) // (len(times) - 1) * 1e-9
                 periods[name] = min(period, periods.get(name, period))
+        leaders = frozenset(name for name, some in senders.items() if len(some) == 1)
         marks = [*filter(None, map(Marks().of, some))] if skip is not None else []
         copies = [count for mark in marks if (count := len(holders(processes, [mark])))]
         setting.routine = Routine(
-            periods, frozenset(working), min(copies[-2:], default=0), (skip or 0) * bool(copies)
+            periods, frozenset(working), min(copies[-2:], default=0), (skip or 0) * bool(copies), leaders
         )
     return setting.routine
 

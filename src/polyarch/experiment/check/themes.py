@@ -11,8 +11,8 @@ from polyarch.experiment.check.plots import Moves
 class Theme(NamedTuple):
     moves: Moves
     plots: tuple[str, ...]
-    """Choices for each round: a plot of ``scenarios.py``, ``story``, ``shifts``, ``flood``, ``quiet`` (a
-    burst without a plot, and then perhaps an outage) or ``any`` (moves at random)."""
+    """Choices for each round: a plot of ``scenarios.py``, ``story``, ``patterns``, ``shifts``, ``flood``,
+    ``quiet`` (a burst without a plot, and then perhaps an outage) or ``any`` (moves at random)."""
     exposed: float = 0.0
     """How likely a message from a process with unsynced writes begins a plot."""
     noise: tuple[float, ...] = (0.0, 0.0, 0.4)
@@ -46,16 +46,17 @@ _LAGGARDS = Theme(Moves(0.6, 0.3, 0.8), _LOSSES, 0.1, (0.0, 0.0, 0.5), bare=0.0,
 _SHIFTS = Theme(Moves(0.3, 0.1, 0.9), ("shifts",), noise=(0.0,), bare=0.0)
 _STORIES = Theme(Moves(0.6, 0.3, 0.6), ("story",), noise=(0.0,), bare=0.15)
 _TALES = Theme(Moves(0.6, 0.3, 0.15), ("story",), noise=(0.0,))
+_PATTERNS = Theme(Moves(0.3, 0.3, 0.6), ("patterns",), 0.1, noise=(0.0,), bare=0.2)
 
 _WITHOUT_HEARTBEATS = (
-    _DISKS, _STORIES, _MESSAGES, _TALES, _QUORUMS, _ALL, _FLOODS, _STORIES, _MESSAGES, _TALES, _RESTARTS,
-    _GIVING_UP, _STORIES, _MESSAGES, _STORMS, _TALES, _QUORUMS, _LAGGARDS, _STORIES, _MESSAGES, _SHIFTS,
+    _DISKS, _STORIES, _MESSAGES, _PATTERNS, _QUORUMS, _ALL, _FLOODS, _PATTERNS, _MESSAGES, _TALES, _RESTARTS,
+    _PATTERNS, _GIVING_UP, _STORIES, _MESSAGES, _STORMS, _PATTERNS, _TALES, _LAGGARDS, _MESSAGES, _STORMS,
     _DISKS, _STORIES,
 )  # fmt: skip
 _WITH_HEARTBEATS = (
-    _ALL, _STORIES, _SHIFTS, _LEADERS, _TALES, _LAGGARDS, _MESSAGES, _STORIES, _SPLITS, _STORMS, _RESTARTS,
-    _STORIES, _LEADERS, _SHIFTS, _FLOODS, _STORIES, _LAGGARDS, _ALL, _MESSAGES, _STORIES, _LEADERS, _TALES,
-    _SHIFTS,
+    _ALL, _STORIES, _PATTERNS, _LEADERS, _SHIFTS, _LAGGARDS, _MESSAGES, _STORIES, _PATTERNS, _SPLITS, _STORMS,
+    _TALES, _LEADERS, _RESTARTS, _SHIFTS, _STORIES, _LAGGARDS, _ALL, _MESSAGES, _PATTERNS, _LEADERS, _STORIES,
+    _STORMS,
 )  # fmt: skip
 
 

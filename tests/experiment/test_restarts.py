@@ -1,0 +1,124 @@
+"""What a restart forgets: the search restarts processes between two rivals' requests, and follows rivals."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+import polyarch as pa
+from polyarch.core import Operation
+from polyarch.experiment.check import rivals
+from polyarch.experiment.check.adversary import attempt
+from polyarch.experiment.check.execute import SIMULATOR, perform
+from polyarch.experiment.check.moments import moment_of, tied
+from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
+from polyarch.experiment.check.scouting import routine
+from polyarch.faults.spec import Fault
+from polyarch.jobs.kv import KeyValue, Kv
+
+sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
+from planted.failover import Failover
+from planted.raft import Raft
+from planted.synod import Synod
+
+
+class Keeper(pa.Node):
+    async def start(self):
+        self.heard = 0
+
+    @pa.rpc(timeout=1.0)
+    async def ask(self) -> None:
+        self.heard += 1
+
+    @pa.oneway
+    def tell(self) -> None:
+        self.heard += 1
+
+    @pa.rpc
+    async def count(self) -> int:
+        return self.heard
+
+
+class Caller(KeyValue):
+    async def put(self, key: str, value: str | int) -> None:
+        keeper = self.at("keeper-0", Keeper)
+        if value == "ask":
+            await keeper.ask()
+        else:
+            keeper.tell()
+
+    async def get(self, key: str) -> int:
+        return await self.at("keeper-0", Keeper).count()
+
+    async def compare_and_set(self, key: str, expected: str | int | None, value: str | int) -> bool:
+        return False
+
+
+class Counting(pa.Architecture):
+    jobs = (Kv,)
+
+    def build(self, system):
+        system.role("keeper", Keeper())
+        system.clients(Caller())
+
+
+def setting(architecture):
+    return Setting(architecture, Kv(**Kv.small))
+
+
+def after_a_restart(method, kind, back=0.11, simulator=SIMULATOR):
+    """The outcome of a put whose message is 0.2 s late, and how often the restarted keeper has heard it."""
+    made = setting(Counting())
+    key = ("call" if method == "ask" else "send", method, "client-0", "keeper-0")
+    late = tied(Fault(kind, ("client",), ("keeper-0",), False, 0.2, 0.0, None, ""), key, 10**7, 0, 10**9)
+    crash = Fault("crash", ("keeper-0",), (), False, 0.0, 0.1, back, "")
+    visits = (
+        PlannedVisit(0, 0.01, (Operation("put", ("key-0", method)),)),
+        PlannedVisit(0, 0.5, (Operation("get", ("key-0",)),)),
+    )
+    schedule = Schedule(*made.named, 0, 1.0, 1, "1ms", 0.001, (late, crash), visits, True)
+    result = perform(schedule, made=(made.architecture, made.job), simulator=simulator)
+    assert len(result.schedule.faults) == 2
+    return result.history[0].outcome, result.history[1].value
+
+
+@pytest.mark.parametrize("method", ["ask", "tell"])
+def test_a_message_that_is_held_back_reaches_a_restarted_process_but_a_copy_does_not(method):
+    assert after_a_restart(method, "reorder") == ("ok", 1)
+    assert after_a_restart(method, "duplicate") == ("ok", 0)
+
+
+def test_it_is_in_doubt_if_the_process_is_still_down_and_in_schedules_of_earlier_simulators():
+    assert after_a_restart("ask", "reorder", back=0.3) == ("info", 0)
+    assert after_a_restart("ask", "reorder", simulator=4) == ("info", 0)
+
+
+def test_processes_restart_right_after_their_answers():
+    faults = [fault for seed in range(10) for fault in attempt(setting(Synod()), seed).schedule.faults]
+    brief = [moment_of(f) for f in faults if f.kind == "crash" and f.text and f.end - f.start < 1.5e-5]
+    assert {moment.key[:2] for moment in brief} == {("answer", "prepare"), ("answer", "accept")}
+
+
+def test_a_leader_is_known_by_heartbeats_that_nobody_else_sends():
+    assert routine(setting(Raft())).leaders == {"append"}
+    assert not routine(setting(Failover())).leaders, "both servers report to the controller"
+
+
+def test_a_client_is_sent_to_a_rival_and_a_correct_rival_gives_no_alarm(monkeypatch):
+    met, trial = [], rivals.Rivals.trial
+
+    def noted(self, serving, rival, period):
+        assert serving != rival
+        assert self.leads(serving)
+        assert self.leads(rival)
+        before = len(self.plots.run.faults)
+        yield from trial(self, serving, rival, period)
+        met.extend((fault, serving) for fault in self.plots.run.faults[before : before + 1])
+
+    monkeypatch.setattr(rivals.Rivals, "trial", noted)
+    made = setting(Raft())
+    assert not any(attempt(made, seed).violations for seed in range(12))
+    assert met
+    for fault, serving in met:
+        assert (fault.kind, fault.targets) == ("partition", (serving,))
+        assert fault.sources[0].startswith("client")
