@@ -342,8 +342,9 @@ def _value_check(where: str, t: Any, shape: Shape | None) -> Callable[[Any], Any
 
 
 def _stub(method: Method) -> Callable[..., Any]:
-    """The sending side of a method, with its own parameter names and defaults."""
-    scope: dict[str, Any] = {"METHOD": method, "call": call}
+    """The sending side of a method, with its own parameter names and defaults.  Its other names are of the
+    kind that Python reserves, so that none is the user's."""
+    scope: dict[str, Any] = {"__method__": method, "__ask__": call}
     parameters = []
     for i, p in enumerate(method.parameters):
         if p.default is inspect.Parameter.empty:
@@ -352,16 +353,16 @@ def _stub(method: Method) -> Callable[..., Any]:
             scope[f"default{i}"] = p.default
             parameters.append(f"{p.name}=default{i}")
     names = "".join(f"{p.name}, " for p in method.parameters)
-    head = f"def {method.name}({', '.join(['reference', *parameters])}):\n"
+    head = f"def {method.name}({', '.join(['__to__', *parameters])}):\n"
     if method.is_oneway:
-        exec(f"{head}    reference._env.send(reference, METHOD, ({names}))\n", scope)
+        exec(f"{head}    __to__._env.send(__to__, __method__, ({names}))\n", scope)
         return typing.cast("Callable[..., Any]", scope[method.name])
     # Only Python 3.11 can end an awaitable written in C without raising StopIteration.
     if inspect.isgeneratorfunction(call) or sys.version_info >= (3, 12):
-        exec(f"{head}    return (yield reference, METHOD, ({names}))\n", scope)
+        exec(f"{head}    return (yield __to__, __method__, ({names}))\n", scope)
         stub = types.coroutine(scope[method.name])
     else:
-        exec(f"{head}    return call(reference, METHOD, ({names}))\n", scope)
+        exec(f"{head}    return __ask__(__to__, __method__, ({names}))\n", scope)
         stub = scope[method.name]
     stub.__doc__ = method.doc
     return typing.cast("Callable[..., Any]", stub)
