@@ -235,3 +235,10 @@ def test_no_clock_shows_a_time_before_zero():
     faults += [(0.0, fault) for seed in range(200) for fault in draw(made, seed).faults]
     assert any(fault.amount < 0 for _, fault in faults)
     assert all(begin + fault.start + fault.amount >= 0 for begin, fault in faults)
+
+
+def test_some_schedules_only_copy_messages_so_that_no_outcome_is_unknown(monkeypatch):
+    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._COPIES)
+    runs = [attempt(setting(Journal()), seed) for seed in range(6)]
+    assert {fault.kind for run in runs for fault in run.schedule.faults} == {"duplicate"}
+    assert {done.outcome for run in runs for done in run.history} == {"ok"}

@@ -120,7 +120,7 @@ class Adversary:
         duration = self.scale * (spread(random, 2.5, 5.0) if theme.long else spread(random, 1.5, 3.0))
         # The user's own faults have their times.
         duration = setting.duration if setting.faults else min(setting.duration, round(duration, 3))
-        kinds, names = setting.kinds, setting.processes
+        kinds, names = [theme.only] if theme.only in setting.kinds else setting.kinds, setting.processes
         generator = FaultGenerator(random.fork("faults"), kinds, names, setting.clients, duration)
         timed = list(setting.faults)
         self.machines: list[Fault] = []
@@ -142,7 +142,7 @@ class Adversary:
         """How many more messages and flushes there may be when a round begins."""
         longest = self.scale * (random.choice((1.2, 1.2, 2.2, 3.5)) if theme.long else 0.7)
         longest = min(longest, max(1.2 * self.scale, 0.35 * limit))
-        self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves)
+        self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves, kinds)
         self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
         self.custody = Custody(self.plots, usual.copies, 1.1 * self.scale)
         self.rivals, self.leaders = Rivals(self.plots, 0.8 * self.scale), usual.leaders

@@ -80,14 +80,16 @@ class Plots:
 
     def __init__(
         self, setting: Setting, random: Random, clients: Clients, names: Sequence[str], longest: float,
-        moves: Moves,
+        moves: Moves, kinds: Sequence[str],
     ) -> None:  # fmt: skip
-        """``names``: of the clients' processes.  ``longest``: seconds of an outage."""
+        """``names``: of the clients' processes.  ``longest``: seconds of an outage.  ``kinds``: of faults."""
         self.random, self.clients, self.clients_names, self.longest = random, clients, names, longest
-        self.kinds = kinds = setting.kinds
+        self.kinds = kinds
         self.names, self.roles = setting.processes, setting.roles
         self.own = frozenset(self.names)
-        self.may_be_late = {"delay", "reorder"} <= {*kinds} - {*setting.architecture.faults_not_tolerated}
+        self.may_be_late = {"delay", "reorder"} <= {*setting.kinds} - {
+            *setting.architecture.faults_not_tolerated
+        }
         self.tamperings = [k for k in ("loss", "reorder", "reorder", "duplicate") if k in kinds]
         self.outages = [k for k in (*["partition"] * 3, "crash", "pause") if k in kinds and self.names]
         self.moves = Moves(

@@ -23,6 +23,8 @@ class Theme(NamedTuple):
     """The mean number of visits in a burst with noise or bare quorums."""
     degraded: float = 0.0
     """How likely a round has no spare replicas."""
+    only: str = ""
+    """The only kind of fault, if there is one."""
 
     @property
     def long(self) -> bool:
@@ -47,16 +49,18 @@ _SHIFTS = Theme(Moves(0.3, 0.1, 0.9), ("shifts",), noise=(0.0,), bare=0.0)
 _STORIES = Theme(Moves(0.6, 0.3, 0.6), ("story",), noise=(0.0,), bare=0.15)
 _TALES = Theme(Moves(0.6, 0.3, 0.15), ("story",), noise=(0.0,))
 _PATTERNS = Theme(Moves(0.3, 0.3, 0.6), ("patterns",), 0.1, noise=(0.0,), bare=0.2)
+# No operation fails, so nothing is hidden by the room that a rule leaves for those with an unknown outcome.
+_COPIES = Theme(Moves(1.0, 0.0, 0.0), ("any", "any", "overtake"), noise=(0.8,), bare=0.0, only="duplicate")
 
 _WITHOUT_HEARTBEATS = (
     _DISKS, _STORIES, _MESSAGES, _PATTERNS, _QUORUMS, _ALL, _FLOODS, _PATTERNS, _MESSAGES, _TALES, _RESTARTS,
-    _PATTERNS, _GIVING_UP, _STORIES, _MESSAGES, _STORMS, _PATTERNS, _TALES, _LAGGARDS, _MESSAGES, _STORMS,
+    _COPIES, _GIVING_UP, _STORIES, _PATTERNS, _STORMS, _PATTERNS, _TALES, _LAGGARDS, _MESSAGES, _STORMS,
     _DISKS, _STORIES,
 )  # fmt: skip
 _WITH_HEARTBEATS = (
     _ALL, _STORIES, _PATTERNS, _LEADERS, _SHIFTS, _LAGGARDS, _MESSAGES, _STORIES, _PATTERNS, _SPLITS, _STORMS,
-    _TALES, _LEADERS, _RESTARTS, _SHIFTS, _STORIES, _LAGGARDS, _ALL, _MESSAGES, _PATTERNS, _LEADERS, _STORIES,
-    _STORMS,
+    _COPIES, _LEADERS, _RESTARTS, _SHIFTS, _STORIES, _LAGGARDS, _ALL, _MESSAGES, _PATTERNS, _LEADERS, _STORIES,
+    _TALES,
 )  # fmt: skip
 
 
