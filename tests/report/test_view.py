@@ -137,6 +137,16 @@ def test_a_broken_promise_is_a_title_that_states_the_problem(schedule: str, head
     assert example.violation.kind in told.headline + told.note
 
 
+def test_a_title_does_not_blame_the_last_two_of_several_faults() -> None:
+    example = search.load(SCHEDULES / "quorum-write_once.json")
+    run = search.recorded(example, search.remake(example))
+    more = (Disturbance("crash", (1,), start=0, end=10), *run.disturbances)
+    assert re.fullmatch(
+        r"A read returned an old value after \d faults\.",
+        tell(msgspec.structs.replace(run, disturbances=more)).headline,
+    )
+
+
 def test_an_election_is_told_in_its_order() -> None:
     lines = [line.text for line in tell(recorded("raft", "kv", "crash:leader@1-2")).happened]
     assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])

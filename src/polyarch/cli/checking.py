@@ -101,7 +101,8 @@ def _logged(check: Callable[..., Any]) -> Callable[..., Any]:
         nonlocal last
         if phase and (now := monotonic()) - last >= _LOG_EVERY:
             last = now
-            say(f"after {now - began:.0f} s: {phase}, {done:,.0f}" + (f" of {total:,.0f}" if total else ""))
+            count = f", {done:,.0f}" + (f" of {total:,.0f}" if total else "")
+            say(f"after {now - began:.0f} s: {phase}{'' if phase.startswith('shrinking') else count}")
 
     @functools.wraps(check)
     def logged(*given: Any, **options: Any) -> Any:

@@ -217,7 +217,11 @@ def _faults(result: Result, end: float, sentences: FaultSentences) -> Iterator[E
         where = fault.sources[0] if fault.kind not in _LINKS and len(fault.sources) == 1 else ""
         yield Event(fault.start, "fault", sentences.begins(fault), where)
         if fault.end is not None and (healed := min(fault.end, result.schedule.duration)) < end:
-            yield Event(healed, "healed", sentences.ends(fault), where)
+            crashes = [
+                f for f in result.schedule.faults if f.kind == "crash" and fault.start < f.start < healed
+            ]
+            if fault.kind != "pause" or set(fault.sources).difference(*(f.sources for f in crashes)):
+                yield Event(healed, "healed", sentences.ends(fault), where)  # a crash ends a pause
 
 
 def _messages(watcher: _Watcher, result: Result, end: float) -> Iterator[Event]:

@@ -337,6 +337,8 @@ class _Teller:
         last = [i for i in self.incidents if i.start <= violated.at and i.kind in _AFTER]
         causes = dict.fromkeys(f"{i.name} {_AFTER[i.kind]}" for i in last[-2:])
         after = f" after {', and then '.join(causes)}" if causes else ""
+        if len({(i.name, i.kind) for i in last}) > 2:  # the last two alone would mislead
+            after = f" after {_count(len(last), 'fault')}"
         reads = [i for i in violated.operations if run.names[o.name[i]] in ("get", "read")]
         writes = [i for i in violated.operations if i not in reads and o.outcome[i] == 0]
         if reads and writes and run.job in ("kv", "lin-kv"):
