@@ -13,8 +13,10 @@ from polyarch.experiment.check.execute import SIMULATOR, perform
 from polyarch.experiment.check.moments import moment_of, tied
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.scouting import routine
+from polyarch.experiment.check.search import Example
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv
+from polyarch.report import story
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.failover import Failover
@@ -91,6 +93,23 @@ def test_a_message_that_is_held_back_reaches_a_restarted_process_but_a_copy_does
 def test_it_is_in_doubt_if_the_process_is_still_down_and_in_schedules_of_earlier_simulators():
     assert after_a_restart("ask", "reorder", back=0.3) == ("info", 0)
     assert after_a_restart("ask", "reorder", simulator=4) == ("info", 0)
+
+
+@pytest.mark.parametrize(("crash", "continues"), [(0.2, False), (0.5, True)])
+def test_a_process_that_crashes_while_it_is_paused_is_not_said_to_continue(crash, continues):
+    made = setting(Counting())
+    faults = tuple(
+        Fault(kind, ("keeper-0",), (), False, 0.0, start, end, "")
+        for kind, start, end in (("pause", 0.1, 0.4), ("crash", crash, crash + 0.1))
+    )
+    visits = (PlannedVisit(0, 0.8, (Operation("get", ("key-0",)),)),)  # it reads a value that nobody wrote
+    schedule = Schedule(*made.named, 0, 1.0, 1, "1ms", 0.001, faults, visits, True)
+    result = perform(schedule, made=(made.architecture, made.job))
+    example = Example(
+        schedule, result.violations[0], result.trace_hash, "counting", "kv", 0, simulator=SIMULATOR
+    )
+    told = story.tell(example, (made.architecture, made.job))
+    assert any("continues" in event.text for event in told.events) == continues
 
 
 def test_processes_restart_right_after_their_answers():
