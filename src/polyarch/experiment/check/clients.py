@@ -124,7 +124,7 @@ class Clients:
         """The steps that have interrupted all others."""
         self.interrupted: list[Steps] = []
         self.changes: Callable[[Pending], None] = lambda visit: None
-        """Called when a visit begins that is no probe."""
+        """Called when a visit other than a probe begins."""
         self.served: Callable[[Pending, Any], None] = lambda visit, result: None
         """Called when a visit has succeeded."""
 
