@@ -164,6 +164,7 @@ class Chain(Guarded):
     source = "van Renesse and Schneider, Chain replication, OSDI 2004"
     jobs = (Kv,)
     Safeguards = Safeguards
+    faults_not_tolerated = ("skew", "drift")  # a slow clock, or one that is set back, prolongs a lease
     claims = (
         "linearizable, if clocks run equally fast up to a factor of 1.5",
         "no single point of failure; but while the master is down the chain is not repaired",

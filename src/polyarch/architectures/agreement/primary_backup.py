@@ -89,6 +89,7 @@ class PrimaryBackup(Guarded):
     source = "Budhiraja, Marzullo, Schneider, Toueg, The primary-backup approach, 1993"
     jobs = (Kv,)
     Safeguards = Safeguards
+    faults_not_tolerated = ("skew", "drift")  # a slow clock, or one that is set back, prolongs a lease
     claims = (
         "linearizable when synchronous, if clocks run equally fast up to a factor of 1.5",
         "asynchronous: a crash of the primary may lose writes that were answered, and reads then miss them",
