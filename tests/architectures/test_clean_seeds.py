@@ -13,7 +13,7 @@ import pytest
 from polyarch.architectures.peer_to_peer.hyparview import HyParView
 from polyarch.core import Operation
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.execute import Result, perform
+from polyarch.experiment.check.execute import SIMULATOR, Result, perform
 from polyarch.experiment.check.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, draw, typed
 from polyarch.experiment.check.search import explore
 from polyarch.faults.spec import Fault
@@ -74,10 +74,20 @@ def stored(name: str, case: str = "", simulator: int = 3) -> Result:
 
 
 @pytest.mark.parametrize(
-    ("name", "promise"), [("quorum", "no read is stale"), ("token_ring", "never two in the critical section")]
+    ("name", "promise"),
+    [
+        ("quorum", "no read is stale"),
+        ("token_ring", "never two in the critical section"),
+        ("chain", "no read is stale"),
+    ],
 )
 def test_a_fault_that_is_not_tolerated_really_breaks_a_promise(name: str, promise: str) -> None:
     assert stored(name).waived[promise]
+
+
+def test_the_audit_waits_for_messages_that_a_healed_link_still_delays() -> None:
+    assert stored("central_mutex", "_delayed", SIMULATOR).violations == []
+    assert stored("central_mutex", "_delayed", 5).violations  # as saved schedules replay
 
 
 def test_a_late_copy_of_an_assignment_does_not_undo_a_newer_write() -> None:

@@ -33,6 +33,8 @@ SECOND = {
     "microservices": {37: "ae50e6d3", 40: "778ae3a3", 66: "118ab305"},
 }
 """The same for the second, in which a delayed request timed out only on arrival."""
+FIFTH = {"raft": {3: "78067f3e", 9: "e9ca2950"}, "two_phase_commit": {5: "6b8082c2", 6: "7312b08b"}}
+"""The same for the fifth, whose audit did not wait for delayed messages."""
 SEEDS = 200
 TRIED = min(SEEDS, int(os.environ.get("POLYARCH_SEEDS", 20)))  # all in make seeds
 
@@ -55,6 +57,11 @@ def test_the_first_simulator_keeps_its_traces(name):
 @pytest.mark.parametrize("name", SECOND)
 def test_the_second_simulator_keeps_its_traces(name):
     assert hashes(name, SECOND[name], simulator=2) == list(SECOND[name].values())
+
+
+@pytest.mark.parametrize("name", FIFTH)
+def test_the_fifth_simulator_keeps_its_traces(name):
+    assert hashes(name, FIFTH[name], simulator=5) == list(FIFTH[name].values())
 
 
 if __name__ == "__main__":

@@ -139,6 +139,8 @@ class Experimenter(Node):
     """The first client, accessed through its job's port."""
     lacking: str = ""
     """What the architecture still waits for before the system is ready."""
+    delayed_until: float = 0.0
+    """When the last message arrives that a fault has delayed."""
 
     @functools.cached_property
     def struck(self) -> list[Strike]:

@@ -362,6 +362,8 @@ async def inject(
             await control.skew(name)
     for rule in rules:
         await control.heal(rule)
+    if fault.kind == "delay":  # delays that overlap add up
+        x.delayed_until = max(x.delayed_until, x.now) + fault.amount
     return fault.sources
 
 

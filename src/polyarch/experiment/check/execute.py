@@ -47,7 +47,7 @@ from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
-SIMULATOR = 5
+SIMULATOR = 6
 """The revision of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
 _HEALING = 60.0  # seconds within which a healed system must be ready again
 _ENDLESS = (
@@ -214,6 +214,7 @@ def perform(
         if watch is not None:
             watch(session)
         run = Performance(schedule, architecture, job, session, plan, adversary)
+        run.hasty = simulator < 6
         session.kernel.progress = run.limit
         try:
             audit = session.perform(run.experiment)
@@ -252,6 +253,8 @@ class Performance:
         """The times of the load in ns."""
         self.over = False
         """Whether the load has ended before its time."""
+        self.hasty = False
+        """Whether the audit begins before delayed messages have arrived, as older saved schedules need."""
         self._missed = {place for place, fault in enumerate(self.faults) if moment_of(fault)}
         """The places of the faults whose moments have not come."""
         self._injections: list[Task] = []
@@ -288,6 +291,8 @@ class Performance:
                     await over
             if not schedule.direct:
                 await settle(*self._scripts)
+            if self.hasty:
+                x.delayed_until = 0.0
             self.look()
 
         names = [process.name for process in self.processes]

@@ -64,6 +64,8 @@ async def examine(
     await together(x.control.restart, crashed)
     if before_wait is not None:
         await before_wait()
+    if x.delayed_until > x.now:  # a link is not healed while later messages queue behind a delayed one
+        await x.sleep(min(x.delayed_until - x.now, ready_within))
     missing = await wait_until_ready(x, architecture, ready_within, raise_bugs=not pass_or_fail)
     if pass_or_fail and missing is not None:
         return Findings(missing)
