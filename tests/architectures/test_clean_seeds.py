@@ -90,6 +90,10 @@ def test_the_audit_waits_for_messages_that_a_healed_link_still_delays() -> None:
     assert stored("central_mutex", "_delayed", 5).violations  # as saved schedules replay
 
 
+def test_a_view_with_room_tries_all_its_links_so_that_restarted_peers_can_join() -> None:
+    assert stored("cyclon", simulator=6).violations == []
+
+
 def test_a_late_copy_of_an_assignment_does_not_undo_a_newer_write() -> None:
     result = stored("chunk_store")
     assert any(fault.kind == "duplicate" for fault in result.schedule.faults)

@@ -100,6 +100,8 @@ class Cyclon(ViewKeeper):
         # 3. - 5. A new link to this peer takes the place of the one to q.
         links = await self.at(q).shuffle(self.address, (Link(self.address, 0), *self.links_to(sent)))
         self.merge(links, [*sent, q])
+        if q in self.made:  # a view with room keeps it, and it would stay the oldest link for ever
+            self.made[q] = self.cycles
 
     async def reunite(self, peer: str) -> None:
         await self.exchange_with(peer)
