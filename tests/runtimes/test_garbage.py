@@ -113,3 +113,22 @@ def test_much_garbage_is_collected_before_the_next_run_and_not_after_this_one() 
     assert left() is not None
     with no_collector():
         assert left() is None
+
+
+def test_a_node_that_crashes_while_it_starts_does_not_keep_the_messages_that_waited_for_it() -> None:
+    class Slow(Peer):
+        async def start(self) -> None:
+            await self.sleep(10.0)
+
+    kernel = Kernel(links=True)
+    kernel.add_process("a", [("a", Peer())])
+    kernel.add_process("b", [("b", declared := Slow())])
+    kernel.boot()
+    node, watched = kernel.directory["a"].node, weakref.ref(declared)
+    node.spawn(settle(node.at("b").answer()))
+    kernel.run(0.1)
+    kernel.crash("b")
+    kernel.clear()
+    del kernel, node, declared
+    gc.collect()
+    assert watched() is None

@@ -224,6 +224,7 @@ def perform(
         return run.result(audit)
     finally:
         session.close()
+        expect(0.0, float)  # the hint would keep the whole run in memory
 
 
 class _EndlessError(Exception):

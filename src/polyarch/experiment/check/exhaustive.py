@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import gc
 import itertools
 import time
 from collections.abc import Callable, Iterator
@@ -22,7 +21,7 @@ from pathlib import Path
 import msgspec
 
 from polyarch.core import Random, Visit
-from polyarch.experiment.check import search
+from polyarch.experiment.check import garbage, search
 from polyarch.experiment.check.clients import about, probes_of, subject
 from polyarch.experiment.check.execute import Result, perform
 from polyarch.experiment.check.schedule import Order, PlannedVisit, Schedule, Setting
@@ -153,6 +152,7 @@ class Enumeration:
             if not last:
                 run.options += [(stepper.point, kind) for kind in stepper.options() if kind in self.kinds]
 
+        garbage.collect()
         stepper = Stepper(Order(deviations, self.fifo), choice)
         with contextlib.suppress(_Equivalent):
             run.tried, run.cut = search.summary(self.setting, 0, self.perform(stepper)), stepper.cut
@@ -168,7 +168,6 @@ class Enumeration:
         for level in range(bound + 1):
 
             def family(members: list[Deviations], last: bool = level == bound) -> list[_Run]:
-                gc.collect()
                 nearby: dict[int, frozenset[str]] = {}
                 return [self.run(deviations, nearby, last) for deviations in members]
 

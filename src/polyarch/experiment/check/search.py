@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import gc
 import hashlib
-import itertools
 import shlex
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -21,7 +19,7 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
-from polyarch.experiment.check import saved
+from polyarch.experiment.check import garbage, saved
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perform
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
@@ -39,8 +37,6 @@ from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector, ns
 
 T = TypeVar("T")
-
-_RUNS = 5  # after which a process collects garbage, while it is still in the processor's cache
 
 
 class FoundViolation(Record):
@@ -206,11 +202,10 @@ def explore(
     seconds: float | None = None,
 ) -> Tally:
     """Perform the schedules of these seeds until one fails.  ``seconds``: start none after this time."""
-    tally, began, runs = Tally(), time.monotonic(), itertools.count(1)
+    tally, began = Tally(), time.monotonic()
 
     def attempted(seed: int) -> Tried:
-        if next(runs) % _RUNS == 0:
-            gc.collect()
+        garbage.collect()
         return summary(setting, seed, attempt(setting, seed, of=len(seeds)))
 
     def begin(count: int) -> None:

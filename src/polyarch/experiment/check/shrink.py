@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import gc
 import hashlib
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -18,6 +17,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
+from polyarch.experiment.check import garbage
 from polyarch.experiment.check.execute import Result, perform
 from polyarch.experiment.check.moments import is_of_one_message, moment_of
 from polyarch.experiment.check.nemesis import waits
@@ -52,7 +52,6 @@ _LUCK = 3  # number of seeds for nodes and links that are tried with each candid
 _MUCH_LUCK = 8  # the same in a small schedule, whose needless visits may only use up random numbers
 _SMALL = 8  # operations and faults of a small schedule
 _LEAST = 4  # of one that is small enough
-_RUNS = 10  # after which garbage is collected
 _ALONE = 0.2  # seconds after which forking workers pays
 
 Changes = dict[str, Any]
@@ -141,8 +140,7 @@ class _Shrinking:
                 if self.runs >= self.budget:
                     raise _Exhausted
                 self.runs += 1
-                if self.runs % _RUNS == 0:
-                    gc.collect()
+                garbage.collect()
                 self.progress(self.runs, best)
                 if result is True:  # it fails, or the worker cannot tell
                     result = perform(schedule, made=self.made)
@@ -159,7 +157,7 @@ class _Shrinking:
             except Exception:  # the parent will run into it itself
                 fails = True
             pipe.send(fails)
-            gc.collect()
+            garbage.collect()
 
     def _fails(self, result: Result) -> bool:
         return bool(result.violations) and result.violations[0].kind == self.kind

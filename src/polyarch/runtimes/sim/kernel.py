@@ -154,7 +154,9 @@ class Kernel(Nodes):
         for env in dead:
             env.up, env.node = False, None
         for env in dead:
-            waiting += env.inbox or ()
+            if env.inbox:  # the collector does not see cycles through events
+                waiting += env.inbox
+                env.inbox.clear()
             fresh = self._env(self, process, env.address, env.declared, env.number)
             fresh._random = copy.copy(env._random)
             if env._disk is not None:
