@@ -12,8 +12,8 @@ In many schedules some kinds of messages are also tampered with throughout the b
 (``quorums.py``), for as long as visits succeed.  In many others, the rounds are stories (``stories.py``)
 or faults at random times (``patterns.py``) instead, and processes may restart when they have
 answered (``amnesia.py``).  Any round is interrupted when a value is on too few disks (``custody.py``), or two
-processes lead (``rivals.py``).  All that the adversary does is written into an ordinary schedule, which is
-replayed without it.
+processes lead (``rivals.py``), and new messages may bring copies of old ones with them (``stale.py``).  All
+that the adversary does is written into an ordinary schedule, which is replayed without it.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ from polyarch.experiment.check.scenarios import Scenarios
 from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting, draw
 from polyarch.experiment.check.scouting import heartbeats, routine
 from polyarch.experiment.check.shifts import shifts
+from polyarch.experiment.check.stale import Stale
 from polyarch.experiment.check.stories import Story
 from polyarch.experiment.check.themes import theme_of
 from polyarch.faults.spec import Fault
@@ -147,6 +148,8 @@ class Adversary:
         self.custody = Custody(self.plots, usual.copies, 1.1 * self.scale)
         self.rivals, self.leaders = Rivals(self.plots, 0.8 * self.scale), usual.leaders
         self.amnesia = Amnesia(self.plots, usual) if "crash" in kinds and random.chance(0.5) else None
+        copies = self.plots.may_be_late and "duplicate" in kinds and random.chance(0.4)
+        self.stale = Stale(self.plots, usual.heartbeats) if copies else None
         alerts = (0.0, 0.2, 0.4) if theme.long else (0.0, 0.1, 0.3) if theme.exposed else (0.0,)
         self.alert = self.first_alert = random.choice(alerts)
         """How likely news begins a plot."""
@@ -185,6 +188,8 @@ class Adversary:
         self.plots.begin(run)
         if any(self.plots.moves):
             self.kernel.meddle = self.meddle
+        if self.stale:
+            run.session.system.at_close.append(self.stale.past.clear)
         self.clients.play(self.rounds())
 
     # -- rounds ----------------------------------------------------------------------------------------------
@@ -342,23 +347,24 @@ class Adversary:
             minor = beat or (way.asks and not way.ours and bool(self.news.work))
             plot = "story" if holds.springs(key, ordinary, minor) else plot
         forgets = way.replies and self.amnesia and self.amnesia.strikes(key[1], sender)
-        if not (plot or snare or habit or forgets):
-            return arrivals
-        timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
-        event = Event(
-            key, gap, sender.process, target.process, min(timeout, self.clients.duration / 4), arrivals
-        )
-        if forgets:
-            plots.strike(event, "crash", [sender.process.name], lag=1e-6, length=1e-5)
-        if snare:
-            plots.catch(event, snare)
-        elif holds and plot == "story":
-            holds.catch(event)
-        elif plot:
-            plots.hatch(event, plot)
-        elif habit:
-            plots.jostle(event, habit)
-        return event.arrivals
+        if plot or snare or habit or forgets:
+            timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
+            timeout = min(timeout, self.clients.duration / 4)
+            event = Event(key, gap, sender.process, target.process, timeout, arrivals)
+            if forgets:
+                plots.strike(event, "crash", [sender.process.name], lag=1e-6, length=1e-5)
+            if snare:
+                plots.catch(event, snare)
+            elif holds and plot == "story":
+                holds.catch(event)
+            elif plot:
+                plots.hatch(event, plot)
+            elif habit:
+                plots.jostle(event, habit)
+            arrivals = event.arrivals
+        if self.stale and arrivals:
+            self.stale.leaves(key, sender, target, value, gap, arrivals[-1])
+        return arrivals
 
     # Each of these four returns the name of the plot that begins now, or an empty one.
 

@@ -50,8 +50,9 @@ class Links(Agenda):
         """``observer(kind, time, sender, target, method, arguments, arrivals)``; not with ``PlainEnv``."""
         self.meddle: Callable[..., tuple[int, ...]] | None = None
         """``meddle(kind, sender's env, target's env, method, value, arrivals)`` returns the arrival times
-        that a message between processes gets instead; not with ``PlainEnv``, nor for large messages.  It is
-        also told when a disk begins to write: ``meddle("flush", env, env, None, changes, ())``."""
+        that a message between processes gets instead; not with ``PlainEnv``, nor for large messages.  The
+        value of a ``call`` or ``send`` is the event that delivers it.  It is also told when a disk begins to
+        write: ``meddle("flush", env, env, None, changes, ())``."""
         self.disturbable = disturbable
         self.legacy = False
         """Whether to behave as the first simulator did, so that its saved schedules replay exactly: messages

@@ -133,7 +133,8 @@ class LinkEnv(SimEnv):
                 arrivals = kernel.travel(process, target.process, now)
             usual = arrivals
             if kernel.meddle is not None:
-                arrivals = kernel.meddle("call", self, target, method, fixed, arrivals)
+                event = (arrive, task, token, target, method, fixed, deadline, depth)
+                arrivals = kernel.meddle("call", self, target, method, event, arrivals)
             if arrivals and arrivals[0] > deadline and not (kernel.tardy and arrivals is usual):
                 kernel.expire(task, token, deadline, method)
             if kernel.observer is not None:
@@ -176,7 +177,8 @@ class LinkEnv(SimEnv):
             else:
                 arrivals = kernel.travel(process, target.process, now)
             if kernel.meddle is not None:
-                arrivals = kernel.meddle("send", self, target, method, fixed, arrivals)
+                event = (arrive, target, method, fixed, operation, depth)
+                arrivals = kernel.meddle("send", self, target, method, event, arrivals)
             if kernel.observer is not None:
                 kernel.observer("send", now, self.address, reference._to, method, arguments, arrivals)
         for time in arrivals:
