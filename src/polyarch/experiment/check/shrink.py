@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import hashlib
+import itertools
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -100,10 +101,13 @@ class _Shrinking:
         before = _size(self.best.schedule)
         self._end_early()
         self._begin_late()
+        self._leave_out_periods()
+        self._begin_early()
         self._leave_out("faults")
         self._certain_faults()
         self._leave_out("visits")
-        self._milder_faults()
+        if _size(self.best.schedule)[0] > 0.8 * before[0]:  # otherwise more of the faults will go entirely
+            self._milder_faults()
         self._begin_early()
         return _size(self.best.schedule)[:2] < before[:2]
 
@@ -194,31 +198,30 @@ class _Shrinking:
         if _size(schedule)[0] > _SMALL:
             times = sorted(v.at for v in schedule.visits)
             self._first_failing(
-                {
-                    "visits": tuple(v for v in schedule.visits if v.at >= since),
-                    "faults": tuple(f for f in schedule.faults if (f.end or f.start) >= since),
-                }
-                for since in (times[int(share * len(times))] for share in (0.8, 0.6, 0.3) if times)
+                _without(schedule, 0.0, times[int(share * len(times))]) for share in (0.8, 0.6, 0.3) if times
             )
 
+    def _leave_out_periods(self) -> None:
+        """Remove the faults and visits of a period together: a round rarely depends on the others."""
+        chunk = _size(self.best.schedule)[0] // 4
+        while chunk >= _SMALL // 2:
+            since = 0.0
+            while True:
+                schedule = self.best.schedule
+                times = [at for at in _starts(schedule) if since <= at < schedule.duration][::chunk]
+                periods = list(itertools.pairwise([*times, schedule.duration]))
+                place = self._first_failing(_without(schedule, *period) for period in periods)
+                if place is None:
+                    break
+                since = periods[place][1]
+            chunk //= 2
+
     def _begin_early(self) -> None:
-        """Remove the idle time at the beginning."""
+        """Remove the idle time at the beginning; if necessary only whole periods of the nodes' timers."""
         schedule = self.best.schedule
-        starts = [v.at for v in schedule.visits] + [f.start for f in schedule.faults]
-        idle = round(min(starts, default=0.0) - 0.01, 3)
-        if idle > 0.05:
-            self._try(
-                duration=round(schedule.duration - idle, 6),
-                visits=tuple(msgspec.structs.replace(v, at=round(v.at - idle, 9)) for v in schedule.visits),
-                faults=tuple(
-                    msgspec.structs.replace(
-                        f,
-                        start=round(f.start - idle, 9),
-                        end=None if f.end is None else round(f.end - idle, 9),
-                    )
-                    for f in schedule.faults
-                ),
-            )
+        idle = min(_starts(schedule), default=0.0) - 0.01
+        shifts = (round(idle // unit * unit, 3) for unit in (0.001, 0.1, 0.6))
+        self._first_failing(_earlier(schedule, shift) for shift in shifts if shift > 0.05)
 
     def _until(self, end: float) -> Changes:
         schedule = self.best.schedule
@@ -272,6 +275,30 @@ class _Shrinking:
             for fault in self.best.schedule.faults[place : place + 1]:
                 if moment_of(fault) and not is_of_one_message(fault):
                     self._changed(place, [msgspec.structs.replace(fault, text="")])
+
+
+def _starts(schedule: Schedule) -> list[float]:
+    return sorted({v.at for v in schedule.visits} | {f.start for f in schedule.faults})
+
+
+def _without(schedule: Schedule, since: float, until: float) -> Changes:
+    """Faults that last beyond the period stay."""
+    return {
+        "visits": tuple(v for v in schedule.visits if not since <= v.at < until),
+        "faults": tuple(f for f in schedule.faults if not since <= f.start <= (f.end or f.start) < until),
+    }
+
+
+def _earlier(schedule: Schedule, seconds: float) -> Changes:
+    replace = msgspec.structs.replace
+    return {
+        "duration": round(schedule.duration - seconds, 6),
+        "visits": tuple(replace(v, at=round(v.at - seconds, 9)) for v in schedule.visits),
+        "faults": tuple(
+            replace(f, start=round(f.start - seconds, 9), end=f.end and round(f.end - seconds, 9))
+            for f in schedule.faults
+        ),
+    }
 
 
 def _sent(pipe: Pipe, schedule: Schedule) -> bool:
