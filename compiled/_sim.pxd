@@ -107,13 +107,15 @@ cdef class SimEnv(Env):
 
 
 cdef class Nodes(Links):
-    cdef public bint detailed
+    cdef public bint detailed, forgetful
     cdef public dict directory, processes, backlogs, rejected
     cdef public set restarted, silent
     cdef public list bugs
     cdef public object pools
-    cdef dict _wheel
+    cdef dict _streams, _wheel
+    cdef long long _streams_at
 
+    cdef Random stream(self, SimEnv env)
     cpdef transfer(
         self, SimProcess source, SimProcess target, long long size, tuple arrival, tuple told, long long until
     )

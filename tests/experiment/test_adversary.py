@@ -11,15 +11,15 @@ import pytest
 import polyarch as pa
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.cli import checking
-from polyarch.core import Random
-from polyarch.experiment.check import shrink, themes
+from polyarch.core import Operation, Random
+from polyarch.experiment.check import shrink, stale, themes
 from polyarch.experiment.check.adversary import DRAWN_EVERY, Adversary, attempt
 from polyarch.experiment.check.clients import probes_of
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.moments import BRIEF, in_a_sentence, is_of_one_message
 from polyarch.experiment.check.news import News
 from polyarch.experiment.check.quorums import Quorums
-from polyarch.experiment.check.schedule import PlannedVisit, Routine, Setting, draw
+from polyarch.experiment.check.schedule import PlannedVisit, Routine, Schedule, Setting, draw
 from polyarch.experiment.check.scouting import heartbeats, routine
 from polyarch.experiment.check.search import check, explore, load, replay
 from polyarch.faults.spec import Fault
@@ -33,6 +33,7 @@ from planted.cache import Cached
 from planted.commit import Commit
 from planted.failover import Failover
 from planted.fencing import Fencing
+from planted.handover import Handover
 from planted.journal import Journal
 from planted.raft import Raft
 from planted.register import Register
@@ -51,6 +52,34 @@ def test_a_run_is_the_same_without_the_adversary(kind):
         again = perform(first.schedule, made=(made.architecture, made.job))
         assert first.history
         assert (again.history, again.audit, again.schedule) == (first.history, first.audit, first.schedule)
+
+
+def test_copies_of_old_messages_arrive_beside_new_ones_and_replay(monkeypatch):
+    monkeypatch.setattr(stale, "_SHARE", 1.0)
+    made, twice = setting(Register()), 0
+    for seed in range(8):
+        first = attempt(made, seed)
+        assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
+        copied = [(f.start, f.text) for f in first.schedule.faults if f.kind == "duplicate"]
+        twice += len(copied) - len(set(copied))
+    assert twice, "a second copy is late after the first, not after the message"
+
+
+def test_an_answer_that_does_not_name_its_question_is_found():
+    assert explore(setting(Handover(bug="read_state_unmatched")), range(400), workers=1).failing is not None
+
+
+def test_elections_do_not_depend_on_earlier_operations():
+    """Each append makes a follower draw a new timeout."""
+    made = setting(Raft())
+    crash = Fault("crash", tuple(made.processes), (), False, 0.0, 1.0, 1.001, "")
+    early, late = (PlannedVisit(n, at, (Operation("put", ("key-0", n)),)) for n, at in enumerate((0.7, 1.01)))
+
+    def end(*visits):
+        schedule = Schedule(*made.named, 0, 2.0, 2, "1ms", 0.001, (crash,), visits, True)
+        return perform(schedule, made=(made.architecture, made.job)).history[-1].end
+
+    assert end(early, late) == end(late)
 
 
 @pytest.mark.parametrize(

@@ -208,6 +208,7 @@ def perform(
     session.kernel.legacy, session.kernel.tardy = simulator == 1, simulator <= 2
     session.kernel.punctual = simulator >= 4
     session.kernel.unconnected = set() if simulator >= 5 else None
+    session.kernel.forgetful = simulator >= 6 and schedule.direct and schedule.order is None
     if not hashed:
         session.kernel.trace = None
     try:

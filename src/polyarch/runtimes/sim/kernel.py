@@ -8,7 +8,6 @@ crashing and pausing processes.
 
 from __future__ import annotations
 
-import copy
 import functools
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -158,7 +157,7 @@ class Kernel(Nodes):
                 waiting += env.inbox
                 env.inbox.clear()
             fresh = self._env(self, process, env.address, env.declared, env.number)
-            fresh._random = copy.copy(env._random)
+            fresh._random = env._random and env._random.__copy__()
             if env._disk is not None:
                 fresh._disk = env._disk.hand_over(fresh)
                 if power or not process.spec.page_cache:

@@ -105,6 +105,8 @@ class SimEnv(Env):
 
     @property
     def random(self) -> Random:
+        if self.kernel.forgetful:
+            return self.kernel.stream(self)
         if self._random is None:
             self._random = self.kernel.random.fork(self.address)
         return self._random
@@ -294,8 +296,8 @@ class Nodes(Links):
     """The nodes of a simulation by address, and the calls that wait for answers."""
 
     __slots__ = (
-        "_wheel", "backlogs", "bugs", "detailed", "directory", "pools", "processes", "rejected",
-        "restarted", "silent",
+        "_streams", "_streams_at", "_wheel", "backlogs", "bugs", "detailed", "directory", "forgetful",
+        "pools", "processes", "rejected", "restarted", "silent",
     )  # fmt: skip
 
     def __init__(
@@ -319,6 +321,21 @@ class Nodes(Links):
         self.rejected: dict[str, int] = {}
         """One-way messages that did not match their schema, with their number."""
         self._wheel: dict[int, dict[Task, tuple[int, int, Method]]] = {}
+        self.forgetful = False
+        """Whether a node's random numbers depend on the time, and not on how many it has drawn before.  Then
+        a schedule without one of its operations still has the same elections."""
+        self._streams: dict[str, Random] = {}
+        self._streams_at = 0
+
+    def stream(self, env: SimEnv) -> Random:
+        """The random numbers of a node at this instant."""
+        if self._streams_at != self.now:
+            self._streams_at = self.now
+            self._streams.clear()
+        found = self._streams.get(env.address)
+        if found is None:
+            found = self._streams[env.address] = Random(self.random.fork(env.address).bits64() ^ self.now)
+        return found
 
     def guard(
         self, caller: Task, token: int, deadline: int, method: Method
