@@ -30,6 +30,8 @@ class Meter:
         """Exchanges without an answer so far, in the wires' format."""
         self.busy: defaultdict[str, list[Span]] = defaultdict(list)
         """The requests of each process."""
+        self.answered: defaultdict[str, float] = defaultdict(float)
+        """When each process last answered, even on a connection that has been closed since."""
         self.users: list[Span] = []
         """The users' requests."""
 
@@ -43,6 +45,7 @@ class Meter:
                 continue
             if target in self.starts:
                 self.busy[target].append((start, end))
+                self.answered[target] = max(self.answered[target], end)
             if source == CLIENT:
                 self.users.append((start, end))
 

@@ -9,7 +9,7 @@ import contextlib
 import os
 import socket
 import time
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Literal
@@ -89,9 +89,6 @@ class Laboratory:
         self.turns: Counter[str] = Counter()
         self.ended: list[Ended] = []
         self.restarts: Counter[str] = Counter()
-        self.last_used: defaultdict[str, float] = defaultdict(float)
-        """By process that may be stopped when idle: time of its last use, in seconds of the monotonic
-        clock."""
         self.waking: list[Instance] = []
         self.known_wires: dict[tuple[str, int], Wire] = {}
         """Wires by service and port."""
@@ -199,7 +196,6 @@ class Laboratory:
                     raise
                 self.ended = [ended for ended in self.ended if ended.process != process]
                 await instance.start()
-        self.last_used[process] = time.monotonic()
         return Started(
             process=process, seconds=time.monotonic() - began, ports=tuple(sorted(instance.ports)),
             datagrams=instance.network.datagrams(), completed=instance.status == 0,
@@ -277,8 +273,9 @@ class Laboratory:
 
     async def rest(self, instance: Instance) -> None:
         """Stop an idle process."""
-        self.last_used[instance.name] = max(self.last_used[instance.name], self.wires.used(instance.name))
-        if time.monotonic() - self.last_used[instance.name] > instance.service.idle:
+        self.read_wires()
+        used = max(instance.ready_at, self.meter.answered[instance.name], self.wires.used(instance.name))
+        if time.monotonic() - used > instance.service.idle:
             self.wires.hang_up(instance.name)
             await instance.rest()
             self.rewire()
