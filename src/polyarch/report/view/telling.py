@@ -98,8 +98,8 @@ def tell(run: Run, *, latest: bool = False) -> Told:
 def seconds(us: float) -> str:
     """A duration with at most three digits: ``0.46 s``, ``3.1 ms``, ``850 µs``."""
     for unit, size in (("s", 1e6), ("ms", 1e3), ("µs", 1.0)):
-        if abs(us) >= 0.0995 * 1e6 if unit == "s" else abs(us) >= size:
-            value = us / size
+        if abs(us) >= 0.0995 * 1e6 if unit == "s" else abs(round(us, 3)) >= size:
+            value = round(us, 3) / size
             digits = max(0, 1 - math.floor(math.log10(abs(value)))) if value else 0
             return f"{value:,.{min(digits, 2)}f} {unit}"
     return "no time"
