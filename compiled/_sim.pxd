@@ -56,7 +56,7 @@ cdef class Host:
 cdef class Links(Agenda):
     cdef public Random random
     cdef public object meddle, network, observer, transfers
-    cdef public long long constant
+    cdef public long long constant, revision
     cdef public object rules, unconnected
     cdef public long long messages, bytes
     cdef public dict by_method

@@ -68,12 +68,12 @@ def setting(architecture):
     return Setting(architecture, Kv(**Kv.small))
 
 
-def after_a_restart(method, kind, back=0.11, simulator=SIMULATOR):
+def after_a_restart(method, kind, back=0.11, simulator=SIMULATOR, down=0.1):
     """The outcome of a put whose message is 0.2 s late, and how often the restarted keeper has heard it."""
     made = setting(Counting())
     key = ("call" if method == "ask" else "send", method, "client-0", "keeper-0")
     late = tied(Fault(kind, ("client",), ("keeper-0",), False, 0.2, 0.0, None, ""), key, 10**7, 0, 10**9)
-    crash = Fault("crash", ("keeper-0",), (), False, 0.0, 0.1, back, "")
+    crash = Fault("crash", ("keeper-0",), (), False, 0.0, down, back, "")
     visits = (
         PlannedVisit(0, 0.01, (Operation("put", ("key-0", method)),)),
         PlannedVisit(0, 0.5, (Operation("get", ("key-0",)),)),
@@ -88,6 +88,11 @@ def after_a_restart(method, kind, back=0.11, simulator=SIMULATOR):
 def test_a_message_that_is_held_back_reaches_a_restarted_process_but_a_copy_does_not(method):
     assert after_a_restart(method, "reorder") == ("ok", 1)
     assert after_a_restart(method, "duplicate") == ("ok", 0)
+
+
+def test_a_request_that_found_no_process_has_no_copy_that_finds_one():
+    assert after_a_restart("ask", "duplicate", down=0.0) == ("fail", 0)
+    assert after_a_restart("ask", "duplicate", down=0.0, simulator=5) == ("fail", 1), "as it was saved"
 
 
 def test_it_is_in_doubt_if_the_process_is_still_down_and_in_schedules_of_earlier_simulators():

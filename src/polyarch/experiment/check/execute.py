@@ -42,13 +42,13 @@ from polyarch.faults.spec import LEADER, OTHERS, Fault, inject, resolve_leader
 from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
+from polyarch.runtimes.sim.links import REVISION
 from polyarch.runtimes.sim.network import Network, PerLink
 from polyarch.runtimes.sim.nodes import unsynced
 from polyarch.runtimes.sim.options import parse_latency
 from polyarch.runtimes.sim.session import SimSession
 
-SIMULATOR = 6
-"""The revision of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
+SIMULATOR = REVISION
 _HEALING = 60.0  # seconds within which a healed system must be ready again
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
@@ -206,6 +206,7 @@ def perform(
         beside_clients=[Script(plan=given(plan))],
     )
     session.kernel.legacy, session.kernel.tardy = simulator == 1, simulator <= 2
+    session.kernel.revision = simulator
     session.kernel.punctual = simulator >= 4
     session.kernel.unconnected = set() if simulator >= 5 else None
     session.kernel.forgetful = simulator >= 6 and schedule.direct and schedule.order is None
@@ -215,7 +216,6 @@ def perform(
         if watch is not None:
             watch(session)
         run = Performance(schedule, architecture, job, session, plan, adversary)
-        run.hasty = simulator < 6
         session.kernel.progress = run.limit
         try:
             audit = session.perform(run.experiment)
@@ -255,8 +255,6 @@ class Performance:
         """The times of the load in ns."""
         self.over = False
         """Whether the load has ended before its time."""
-        self.hasty = False
-        """Whether the audit begins before delayed messages have arrived, as older saved schedules need."""
         self._missed = {place for place, fault in enumerate(self.faults) if moment_of(fault)}
         """The places of the faults whose moments have not come."""
         self._injections: list[Task] = []
@@ -293,7 +291,7 @@ class Performance:
                     await over
             if not schedule.direct:
                 await settle(*self._scripts)
-            if self.hasty:
+            if self.session.kernel.revision < 6:  # which did not wait for delayed messages
                 x.delayed_until = 0.0
             self.look()
 

@@ -46,7 +46,7 @@ class Stale:
 
     def leaves(self, key: Key, sender: Any, target: Any, delivery: Any, gap: int, arrival: int) -> None:
         """A message is on its way from one node to another."""
-        if not self.left:
+        if not self.left or target.node is None:
             return
         kinds = self.past.get(target)
         share = _SHARE * (1.0 if self.plots.clients.pending else 0.15)

@@ -16,6 +16,8 @@ _Disturbance = tuple[float, float, float, int, tuple[float, ...]] | tuple[()]
 """The probabilities of loss, duplication and reordering of a message, its delay in ns, and the additional
 probabilities of losing an answer.  Empty if all are zero."""
 
+REVISION = 6
+"""Of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
 _MOST_WAYS = 10_000  # for which disturbances are cached
 
 
@@ -25,7 +27,7 @@ class Links(Agenda):
     __slots__ = (
         "_calm", "_chance", "_disturbed", "_fifo", "_least", "_mean", "_sample", "_steady", "_width",
         "by_method", "bytes", "caused", "constant", "disturbable", "legacy", "meddle", "messages", "muting",
-        "network", "observer", "punctual", "random", "rules", "tardy", "transfers", "unconnected",
+        "network", "observer", "punctual", "random", "revision", "rules", "tardy", "transfers", "unconnected",
     )  # fmt: skip
 
     def __init__(self, seed: int, network: Network | None, *, disturbable: bool, trace: bool = True) -> None:
@@ -54,6 +56,7 @@ class Links(Agenda):
         value of a ``call`` or ``send`` is the event that delivers it.  It is also told when a disk begins to
         write: ``meddle("flush", env, env, None, changes, ())``."""
         self.disturbable = disturbable
+        self.revision = REVISION
         self.legacy = False
         """Whether to behave as the first simulator did, so that its saved schedules replay exactly: messages
         were copied only on arrival, and could overtake delayed ones."""

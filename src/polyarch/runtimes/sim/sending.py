@@ -135,6 +135,8 @@ class LinkEnv(SimEnv):
             if kernel.meddle is not None:
                 event = (arrive, task, token, target, method, fixed, deadline, depth)
                 arrivals = kernel.meddle("call", self, target, method, event, arrivals)
+            if target.node is None and kernel.revision >= 6:
+                arrivals = arrivals[:1]  # if it is refused, no copy may take effect after the restart
             if arrivals and arrivals[0] > deadline and not (kernel.tardy and arrivals is usual):
                 kernel.expire(task, token, deadline, method)
             if kernel.observer is not None:
