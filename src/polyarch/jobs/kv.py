@@ -128,7 +128,16 @@ class Kv(Job):
             return ()
         chosen = {(c.client, c.start, c.key) for c in explain(calls, KV, outcome)}
         seen = [Done(-1, "get", (c.key,), c.start, c.start, c.end, "ok", c.result) for c in looks]
-        return [d for d in (*history, *seen) if (d.client, d.start, d.arguments[0]) in chosen]
+        found = [d for d in (*history, *seen) if (d.client, d.start, d.arguments[0]) in chosen]
+        return [*_denied(history, found), *found]
+
+
+def _denied(history: Sequence[Done], found: Sequence[Done]) -> list[Done]:
+    """The changes that are said not to have happened, although only they explain one of these reads."""
+    read = [(done.arguments[0], done.value) for done in found if done.name == "get" and done.outcome == "ok"]
+    changes = [(d, (d.arguments[0], d.arguments[-1])) for d in history if d.name != "get"]
+    possible = [written for d, written in changes if d.outcome != "fail" and d.value is not False]
+    return [d for d, written in changes if written in read and written not in possible and d not in found]
 
 
 def _looks(history: Sequence[Done], final: dict[str, Value]) -> list[Call]:

@@ -145,7 +145,7 @@ def _story(title: str, account: Account, most: int) -> story.Story:
     if account.conflict:
         summary.append("these contradict each other:")
     for done in sorted(account.conflict, key=lambda done: done.start):
-        result = f"= {done.value!r}" if done.outcome == "ok" else "got no answer"
+        result = {"ok": f"= {done.value!r}", "fail": "was refused"}.get(done.outcome, "got no answer")
         asked = f"{done.name}({', '.join(map(repr, done.arguments))})"
         summary.append(
             "  " + printable(f"c{done.client + 1}: {asked} {result}, {done.start:.4f} to {done.end:.4f} s")
