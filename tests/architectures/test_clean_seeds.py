@@ -127,9 +127,16 @@ def test_a_lock_is_not_confirmed_before_the_grant_is_on_disk() -> None:
     assert result.violations == []
 
 
-@pytest.mark.parametrize("name", ["scamp", "hyparview", "cyclon"])
+@pytest.mark.parametrize("name", ["hyparview", "cyclon"])
 def test_an_overlay_promises_one_piece_unless_a_crash_leaves_at_most_one_view(name: str) -> None:
     overlay = catalogue.architecture(name)(nodes=4)
     faults = ["crash:peer-0,peer-1@1", "crash:peer-2,peer-3@2", "poisson:1"]
     assert overlay.promises("the overlay is in one piece", faults)
     assert not overlay.promises("the overlay is in one piece", ["crash:peer-0,peer-1,peer-3@1"])
+
+
+def test_scamp_promises_one_piece_unless_more_than_a_third_of_its_peers_crash() -> None:
+    piece, overlay = "the overlay is in one piece", catalogue.architecture("scamp")(nodes=9)
+    assert overlay.promises(piece, ["crash:peer-0,peer-1@1", "crash:peer-1,peer-2@2", "poisson:1"])
+    assert not overlay.promises(piece, ["crash:peer-0,peer-1@1", "crash:peer-2,peer-3@2"])
+    assert stored("scamp", simulator=6).waived[piece], "three restarted peers know only each other"

@@ -25,6 +25,7 @@ from collections.abc import Collection, Sequence
 from math import inf
 
 from polyarch.blocks.overlays.broadcast import COVERAGE, BroadcastClient, News
+from polyarch.blocks.overlays.casualties import peers_lost
 from polyarch.blocks.overlays.lost import remember
 from polyarch.blocks.overlays.partial_views import ViewKeeper, ViewsOverlay, enter, try_to_join
 from polyarch.core import Failure, Future, System, oneway, parameter, rpc
@@ -269,6 +270,11 @@ class ScampOverlay(ViewsOverlay):
     def not_guaranteed(self, faults: Sequence[str] = ()) -> tuple[str, ...]:
         """Coverage is probabilistic."""
         return COVERAGE
+
+    def may_split(self, crashes: Sequence[str]) -> bool:
+        """Views are short, and only a peer that is all alone notices it.  So restarted peers may join each
+        other, while all that knew them have restarted too."""
+        return peers_lost(crashes, self.nodes) > max(1, self.nodes / 3)
 
     def build(self, system: System) -> None:
         if 0 < self.lease < _SHORTEST:

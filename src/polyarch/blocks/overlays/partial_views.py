@@ -171,10 +171,12 @@ class ViewsOverlay(Architecture):
     """Subclasses have this parameter: the time between two joins."""
 
     def promises(self, verdict: str, faults: Sequence[str]) -> bool:
+        crashes = [fault for fault in faults if fault.partition(":")[0] in LOSING]
+        return not (verdict == _CONNECTED and self.may_split(crashes)) and super().promises(verdict, faults)
+
+    def may_split(self, crashes: Sequence[str]) -> bool:
         """When a crash leaves at most one view, groups may form that have never heard of each other."""
-        crashes = (fault for fault in faults if fault.partition(":")[0] in LOSING)
-        wiped = any(peers_lost([fault], self.nodes) >= max(2, self.nodes - 1) for fault in crashes)
-        return not (wiped and verdict == _CONNECTED) and super().promises(verdict, faults)
+        return any(peers_lost([fault], self.nodes) >= max(2, self.nodes - 1) for fault in crashes)
 
     async def ready(self, x: Any) -> None:
         await formed(x, self.all_are_members, joining=until_joined(self, self.nodes), period=self.cycle)
