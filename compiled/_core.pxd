@@ -107,7 +107,7 @@ cdef class Task:
     cdef public object caller, coroutine
     cdef public long long token
     cdef public object caller_token, guard
-    cdef public long long operation, depth
+    cdef public long long operation, depth, copied
     cdef public bint done
     cdef public object result, error, watchers
 

@@ -501,6 +501,10 @@ class Client(Node):
             self.server.note(text)
 
     @rpc
+    async def refused_over_http(self) -> int:
+        return (await self.at(self.front, Front).http(Request("POST", "/refusals/refused"))).status
+
+    @rpc
     async def over_http(self, a: int, patience: float = 1.0) -> bytes:
         front = self.at(self.front, Front, timeout=patience)
         return (await front.http(Request("GET", f"/sums/{a}"))).body

@@ -11,7 +11,7 @@ from test_messages import failure_of, heard
 from polyarch.core import Broken, Failure, Refused, Task, Timeout, Unreachable, settle
 from polyarch.core.control import Experimenter
 from polyarch.runtimes.base import Session
-from systems import Client, Colour, Late, Patient, Point, Run, Server, Shape
+from systems import Client, Colour, Front, Late, Patient, Point, Run, Server, Shape
 
 
 async def outcome_of(task: Task) -> object:
@@ -391,6 +391,26 @@ def test_a_duplicated_one_way_comes_twice_and_a_duplicated_call_has_one_result(r
         for i in range(5):
             assert await x.client.add_noted(i, i, 0.001) == 2 * i, "a second answer is nobody's"
         assert len(await heard(x, 12)) == 12, "every request came twice"
+
+    run(experiment)
+
+
+def test_the_refusal_of_a_duplicated_call_leaves_its_outcome_open(run: Run) -> None:
+    async def experiment(x: Experimenter) -> None:
+        front = x.at("front-0", Front)
+        assert type(await failure_of(front.refuse("refused"))) is Refused
+        await x.control.disturb(["front-0"], ["server-0"], duplicate=1.0)
+        assert type(await failure_of(front.refuse("refused"))) is Timeout
+
+    run(experiment)
+
+
+def test_so_does_a_refusal_over_http(run: Run) -> None:
+    async def experiment(x: Experimenter) -> None:
+        client = x.at("client-0", Client)
+        assert await client.refused_over_http() == 409
+        await x.control.disturb(["client"], ["front-0"], duplicate=1.0)
+        assert await client.refused_over_http() == 504
 
     run(experiment)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import determined
 import pytest
 
-GOLDEN = {1: "a90cdc06", 2: "53b3bef3"}
+GOLDEN = {1: "a90cdc06", 2: "c1b212b3"}
 """Trace hashes of the small system.  They may change only together with what a simulation means: then say
 so in the changelog.  On another machine or Python version they must be these."""
 

@@ -11,7 +11,7 @@ same distinction: definite and indefinite errors.)
 from __future__ import annotations
 
 import functools
-from typing import ClassVar
+from typing import Any, ClassVar
 
 INSTEAD_OF_ASYNCIO = (
     "instead of asyncio, nodes use pa.gather and pa.first, self.sleep, self.spawn and self.future"
@@ -96,6 +96,14 @@ class Overloaded(Refused, code="overloaded"):
 class Broken(Timeout, code="broken"):
     """The other side failed while it worked (an exception other than a ``Failure``, a lost connection): part
     of the work may have happened."""
+
+
+def of_a_copy(outcome: Any) -> Any:
+    """The outcome of a request that the network has duplicated: a refusal says nothing about the copy.  A
+    result that can itself be a refusal, as in HTTP, has a method of this name."""
+    if isinstance(outcome, Refused):
+        return Timeout(f"one of two copies of the request was refused ({outcome})")
+    return outcome.of_a_copy() if hasattr(type(outcome), "of_a_copy") else outcome
 
 
 def copy_of(failure: Failure) -> Failure:

@@ -28,7 +28,15 @@ from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
 
-from polyarch.core.errors import BadArguments, Broken, Failure, UnknownMethod, failure_from_wire
+from polyarch.core.errors import (
+    BadArguments,
+    Broken,
+    Failure,
+    Refused,
+    UnknownMethod,
+    failure_from_wire,
+    of_a_copy,
+)
 from polyarch.core.messages import Method, _hints, rpc, schema_of
 from polyarch.core.node import Node
 from polyarch.core.records import Record
@@ -152,6 +160,11 @@ class Response(Record):
         for cookie in self.cookies:
             extra += len(cookie) + len("set-cookie: \r\n")
         return len(self.body) + len(self.content_type) + extra + _RESPONSE_OVERHEAD
+
+    def of_a_copy(self) -> Response:
+        """As the answer to a request that the network has duplicated."""
+        refusal = self.status >= 400 and failure_of(self)
+        return failure_response(of_a_copy(refusal)) if isinstance(refusal, Refused) else self
 
 
 # What the live client and server add to target, method, body and type (a test compares it with the wire).

@@ -42,6 +42,7 @@ class Task:
     __slots__ = (
         "caller",
         "caller_token",
+        "copied",
         "coroutine",
         "depth",
         "done",
@@ -59,6 +60,8 @@ class Task:
         self.coroutine = coroutine
         self.token = 0
         """Counts this task's calls, so that late answers to earlier calls are recognised."""
+        self.copied = -1
+        """The token of its last call that the network has duplicated."""
         self.caller: Any = None
         """The caller to answer if this task handles a request; only the runtime knows its meaning."""
         self.caller_token: Any = None

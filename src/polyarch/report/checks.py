@@ -66,7 +66,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         return
     for kind in (failing := never(record.operations_by_kind)):
         attempted = record.operations_by_kind[kind].attempted
-        yield f"[bold red]FAILED[/]: {kind} never succeeded in {attempted:,} attempts"
+        yield f"[bold red]FAILED[/]: {kind} never succeeded in {counted(attempted, 'attempt')}"
     if record.undecided:
         yield f"[yellow]Undecided[/]: {counted(record.undecided, 'schedule')} exceeded the checker's budget"
     if record.untested:

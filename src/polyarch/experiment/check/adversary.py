@@ -23,6 +23,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from polyarch.core import Random
+from polyarch.core.errors import of_a_copy
 from polyarch.experiment.check.amnesia import Amnesia
 from polyarch.experiment.check.clients import Clients, Doze, Steps, spread
 from polyarch.experiment.check.custody import Custody
@@ -309,6 +310,8 @@ class Adversary:
         self.budget -= 1
         if way.asks and way.inner and key[1] in self.leaders and now < self.end:
             self.rivals.beats(key[1], sender.process.name, target.process.name, self.news.heartbeats[key[1]])
+        if self.stale and not way.asks and of_a_copy(value) is not value:
+            self.stale.refused(key, sender)
         if way.spared or gap < 4 or now >= self.end or self.clients.alone:
             return arrivals
         plot, habit = "", None

@@ -19,6 +19,7 @@ from polyarch.runtimes.sim.agenda import ns
 
 _MOST = 40  # copies in one schedule
 _SHARE = 0.08  # of the messages of operations, which a copy accompanies
+_CALLER, _TOKEN, _DEADLINE = 1, 2, 6  # places in the event of a request
 
 
 @dataclasses.dataclass(slots=True)
@@ -56,6 +57,12 @@ class Stale:
             sent = _Sent(key, sender.process.name, delivery, self.plots.kernel.now, gap, arrival)
             self.past.setdefault(target, {}).setdefault(key[1], []).append(sent)
 
+    def refused(self, key: Key, sender: Any) -> None:
+        """A node refuses a request.  The caller may rely on that, so it is too late for a copy."""
+        if past := self.past.get(sender, {}).get(key[1]):
+            now = self.plots.kernel.now
+            past[:] = [sent for sent in past if sent.key[2] != key[3] or sent.delivery[_DEADLINE] < now]
+
     def accompany(self, key: Key, kinds: dict[str, list[_Sent]], target: Any, arrival: int) -> None:
         """Copy a message of any kind, rather a recent one, and often one of the same kind."""
         random, plots, run, now = self.random, self.plots, self.plots.run, self.plots.kernel.now
@@ -76,5 +83,7 @@ class Stale:
             self.left, old.arrival = self.left - 1, again
             copy = Fault("duplicate", (old.sender,), (target.name,), False, late, 0.0, None, "")
             run.faults.append(tied(copy, old.key, old.at - run.begin, 0, old.gap))
+            if old.key[0] == "call" and (caller := old.delivery[_CALLER]).token == old.delivery[_TOKEN]:
+                caller.copied = caller.token
             plots.kernel.schedule(again, old.delivery)
             plots.clients.last_arrival = max(plots.clients.last_arrival, again)

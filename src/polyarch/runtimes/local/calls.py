@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.core import Broken, Failure, Random, Task, Timeout, TooLarge, Unreachable
-from polyarch.core.errors import copy_of
+from polyarch.core.errors import copy_of, of_a_copy
 from polyarch.core.messages import FOREVER_NS, Method
 from polyarch.core.wire import ANSWER, BASE, FAILURE, HEADER, MAX_FRAME, UNSENDABLE, encode
 from polyarch.runtimes.base import EXPERIMENTER, PACKET, Rule
@@ -75,7 +75,8 @@ class Calls(Member):
         self.count(len(data) + HEADER, method.name, place, task.operation)
         send = self.paced(link.send, len(data), place)
         if self.rules or self.held_until:
-            self.carry(self.name, place, send, data, self.calls)
+            if self.carry(self.name, place, send, data, self.calls) > 1:
+                task.copied = token
         else:
             send(data, self.calls)
 
@@ -130,8 +131,8 @@ class Calls(Member):
 
     def carry(
         self, source: str, target: str, send: Callable[..., None], *what: Any, answer: bool = False
-    ) -> bool:
-        """Apply the active rules and send: lost (False), delayed, or duplicated."""
+    ) -> int:
+        """Apply the active rules and send, perhaps late.  Returns the number of copies: 0 if it is lost."""
         observer = self.observer if what and type(what[0]) is bytes else None  # it follows frames only
         if observer is not None:
             observer.frame_held(what[0])
@@ -142,7 +143,7 @@ class Calls(Member):
                 if lost or (answer and rule.mute and self.random.chance(rule.mute)):
                     if observer is not None:
                         observer.frame_lost(getattr(send, "__self__", None), what[0])
-                    return False
+                    return 0
                 delay += rule.delay
                 if rule.duplicate and self.random.chance(rule.duplicate):
                     copies = 2
@@ -154,7 +155,7 @@ class Calls(Member):
                 self.later(delay, send, *what)
             else:
                 self.in_order((source, target, answer), delay, send, *what)
-        return True
+        return copies
 
     def give(
         self, back: Connection | None, call: int, method: str, task: Task | None, ok: bool, value: Any
@@ -241,6 +242,8 @@ class Calls(Member):
         """Resume a task with the outcome of its call, unless it already has one."""
         if task.token == token and not task.done:
             task.token = token + 1
+            if task.copied == token:
+                value = of_a_copy(value)
             if ok:
                 task.resume(value)
             else:

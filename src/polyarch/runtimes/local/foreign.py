@@ -43,10 +43,10 @@ class Exchange:
 
     def send(self, send: Callable[[], None]) -> None:
         """Send the request, unless it is lost."""
-        if self.disturbed:
-            self._process.carry(self._process.name, self._place, send)
-        else:
+        if not self.disturbed:
             send()
+        elif self._process.carry(self._process.name, self._place, send) > 1:
+            self._task.copied = self._token
 
     def count(self, size: int, depth: str = "") -> None:
         """Count transferred bytes; ``depth``: the depth in an answer, of the messages that led to it."""
@@ -66,7 +66,7 @@ class Exchange:
         process = self._process
         resume = process.resume, self._task, self._token, True, value
         if self.disturbed:
-            return process.carry(self._place, process.name, process.event, *resume, answer=True)
+            return process.carry(self._place, process.name, process.event, *resume, answer=True) > 0
         process.event(*resume)
         return True
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from polyarch.core.errors import Broken, Failure, Refused, Timeout, copy_of
+from polyarch.core.errors import Broken, Failure, Refused, Timeout, copy_of, of_a_copy
 from polyarch.core.tasks import Suspension, Task
 
 
@@ -164,8 +164,9 @@ def on_answer(event: tuple[Any, ...]) -> None:
         trace += (kernel.now, env.number, token)
     caller.token = token + 1
     env.current = caller
+    answer = of_a_copy(event[3]) if caller.copied == token else event[3]
     try:
-        waiting = caller.coroutine.send(event[3])
+        waiting = caller.coroutine.send(answer)
     except StopIteration as stop:
         caller.finish(stop.value)
         env.current = None  # otherwise every node would keep its last task in memory
@@ -192,7 +193,7 @@ def on_failure(event: tuple[Any, ...]) -> None:
     if trace is not None:
         trace += (env.kernel.now, env.number, -token)
     caller.token = token + 1
-    caller.throw(failure)
+    caller.throw(of_a_copy(failure) if caller.copied == token else failure)
 
 
 def on_deadline(event: tuple[Any, ...]) -> None:

@@ -135,8 +135,11 @@ class LinkEnv(SimEnv):
             if kernel.meddle is not None:
                 event = (arrive, task, token, target, method, fixed, deadline, depth)
                 arrivals = kernel.meddle("call", self, target, method, event, arrivals)
-            if target.node is None and kernel.revision >= 6:
-                arrivals = arrivals[:1]  # if it is refused, no copy may take effect after the restart
+            if len(arrivals) > 1 and kernel.revision >= 6:
+                if target.node is None:  # there is no connection that could copy it
+                    arrivals = arrivals[:1]
+                else:
+                    task.copied = token
             if arrivals and arrivals[0] > deadline and not (kernel.tardy and arrivals is usual):
                 kernel.expire(task, token, deadline, method)
             if kernel.observer is not None:
