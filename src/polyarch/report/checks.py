@@ -96,7 +96,9 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
 def _(record: Replay, width: int, full: bool = False) -> Iterator[RenderableType]:
     example = _replayed(record)
     yield from _told(story.tell(example, remake(example)), width)
-    if record.exact:
+    if record.exact and record.parameters:  # the trace does not include the contents of messages
+        yield "[yellow]It fails too[/], with the same order of messages and the same outcomes."
+    elif record.exact:
         yield f"[green]Reproduced exactly[/]: the trace {record.trace_hash} is the same."
     else:
         what = "fails too" if record.violations else "does not fail any more"

@@ -344,7 +344,9 @@ class Trial:
         try:
             found = self.perform(look)
         except Failure as failure:
-            bugs = self.perform(lambda x: x.control.traffic()).bugs if isinstance(failure, Broken) else ()
+            bugs: Sequence[str] = ()
+            if isinstance(failure, Broken) or q.runtime == "sim":  # a live system may not answer this either
+                bugs = self.perform(lambda x: x.control.traffic()).bugs
             why = bugs[0] if bugs else str(failure)  # a node's own report has the line
             return [Verdict("the system can be looked at when all is healed", False, why)], {}
         verdicts = judge(q.job, history, found)
