@@ -150,7 +150,7 @@ class Adversary:
         self.rivals, self.leaders = Rivals(self.plots, 0.8 * self.scale), usual.leaders
         self.amnesia = Amnesia(self.plots, usual) if "crash" in kinds and random.chance(0.5) else None
         copies = self.plots.may_be_late and "duplicate" in kinds and random.chance(0.4)
-        self.stale = Stale(self.plots, usual.heartbeats) if copies else None
+        self.stale = Stale(self.plots, usual) if copies else None
         alerts = (0.0, 0.2, 0.4) if theme.long else (0.0, 0.1, 0.3) if theme.exposed else (0.0,)
         self.alert = self.first_alert = random.choice(alerts)
         """How likely news begins a plot."""
@@ -190,7 +190,7 @@ class Adversary:
         if any(self.plots.moves):
             self.kernel.meddle = self.meddle
         if self.stale:
-            run.session.system.at_close.append(self.stale.past.clear)
+            run.session.system.at_close.append(self.stale.clear)
         self.clients.play(self.rounds())
 
     # -- rounds ----------------------------------------------------------------------------------------------
@@ -365,8 +365,8 @@ class Adversary:
             elif habit:
                 plots.jostle(event, habit)
             arrivals = event.arrivals
-        if self.stale and arrivals:
-            self.stale.leaves(key, sender, target, value, gap, arrivals[-1])
+        if self.stale and method is not None:
+            self.stale.leaves(key, sender, target, value, gap, arrivals)
         return arrivals
 
     # Each of these four returns the name of the plot that begins now, or an empty one.

@@ -1,4 +1,4 @@
-"""A copy of an old message arrives just before or after a new one.
+"""A copy of an old message arrives just before or after a new one, or in place of the reply to one.
 
 A stale message does harm while its receiver is in the middle of something else: it passes for the answer
 that is awaited, or undoes what has just been done.  A copy that is late by a random time nearly always finds
@@ -9,16 +9,18 @@ afterwards.  The schedule gets an ordinary ``duplicate`` of the old message.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Container
 from typing import Any
 
-from polyarch.experiment.check.moments import Key, tied
+from polyarch.experiment.check.clients import spread
+from polyarch.experiment.check.moments import Arrivals, Key, tied
 from polyarch.experiment.check.plots import Plots
+from polyarch.experiment.check.schedule import Routine
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim.agenda import ns
 
 _MOST = 40  # copies in one schedule
 _SHARE = 0.08  # of the messages of operations, which a copy accompanies
+_RARE = 0.5  # of the messages that ordinary work does not need, such as a request for votes
 _CALLER, _TOKEN, _DEADLINE = 1, 2, 6  # places in the event of a request
 
 
@@ -38,24 +40,40 @@ class _Sent:
 class Stale:
     """The requests and one-way messages of one schedule."""
 
-    def __init__(self, plots: Plots, heartbeats: Container[str]) -> None:
-        self.plots, self.random, self.heartbeats = plots, plots.random, heartbeats
+    def __init__(self, plots: Plots, usual: Routine) -> None:
+        self.plots, self.random, self.usual = plots, plots.random, usual
         self.past: dict[Any, dict[str, list[_Sent]]] = {}
-        """By method, for each life of a receiver.  The collector does not see cycles through the kernel's
-        events, so this must be cleared at the end."""
+        """By method, for each life of a receiver."""
+        self.replies: dict[tuple[Any, str], list[_Sent]] = {}
+        """For each life of a node and each method, the one-way messages that came back after it."""
+        self.told: dict[tuple[Any, Any], str] = {}
+        """The last one-way message from one node to another, until something comes back."""
         self.left = _MOST
 
-    def leaves(self, key: Key, sender: Any, target: Any, delivery: Any, gap: int, arrival: int) -> None:
-        """A message is on its way from one node to another."""
+    def clear(self) -> None:
+        """The collector does not see cycles through the kernel's events."""
+        self.past.clear()
+        self.replies.clear()
+
+    def leaves(self, key: Key, sender: Any, target: Any, delivery: Any, gap: int, arrivals: Arrivals) -> None:
+        """A message leaves one node for another."""
         if not self.left or target.node is None:
             return
-        kinds = self.past.get(target)
+        kind, name, _, _ = key
         share = _SHARE * (1.0 if self.plots.clients.pending else 0.15)
-        if kinds and self.random.chance(share * 0.3 if key[1] in self.heartbeats else share):
-            self.accompany(key, kinds, target.process, arrival)
-        if key[0] in ("call", "send"):
-            sent = _Sent(key, sender.process.name, delivery, self.plots.kernel.now, gap, arrival)
-            self.past.setdefault(target, {}).setdefault(key[1], []).append(sent)
+        share *= 0.3 if name in self.usual.heartbeats else 1.0
+        if kind == "send":
+            self.told[sender, target] = name
+            rare = name not in self.usual.heartbeats and name not in self.usual.work
+            if (replies := self.replies.get((sender, name))) and self.random.chance(_RARE if rare else share):
+                self.repeat(replies, sender.process, self.plots.kernel.now + spread(self.random, 1e4, 1e6))
+        if arrivals and (kinds := self.past.get(target)) and self.random.chance(share):
+            self.accompany(key, kinds, target.process, arrivals[-1])
+        if arrivals and kind in ("call", "send"):
+            sent = _Sent(key, sender.process.name, delivery, self.plots.kernel.now, gap, arrivals[-1])
+            self.past.setdefault(target, {}).setdefault(name, []).append(sent)
+            if kind == "send" and (asked := self.told.pop((target, sender), None)):
+                self.replies.setdefault((target, asked), []).append(sent)
 
     def refused(self, key: Key, sender: Any) -> None:
         """A node refuses a request.  The caller may rely on that, so it is too late for a copy."""
@@ -64,20 +82,25 @@ class Stale:
             past[:] = [sent for sent in past if sent.key[2] != key[3] or sent.delivery[_DEADLINE] < now]
 
     def accompany(self, key: Key, kinds: dict[str, list[_Sent]], target: Any, arrival: int) -> None:
-        """Copy a message of any kind, rather a recent one, and often one of the same kind."""
-        random, plots, run, now = self.random, self.plots, self.plots.run, self.plots.kernel.now
+        """Copy a message of any kind, and often of the same kind as the new one."""
+        random, now = self.random, self.plots.kernel.now
         same = key[0] != "answer" and key[1] in kinds and random.chance(0.4)
-        before = now - ns(plots.clients.pace / 2)
-        past = [sent for sent in kinds[key[1] if same else random.choice([*kinds])] if sent.arrival < before]
-        if not past or plots.full:
-            return
-        recent = past[max(0, len(past) - 1 - int(random.exponential(2.0)))]
-        old = recent if random.chance(0.7) else random.choice(past)
         if random.chance(0.6 if same else 0.3):
             wanted = now + (arrival - now) * random.between(0.6, 0.95)
         else:
             handling = target.spec.flush_ns * random.between(0.0, 2.0) * random.chance(0.5)
             wanted = arrival + random.between(3e3, 2e4) + handling
+        self.repeat(kinds[key[1] if same else random.choice([*kinds])], target, wanted)
+
+    def repeat(self, past: list[_Sent], target: Any, wanted: float) -> None:
+        """One of these messages, rather a recent one, arrives again at about this time."""
+        random, plots, run, now = self.random, self.plots, self.plots.run, self.plots.kernel.now
+        before = now - ns(plots.clients.pace / 2)
+        past = [sent for sent in past if sent.arrival < before]
+        if not past or plots.full:
+            return
+        recent = past[max(0, len(past) - 1 - int(random.exponential(2.0)))]
+        old = recent if random.chance(0.7) else random.choice(past)
         late = round((wanted - old.arrival) * 1e-9, 6)
         if now < (again := old.arrival + ns(late)) < run.end:
             self.left, old.arrival = self.left - 1, again
