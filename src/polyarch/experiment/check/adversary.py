@@ -35,6 +35,7 @@ from polyarch.experiment.check.news import SILENCE, News
 from polyarch.experiment.check.patterns import patterns
 from polyarch.experiment.check.plots import Event, Habit
 from polyarch.experiment.check.quorums import Quorums
+from polyarch.experiment.check.replies import Replies
 from polyarch.experiment.check.rivals import Rivals
 from polyarch.experiment.check.scenarios import Scenarios
 from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting, draw
@@ -168,7 +169,7 @@ class Adversary:
         self.aims: dict[Kind, _Aim] = {}
         self.inner = False
         """Whether the system's processes talk to each other.  Then messages of clients matter less."""
-        self.news = News(usual)
+        self.news, self.replies = News(usual), Replies()
         self.silence = int(SILENCE * min(1.0, self.scale))
         self.tried: dict[Kind, int] = {}
         """How often each kind of message was followed by a loss of unsynced writes."""
@@ -310,13 +311,13 @@ class Adversary:
         self.budget -= 1
         if way.asks and way.inner and key[1] in self.leaders and now < self.end:
             self.rivals.beats(key[1], sender.process.name, target.process.name, self.news.heartbeats[key[1]])
+        if way.serves:
+            self.clients.homes[way.client] = sender.process.name
         if self.stale and not way.asks and of_a_copy(value) is not value:
             self.stale.refused(key, sender)
         if way.spared or gap < 4 or now >= self.end or self.clients.alone:
             return arrivals
         plot, habit = "", None
-        if way.serves:
-            self.clients.serving = self.clients.homes[way.client] = sender.process.name
         if method is None:
             plots.synced[sender.address] = now + sender.process.spec.flush_ns
             if self.custody.trials:
@@ -349,7 +350,10 @@ class Adversary:
             ordinary = beat or key[1] in self.news.work or (not way.inner and way.kind in self.aims)
             minor = beat or (way.asks and not way.ours and bool(self.news.work))
             plot = "story" if holds.springs(key, ordinary, minor) else plot
-        forgets = way.replies and self.amnesia and self.amnesia.strikes(key[1], sender)
+        asked = self.replies.asked(now, key[1], sender, target, arrivals) if kind == "send" else ""
+        forgets = (
+            (way.replies or (asked and way.inner)) and self.amnesia and self.amnesia.strikes(key[1], sender)
+        )
         if plot or snare or habit or forgets:
             timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
             timeout = min(timeout, self.clients.duration / 4)
@@ -366,7 +370,7 @@ class Adversary:
                 plots.jostle(event, habit)
             arrivals = event.arrivals
         if self.stale and method is not None:
-            self.stale.leaves(key, sender, target, value, gap, arrivals)
+            self.stale.leaves(key, sender, target, value, gap, arrivals, asked)
         return arrivals
 
     # Each of these four returns the name of the plot that begins now, or an empty one.

@@ -110,9 +110,9 @@ class Clients:
         self.reads = 0
         """The number of probes since the last change began."""
         self.serving = ""
-        """The process that last answered a client."""
+        """The process whose answer completed the last visit.  Other answers may only name a leader."""
         self.homes: dict[int, str] = {}
-        """The same for each client."""
+        """The process that last answered each client."""
         self.failures = 0
         """The number of visits that have failed since the last one succeeded."""
         self.spare = 0
@@ -227,6 +227,7 @@ class Clients:
         self.failures = 0 if ok else self.failures + 1
         if ok:
             self.setbacks, self.succeeded = 0, True
+            self.serving = self.homes.get(client, self.serving)
             self.served(visit, self.run.plan.history[-1].value if visit.visit else None)
         elif self.failures > 2:
             self.spare //= 2

@@ -21,7 +21,9 @@ from polyarch.runtimes.sim.agenda import ns
 _MOST = 40  # copies in one schedule
 _SHARE = 0.08  # of the messages of operations, which a copy accompanies
 _RARE = 0.5  # of the messages that ordinary work does not need, such as a request for votes
+_LOST = 0.25  # of those that are lost, so that no true reply follows
 _CALLER, _TOKEN, _DEADLINE = 1, 2, 6  # places in the event of a request
+_ARGUMENTS = 3  # in that of a one-way message
 
 
 @dataclasses.dataclass(slots=True)
@@ -46,8 +48,6 @@ class Stale:
         """By method, for each life of a receiver."""
         self.replies: dict[tuple[Any, str], list[_Sent]] = {}
         """For each life of a node and each method, the one-way messages that came back after it."""
-        self.told: dict[tuple[Any, Any], str] = {}
-        """The last one-way message from one node to another, until something comes back."""
         self.left = _MOST
 
     def clear(self) -> None:
@@ -55,25 +55,30 @@ class Stale:
         self.past.clear()
         self.replies.clear()
 
-    def leaves(self, key: Key, sender: Any, target: Any, delivery: Any, gap: int, arrivals: Arrivals) -> None:
-        """A message leaves one node for another."""
+    def leaves(
+        self, key: Key, sender: Any, target: Any, delivery: Any, gap: int, arrivals: Arrivals, asked: str
+    ) -> None:
+        """A message leaves one node for another.  ``asked``: the one-way message that it answers, if any."""
         if not self.left or target.node is None:
             return
         kind, name, _, _ = key
         share = _SHARE * (1.0 if self.plots.clients.pending else 0.15)
         share *= 0.3 if name in self.usual.heartbeats else 1.0
         if kind == "send":
-            self.told[sender, target] = name
             rare = name not in self.usual.heartbeats and name not in self.usual.work
-            if (replies := self.replies.get((sender, name))) and self.random.chance(_RARE if rare else share):
+            chance = _RARE if rare else share if arrivals else _LOST
+            if (replies := self.replies.get((sender, name))) and self.random.chance(chance):
                 self.repeat(replies, sender.process, self.plots.kernel.now + spread(self.random, 1e4, 1e6))
         if arrivals and (kinds := self.past.get(target)) and self.random.chance(share):
             self.accompany(key, kinds, target.process, arrivals[-1])
         if arrivals and kind in ("call", "send"):
             sent = _Sent(key, sender.process.name, delivery, self.plots.kernel.now, gap, arrivals[-1])
             self.past.setdefault(target, {}).setdefault(name, []).append(sent)
-            if kind == "send" and (asked := self.told.pop((target, sender), None)):
-                self.replies.setdefault((target, asked), []).append(sent)
+            if asked:  # a thousand equal replies count as one
+                replies = self.replies.setdefault((target, asked), [])
+                if replies and replies[-1].delivery[_ARGUMENTS] == delivery[_ARGUMENTS]:
+                    replies.pop()
+                replies.append(sent)
 
     def refused(self, key: Key, sender: Any) -> None:
         """A node refuses a request.  The caller may rely on that, so it is too late for a copy."""

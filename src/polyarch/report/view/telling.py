@@ -105,6 +105,10 @@ def seconds(us: float) -> str:
     return "no time"
 
 
+def _clause(name: str, verb: str) -> str:
+    return f"{name} {verb.replace('was ', 'were ') if ' and ' in name else verb}"
+
+
 def _count(number: int, thing: str) -> str:
     plural = " servers" if thing.endswith("data") else "s"
     return f"{number:,} {thing}" + ("" if number == 1 else plural)
@@ -207,7 +211,7 @@ class _Teller:
             share = f"{incident.amount:.0%} of the " if incident.kind != "delay" else ""
             return f"while {share}{_WHILE[incident.kind]}"
         name = f"{self._title()}'s leader" if incident.led and len(incident.who) == 1 else incident.name
-        return f"when {name} {_WHEN[incident.kind]}"
+        return f"when {_clause(name, _WHEN[incident.kind])}"
 
     # -- effects on operations ------------------------------------------------------------------
 
@@ -335,7 +339,7 @@ class _Teller:
         if violated.headline:
             return violated.headline
         last = [i for i in self.incidents if i.start <= violated.at and i.kind in _AFTER]
-        causes = dict.fromkeys(f"{i.name} {_AFTER[i.kind]}" for i in last[-2:])
+        causes = dict.fromkeys(_clause(i.name, _AFTER[i.kind]) for i in last[-2:])
         after = f" after {', and then '.join(causes)}" if causes else ""
         if len({(i.name, i.kind) for i in last}) > 2:  # the last two alone would mislead
             after = f" after {_count(len(last), 'fault')}"

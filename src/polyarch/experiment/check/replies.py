@@ -1,0 +1,31 @@
+"""Recognises the one-way messages that answer another one, which the kernel knows only of calls."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from polyarch.experiment.check.moments import Arrivals
+from polyarch.runtimes.sim.agenda import ns
+
+_PROMPT = ns(0.001)  # beside two flushes
+_KEPT = 4  # messages on one link
+
+
+class Replies:
+    """A reply goes back to the sender of a message, soon after that has arrived."""
+
+    def __init__(self) -> None:
+        self.open: dict[tuple[str, str], list[tuple[int, str]]] = {}
+        """When the last messages from one node to another arrive, and their methods."""
+
+    def asked(self, now: int, name: str, sender: Any, target: Any, arrivals: Arrivals) -> str:
+        """A one-way message leaves.  Returns the method of the one that it answers, or nothing."""
+        since = now - 2 * sender.process.spec.flush_ns - _PROMPT
+        came = self.open.get((target.address, sender.address), [])
+        if due := [one for one in came if since <= one[0] <= now]:
+            came.remove(due[0])
+            return due[0][1]
+        if arrivals:
+            sent = self.open.setdefault((sender.address, target.address), [])
+            sent[:] = [*sent[1 - _KEPT :], (arrivals[0], name)]
+        return ""

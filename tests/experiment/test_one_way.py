@@ -1,0 +1,106 @@
+"""The search sees replies, refusals and leaders in protocols that have only one-way messages."""
+
+import polyarch as pa
+from polyarch.experiment.check import stale
+from polyarch.experiment.check.adversary import Adversary, attempt
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.schedule import Setting
+from polyarch.jobs.kv import KeyValue, Kv, Value
+
+
+class Keeper(pa.Node):
+    """Only the first one serves.  It has each operation confirmed by the second."""
+
+    async def start(self):
+        self.disk.put("life", 1)
+
+    @pa.oneway
+    def request(self, client: str) -> None:
+        if self.address == "keeper-0":
+            self.at("keeper-1").confirm(client)
+        else:
+            self.at(client, Caller).reply(False)
+
+    @pa.oneway
+    def confirm(self, client: str) -> None:
+        self.at("keeper-0").confirmed(client)
+
+    @pa.oneway
+    def confirmed(self, client: str) -> None:
+        self.at(client, Caller).reply(True)
+
+
+class Caller(KeyValue):
+    async def start(self):
+        self.served = self.future()
+
+    @pa.oneway
+    def reply(self, served: bool) -> None:
+        self.served.set(served)
+
+    async def get(self, key: str) -> Value:
+        for keeper in ("keeper-1", "keeper-0"):
+            self.served = self.future()
+            self.at(keeper, Keeper).request(self.address)
+            if await self.served.within(0.1):
+                return None
+        raise pa.Timeout("nobody serves")
+
+    async def put(self, key: str, value: str | int) -> None:
+        raise pa.Refused("it only reads")
+
+    async def compare_and_set(self, key: str, expected: Value, value: str | int) -> bool:
+        raise pa.Refused("it only reads")
+
+
+class Pair(pa.Architecture):
+    jobs = (Kv,)
+
+    def build(self, system):
+        system.role("keeper", Keeper(), count=2)
+        system.clients(Caller())
+
+
+def setting(*kinds):
+    return Setting(Pair(), Kv(reads=1.0), kinds=kinds)
+
+
+def test_a_process_that_only_refuses_is_not_taken_for_the_leader(monkeypatch):
+    made, served, meddle = setting("loss"), set(), Adversary.meddle
+
+    def watched(self, *event):
+        served.add(self.clients.serving)
+        return meddle(self, *event)
+
+    monkeypatch.setattr(Adversary, "meddle", watched)
+    for seed in range(3):
+        attempt(made, seed)
+    assert served == {"", "keeper-0"}
+
+
+def test_a_message_is_answered_by_a_copy_of_an_older_reply_and_that_replays(monkeypatch):
+    monkeypatch.setattr(stale, "_SHARE", 0.5)
+    monkeypatch.setattr(stale.Stale, "accompany", lambda *_: None)
+    repeated, repeat = set(), stale.Stale.repeat
+
+    def watched(self, past, *more):
+        repeated.update(sent.key[1] for sent in past)
+        repeat(self, past, *more)
+
+    monkeypatch.setattr(stale.Stale, "repeat", watched)
+    made = setting("duplicate", "delay", "reorder")
+    for seed in range(8):
+        first = attempt(made, seed)
+        assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
+    assert repeated >= {"confirmed", "reply"}
+    assert "confirm" not in repeated
+
+
+def test_a_process_restarts_when_it_has_replied(monkeypatch):
+    asked = set()
+    monkeypatch.setattr(
+        "polyarch.experiment.check.amnesia.Amnesia.strikes", lambda _, name, __: asked.add(name)
+    )
+    for seed in range(6):
+        attempt(setting("crash"), seed)
+    assert asked == {"confirmed"}
