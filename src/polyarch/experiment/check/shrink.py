@@ -19,6 +19,7 @@ import msgspec
 
 from polyarch.core import Architecture, Job
 from polyarch.experiment.check import garbage
+from polyarch.experiment.check.clients import probes_of
 from polyarch.experiment.check.execute import Result, perform
 from polyarch.experiment.check.moments import is_of_one_message, moment_of
 from polyarch.experiment.check.nemesis import waits
@@ -87,6 +88,8 @@ class _Shrinking:
             with contextlib.suppress(_Exhausted), contextlib.ExitStack() as self.cleanup:
                 while self._round():
                     pass
+                if _SMALL < _size(self.best.schedule)[0] <= 2 * _SMALL and self._ask_again():
+                    self._round()
                 self.luck = _LUCK
                 while _size(self.best.schedule)[0] > _SMALL and self._round():
                     pass
@@ -191,6 +194,20 @@ class _Shrinking:
                 high = middle
             else:
                 low = middle
+
+    def _ask_again(self) -> bool:
+        """Replace the end by a repetition of an earlier read.  The end may only lead a later client, or the
+        audit, to the replica that answered it."""
+        schedule, probes = self.best.schedule, probes_of(self.made[1])
+        cuts = [(at, self._until(at)) for at in _starts(schedule)[:-2]]
+        again = (
+            cut
+            | {"duration": round(at + 0.1, 6), "visits": (*cut["visits"], msgspec.structs.replace(v, at=at))}
+            for at, cut in cuts
+            for v in cut["visits"]
+            if v.operations in probes
+        )
+        return self._first_failing(again) is not None
 
     def _begin_late(self) -> None:
         """Remove the faults and visits before some time together: most have nothing to do with the end."""
