@@ -32,6 +32,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def found(folder: Path) -> dict[str, Any]:
     """The record of a check that has found that copies answer reads too early."""
     command = [*COMMAND, "check", EARLY, "kv", "--seeds", "50", "--folder", folder / "failing"]
+    command += ["--random", "all,-duplicate"]  # a put that comes twice is another of its bugs
     done = subprocess.run([*command, "--json", "-", "--report", folder / "report"], capture_output=True)
     assert done.returncode == 1
     return json.loads(done.stdout)
