@@ -8,6 +8,7 @@ crashing and pausing processes.
 
 from __future__ import annotations
 
+import copy
 import functools
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -157,7 +158,7 @@ class Kernel(Nodes):
                 waiting += env.inbox
                 env.inbox.clear()
             fresh = self._env(self, process, env.address, env.declared, env.number)
-            fresh._random = env._random and env._random.__copy__()
+            fresh._random = copy.copy(env._random)
             if env._disk is not None:
                 fresh._disk = env._disk.hand_over(fresh)
                 if power or not process.spec.page_cache:

@@ -405,6 +405,8 @@ class Nodes(Links):
             self.observer(*transfer.told, arrivals)
         if transfer.bucket is not None and arrivals[0] <= transfer.until:
             self.unguard(transfer.bucket, transfer.arrival[1], transfer.arrival[2])
+        if len(arrivals) > 1 and kind == "call" and transfer.arrival[1].token == transfer.arrival[2]:
+            transfer.arrival[1].copied = transfer.arrival[2]
         for time in arrivals:
             self.schedule(time, transfer.arrival)
         self.transfers.proceed(transfer)
