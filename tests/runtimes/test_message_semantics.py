@@ -147,6 +147,19 @@ def test_messages_that_wait_for_a_core_stay_ahead_during_a_pause():
     assert got(kernel) == [1, 2]
 
 
+def test_a_call_within_a_process_does_not_overtake_a_one_way_message():
+    kernel, a, _ = pair(detailed=True, handler_cost=0.1)
+
+    async def ask():
+        a.at("a", Peer).note(1)
+        await a.at("a", Peer).read()
+        return list(a.got)
+
+    task = a.spawn(ask())
+    kernel.run()
+    assert task.result == [1]
+
+
 def test_messages_that_wait_for_the_start_stay_ahead():
     class Slow(Peer):
         async def start(self):

@@ -159,7 +159,9 @@ class LinkEnv(SimEnv):
             return
         now = kernel.now
         spec = target.process.spec
-        arrive = on_oneway_arrival if spec.cost_ns else on_oneway
+        # Within a process it does not wait for a core, or else a later call would overtake it.
+        waits = spec.cost_ns and (target.process is not process or kernel.revision < 7)
+        arrive = on_oneway_arrival if waits else on_oneway
         fixed = arguments if kernel.legacy else method.as_sent(arguments)
         if kernel.observer is not None and fixed is not arguments:
             arguments = snapshot(arguments)
