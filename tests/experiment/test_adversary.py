@@ -42,6 +42,7 @@ from planted.multipaxos import MultiPaxos
 from planted.raft import Raft
 from planted.register import Register
 from planted.synod import Synod
+from planted.viewservice import ViewService
 from planted.viewstamped import Viewstamped
 
 
@@ -234,6 +235,7 @@ def test_only_what_ordinary_work_does_not_need_is_rare_news():
         (MultiPaxos(bug="stale_promise"), Kv, "_OVERDUE"),
         (MultiPaxos(bug="own_vote_preferred"), Kv, "_RELAYS"),
         (Synod(bug="newest_by_round"), Kv, "_RELAYS"),
+        (ViewService(bug="repeat_before_view_check"), Kv, "_FOG"),
     ],
 )
 def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, monkeypatch):
@@ -256,6 +258,27 @@ def test_a_story_pauses_clients_ends_its_holds_and_replays(kind, monkeypatch):
         assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
         paused |= {name for fault in first.schedule.faults if fault.kind == "pause" for name in fault.sources}
     assert paused - set(made.processes)
+
+
+@pytest.mark.parametrize(
+    ("kind", "wanted", "expected"),
+    [
+        (Raft, ("partition", "loss", "reorder", "delay"), {"partition", "loss", "reorder"}),
+        (Register, ("loss", "duplicate", "crash"), {"loss", "duplicate", "crash"}),
+        (Register, ("reorder",), {"reorder"}),
+    ],
+)
+def test_a_fog_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, expected, monkeypatch):
+    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._FOG)
+    made, faults = setting(kind(), kinds=wanted), []
+    for seed in range(6):
+        first = attempt(made, seed)
+        assert not first.violations
+        assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
+        faults += first.schedule.faults
+    assert expected <= {fault.kind for fault in faults} <= {*wanted}
+    late = [fault.amount for fault in faults if is_of_one_message(fault) and fault.kind != "loss"]
+    assert (max(late) > BRIEF) == ("delay" in wanted)
 
 
 @pytest.mark.parametrize("theme", ["_OVERDUE", "_RELAYS"])

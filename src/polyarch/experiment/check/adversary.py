@@ -10,11 +10,11 @@ lost.  Each schedule has its own mix (``themes.py``) of three ways to choose the
 
 In many schedules some kinds of messages are also tampered with throughout the bursts, or quorums are bare
 (``quorums.py``), for as long as visits succeed.  In many others, the rounds are overdue exchanges
-(``overdue.py``), relays (``relay.py``), stories (``stories.py``) or faults at random times (``patterns.py``)
-instead, and processes may restart when they have answered (``amnesia.py``).  Any round is interrupted when a
-value is on too few disks (``custody.py``), or two processes lead (``rivals.py``), and new messages may bring
-copies of old ones with them (``stale.py``).  All that the adversary does is written into an ordinary
-schedule, which is replayed without it.
+(``overdue.py``), relays (``relay.py``), stories (``stories.py``) or faults at random (``fog.py``,
+``patterns.py``) instead, and processes may restart when they have answered (``amnesia.py``).  Any round is
+interrupted when a value is on too few disks (``custody.py``), or two processes lead (``rivals.py``), and new
+messages may bring copies of old ones with them (``stale.py``).  All that the adversary does is written into
+an ordinary schedule, which is replayed without it.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from polyarch.experiment.check.amnesia import Amnesia
 from polyarch.experiment.check.clients import Clients, Doze, Steps, spread
 from polyarch.experiment.check.custody import Custody
 from polyarch.experiment.check.execute import Performance, Result, perform
+from polyarch.experiment.check.fog import Fog
 from polyarch.experiment.check.holds import Holds
 from polyarch.experiment.check.moments import Arrivals, Key, value_name
 from polyarch.experiment.check.nemesis import FaultGenerator
@@ -169,7 +170,7 @@ class Adversary:
         """Whether this round is one of shifting majorities."""
         self.holds: Holds | None = None
         """Those of this round, if it is a story."""
-        self.traps: list[Overdue | Relay] = []
+        self.traps: list[Fog | Overdue | Relay] = []
         """Those of this round's plots that look at each event themselves."""
         self.may_hold = self.plots.may_be_late and {*kinds} >= NEEDS
         self.eventful = False
@@ -241,6 +242,11 @@ class Adversary:
             self.traps.append(relay := Relay(plots, bool(self.usual.leaders)))
             self.shifting = True
             yield from relay.run()
+            self.shifting = False
+        elif plot == "fog":
+            self.traps.append(fog := Fog(plots, self.usual))
+            self.shifting = fog.beats
+            yield from fog.run()
             self.shifting = False
         elif plot == "patterns" and plots.names:
             self.burst = _Burst("quiet")

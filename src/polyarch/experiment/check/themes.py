@@ -12,8 +12,8 @@ class Theme(NamedTuple):
     moves: Moves
     plots: tuple[str, ...]
     """Choices for each round: a plot of ``scenarios.py``, ``overdue``, ``relay``, ``story``, ``patterns``,
-    ``shifts``, ``flood``, ``quiet`` (a burst without a plot, and then perhaps an outage) or ``any`` (moves at
-    random)."""
+    ``fog``, ``shifts``, ``flood``, ``quiet`` (a burst without a plot, and then perhaps an outage) or ``any``
+    (moves at random)."""
     exposed: float = 0.0
     """How likely a message from a process with unsynced writes begins a plot."""
     noise: tuple[float, ...] = (0.0, 0.0, 0.4)
@@ -53,6 +53,7 @@ _STORIES = Theme(Moves(0.6, 0.3, 0.6), ("story",), noise=(0.0,), bare=0.15)
 _TALES = Theme(Moves(0.6, 0.3, 0.15), ("story",), noise=(0.0,))
 _OVERDUE = Theme(Moves(0.3, 0.1, 0.9), (*["overdue"] * 3, "unseat"), noise=(0.0,), bare=0.25, plain=True)
 _RELAYS = Theme(Moves(0.3, 0.1, 0.9), ("relay",), noise=(0.0,), bare=0.0, plain=True)
+_FOG = _RELAYS._replace(plots=("fog",))
 _PATTERNS = Theme(Moves(0.3, 0.3, 0.6), ("patterns",), 0.1, noise=(0.0,), bare=0.2)
 # No operation fails, so nothing is hidden by the room that a rule leaves for those with an unknown outcome.
 _COPIES = Theme(Moves(1.0, 0.0, 0.0), ("any", "any", "overtake"), noise=(0.8,), bare=0.0, only="duplicate")
@@ -67,9 +68,11 @@ _WITH_HEARTBEATS = (
     _OVERDUE, _STORMS, _COPIES, _SPLITS, _RESTARTS, _RELAYS, _OVERDUE, _SHIFTS, _PATTERNS, _STORIES,
     _LAGGARDS, _OVERDUE, _RELAYS, _ALL, _TALES, _LEADERS, _OVERDUE, _MESSAGES,
 )  # fmt: skip
+_FOG_EVERY = 4
 
 
 def theme_of(seed: int, heartbeats: bool) -> Theme:
     """A system with heartbeats detects failures and changes roles, so most of its themes are about that."""
     themes = _WITH_HEARTBEATS if heartbeats else _WITHOUT_HEARTBEATS
-    return themes[seed % len(themes)]
+    fogs, turn = divmod(seed, _FOG_EVERY)
+    return _FOG if turn == _FOG_EVERY - 1 else themes[(seed - fogs) % len(themes)]
