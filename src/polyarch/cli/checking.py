@@ -49,7 +49,7 @@ def check_(
         bool, Option(negative=(), help="Try every order of deliveries and crashes up to a bound.")
     ] = False,
     deviations: Annotated[
-        int | None, Option(help="--exhaustive: most late messages and crashes in a schedule.  [default: 2]")
+        int | None, Option(help="--exhaustive: most crashes, delays and so on in a schedule.  [default: 2]")
     ] = None,
     operations: Annotated[
         int | None, Option(help="--exhaustive: operations, shared by two clients.  [default: 2]")

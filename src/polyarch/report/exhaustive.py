@@ -17,8 +17,11 @@ from polyarch.report.figures import counted
 _DEVIATIONS = {
     "late": "a message or flush is overtaken by all others",
     "overdue": f"a late message arrives after the timeouts that wait for it, up to {LONGEST_WAIT:g} s",
-    "crash": "a process crashes after any of its steps and restarts at once",
-    "idle": "the system runs on after the last answer, so that its timers fire",
+    "slow": "a late message arrives just before the first call times out",
+    "slow_disk": "a late flush ends just before the first call times out",
+    "crash": "a process crashes before or after any step of its own, and restarts at once",
+    "idle": "the system runs on for up to {duration:g} s, so that its timers fire",
+    "turns": "the operations begin one after another, not at once",
 }
 
 
@@ -52,7 +55,9 @@ def coverage(record: ExhaustiveCheck) -> Iterator[Text]:
     yield Text(
         f"Bound: at most {counted(record.bound, 'deviation')} from the usual order, each one of these:"
     )
-    yield from (Text(f"  {_DEVIATIONS[kind]}") for kind in record.deviations)
+    for kind in record.deviations:
+        yield Text(f"  {_DEVIATIONS[kind].format(duration=record.duration_s)}")
+    yield Text("Not covered: faults during start-up, long outages, copies, wrong clocks.")
     if record.fifo:
         yield Text("Messages on one link keep their order.")
     if record.cut:

@@ -2,7 +2,8 @@
 
 ``stepper`` defines the deviations.  All schedules with one are tried, then all with two, and so on (delay
 bounding: Emmi, Qadeer and Rakamaric, POPL 2011), each by running the system again from its start.  So the
-first violation has the fewest deviations, and needs no shrinking.
+first violation has the fewest deviations, and needs no shrinking.  One more deviation, ``turns``, is in the
+workload: the operations begin one after another instead of at once.
 
 The partial-order reduction: a run is abandoned when every process has made the same steps as in an earlier
 run, which had at least as many deviations left.  The two differ only in the order of independent steps, and
@@ -34,7 +35,15 @@ from polyarch.runtimes.sim.agenda import no_collector
 Deviations = tuple[tuple[int, str], ...]
 
 _START = 0.05  # seconds in which the job's preparation can settle
-_NEEDS = {"crash": {"crash"}, "late": set[str](), "overdue": {"delay", "reorder"}, "idle": set[str]()}
+_NEEDS: dict[str, set[str]] = {
+    "crash": {"crash"},
+    "late": set(),
+    "overdue": {"delay", "reorder"},
+    "slow": {"delay", "reorder"},
+    "slow_disk": {"slow_disk"},
+    "idle": set(),
+    "turns": set(),
+}
 
 
 class ExhaustiveCheck(CheckRecord, kw_only=True):
@@ -45,7 +54,7 @@ class ExhaustiveCheck(CheckRecord, kw_only=True):
     covered: int
     """The most deviations for which all schedules were tried; -1: not even the one without any."""
     deviations: tuple[str, ...]
-    """Their kinds: ``late``, ``overdue``, ``crash``, ``idle``."""
+    """Their kinds: ``late``, ``overdue``, ``slow``, ``slow_disk``, ``crash``, ``idle``, ``turns``."""
     fifo: bool
     """Whether the messages of one link kept their order."""
     workload: tuple[str, ...]
@@ -72,6 +81,7 @@ class _Equivalent(BaseException):
 class _Run:
     """What a worker reports of a run."""
 
+    turns: bool
     deviations: Deviations
     tried: Tried | None
     """None if it was abandoned."""
@@ -143,23 +153,26 @@ class Enumeration:
             visits,
             direct=True,
         )
+        apart = min(_START, setting.duration / (4 * max(1, len(visits))))
+        turns = tuple(msgspec.structs.replace(v, at=v.at + i * apart) for i, v in enumerate(visits))
+        self.in_turns = msgspec.structs.replace(self.schedule, visits=turns)
         self.known: dict[int, frozenset[str]] = {}
         self.covered = -1
 
-    def perform(self, stepper: Stepper, *, hashed: bool = False) -> Result:
-        schedule = msgspec.structs.replace(self.schedule, order=stepper.order)
+    def perform(self, stepper: Stepper, *, hashed: bool = False, turns: bool = False) -> Result:
+        schedule = msgspec.structs.replace(self.in_turns if turns else self.schedule, order=stepper.order)
         made = self.setting.architecture, self.setting.job
         return perform(schedule, made=made, hashed=hashed, adversary=stepper.begin)
 
-    def run(self, deviations: Deviations, nearby: dict[int, frozenset[str]], last: bool) -> _Run:
+    def run(self, turns: bool, deviations: Deviations, nearby: dict[int, frozenset[str]], last: bool) -> _Run:
         """``nearby``: the states of the runs that differ only in their last deviation."""
-        run = _Run(deviations, None, False, [], {})
+        run = _Run(turns, deviations, None, False, [], {})
 
         def choice(stepper: Stepper) -> None:
             if self.reduced:
                 # An architecture may promise less under more kinds of faults.
                 kinds = frozenset(fault.kind + "!" * bool(fault.amount) for fault in stepper.run.faults)
-                state = stepper.state()
+                state = hash((turns, stepper.state()))
                 before = self.known.get(state, nearby.get(state))
                 if before is not None and before <= kinds:
                     raise _Equivalent
@@ -170,7 +183,8 @@ class Enumeration:
         garbage.collect()
         stepper = Stepper(Order(deviations, self.fifo), choice)
         with contextlib.suppress(_Equivalent):
-            run.tried, run.cut = search.summary(self.setting, 0, self.perform(stepper)), stepper.cut
+            run.tried = search.summary(self.setting, 0, self.perform(stepper, turns=turns))
+            run.cut = stepper.cut
         nearby |= run.states
         if last:
             run.states = {}
@@ -179,12 +193,12 @@ class Enumeration:
     def runs(self, bound: int, workers: int | str | None, tally: Tally) -> Iterator[tuple[_Run, int]]:
         """Every run, in an order that does not depend on the workers, with the number that is known to be
         left."""
-        families: list[list[Deviations]] = [[()]]
+        families: list[list[tuple[bool, Deviations]]] = [[(False, ())]]
         for level in range(bound + 1):
 
-            def family(members: list[Deviations], last: bool = level == bound) -> list[_Run]:
+            def family(members: list[tuple[bool, Deviations]], last: bool = level == bound) -> list[_Run]:
                 nearby: dict[int, frozenset[str]] = {}
-                return [self.run(deviations, nearby, last) for deviations in members]
+                return [self.run(*member, nearby, last) for member in members]
 
             def begun(count: int) -> None:
                 tally.workers = max(tally.workers, count)
@@ -195,23 +209,25 @@ class Enumeration:
                     left -= 1
                     yield run, left
                     states |= run.states
-                    members = [(*run.deviations, option) for option in run.options]
+                    members = [(run.turns, (*run.deviations, option)) for option in run.options]
                     following += [members[at : at + 50] for at in range(0, len(members), 50)]
+            if level == 0 and len(self.schedule.visits) > 1:
+                following.append([(True, ())])
             self.known |= states
             self.covered, families = level, following
 
-    def shown(self, deviations: Deviations, kind: str) -> Result:
+    def shown(self, run: _Run, kind: str) -> Result:
         """A failing run in the form that is saved: steps take a little time, unless that hides it."""
         for step in (100_000, 1_000, 0):
-            stepper = Stepper(Order(deviations, self.fifo, step))
-            result = self.perform(stepper, hashed=True)
+            stepper = Stepper(Order(run.deviations, self.fifo, step))
+            result = self.perform(stepper, hashed=True, turns=run.turns)
             if result.violations and result.violations[0].kind == kind:
                 break
         else:
             raise ValueError(
                 f"a schedule broke a promise ({kind}), but not again: the nodes are not deterministic"
             )
-        order = Order(deviations, self.fifo, step, tuple(stepper.arrivals))
+        order = Order(run.deviations, self.fifo, step, tuple(stepper.arrivals))
         schedule = msgspec.structs.replace(result.schedule, order=order, duration=self.schedule.duration)
         return dataclasses.replace(result, schedule=schedule)
 
@@ -236,11 +252,12 @@ def exhaust(
                 if run.tried is not None:
                     tally.count(run.tried)
                     if run.tried.kind is not None:
-                        result = enumeration.shown(run.deviations, run.tried.kind)
+                        result = enumeration.shown(run, run.tried.kind)
                         found = search.violation(result, result, enumeration.schedule.seed, folder)
                         break
                 done = tally.seeds + equivalent
-                progress(f"schedules with {len(run.deviations)} of {bound} deviations", done, done + left)
+                count = run.turns + len(run.deviations)
+                progress(f"schedules with {count} of {bound} deviations", done, done + left)
                 if seconds is not None and left and time.monotonic() - began > seconds:
                     break
     except KeyboardInterrupt:

@@ -5,10 +5,12 @@ The usual order is that of a network in which every hop takes equally long.  A s
 *deviations* from it:
 
 * ``late``: the step that is next waits until no other is left, including those that others cause.
-* ``overdue``: a late message waits until its caller has timed out, while the rest of the system goes on.
-  Without a caller it waits for all timeouts that run (``waits.py``).  The load lasts that much longer.
+* ``overdue``: the only message that is left waits until its caller has timed out, while the rest of the
+  system goes on.  Without a caller it waits for all timeouts that run (``waits.py``).  The load lasts that
+  much longer.
+* ``slow``, ``slow_disk``: such a message, or flush, waits until shortly before the first call times out.
 * ``crash``: the process that made the last step, or that a timer has made send or flush, crashes and
-  restarts at once.
+  restarts at once.  Any process may do so before the first step.
 * ``idle``: the load does not end with the last answer, so timers go on causing steps.
 
 Processes share nothing, so the steps that each has made, in its own order, and the times that it has read
@@ -24,10 +26,10 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from polyarch.core.messages import FOREVER_NS
-from polyarch.experiment.check.moments import Key, tied, value_name
+from polyarch.experiment.check.moments import BRIEF, Key, tied, value_name
 from polyarch.experiment.check.schedule import Order
 from polyarch.experiment.check.ticks import Ticks
-from polyarch.experiment.check.waits import Waits
+from polyarch.experiment.check.waits import Waits, is_waiting
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim import events
 from polyarch.runtimes.sim.agenda import ns
@@ -37,6 +39,7 @@ MOST_STEPS = 300
 LONGEST_WAIT = 60.0
 """Seconds for which an overdue message waits for a timeout."""
 _OVERDUE = ns(1.0)  # a message without a caller waits for a multiple of this
+_SLOW = 0.95  # of the time until a call times out
 
 
 @dataclasses.dataclass(slots=True)
@@ -97,6 +100,9 @@ class Stepper:
         self.timeless = kernel.revision < 7
         """Whether clocks stand still, and timers are ignored, as older saved schedules need."""
         kernel.lead = None if self.timeless else self.ticks
+        if not self.timeless:
+            self.woken += range(self.own)
+            self.await_timers()
         if self.observer is not None:
             kernel.observer = self.observe
         kernel.schedule(run.end - 1, (self.load_ends,))
@@ -119,11 +125,27 @@ class Stepper:
         options = ["crash"] if self.last >= 0 else []
         if len(self.ready) + len(self.late) > 1:
             options.append("late")
-        if self.late and not self.ready and self.late[0].number >= 0 and not self.order.fifo:
-            options.append("overdue")
+        if (step := self.left_over()) is not None:
+            message = step.number >= 0
+            if message and not self.order.fifo:
+                options.append("overdue")
+            if not (message and self.order.fifo) and self.leeway() > BRIEF:
+                options.append("slow" if message else "slow_disk")
         if self.is_done():
             options.append("idle")
         return options
+
+    def left_over(self) -> _Step | None:
+        """The next step, if it would gain nothing by being late (again)."""
+        if self.ready:
+            return self.ready[0][1] if len(self.ready) == 1 and not self.late else None
+        return self.late[0] if self.late else None
+
+    def leeway(self) -> float:
+        """Seconds for which a step can wait before a call times out; 0 if none does."""
+        deadlines = [call[2] for call in self.calls.values() if call[2] < FOREVER_NS and is_waiting(call)]
+        left: int = min(deadlines, default=self.kernel.now) - self.kernel.now
+        return min(LONGEST_WAIT, _SLOW * left * 1e-9)
 
     def is_done(self) -> bool:
         """Whether the load ends now, unless it deviates."""
@@ -219,12 +241,14 @@ class Stepper:
         self.cut |= self.steps >= MOST_STEPS
         if run.violations or self.cut:
             return self.let_go()
-        while (deviation := self.decide()) in ("late", "overdue"):
+        while (deviation := self.decide()) in ("late", "overdue", "slow", "slow_disk"):
             step = self.take()
             if deviation == "late":
                 self.postpone(step)
-            else:
+            elif deviation == "overdue":
                 self.time_out(step)
+            else:
+                self.hold(step, kernel.now + ns(self.leeway()), 0, bool)
         if deviation == "crash":
             self.crash(self.last)
         elif self.woken:
@@ -236,6 +260,19 @@ class Stepper:
             self.let_go()
         else:
             self.last, self.idles = -1, self.idles or deviation == "idle"
+            if not self.timeless:
+                self.await_timers()
+
+    def await_timers(self) -> None:
+        """Until there is a step again, check the invariants whenever a timer has fired."""
+        if self.run.has_invariants:
+            self.kernel.schedule(min(self.kernel.next, self.run.end), (self.glance,))
+
+    def glance(self, event: tuple[Any, ...]) -> None:
+        if not (self.armed or self.over or self.run.violations) and self.kernel.now < self.run.end:
+            if self.kernel.next > self.kernel.now:
+                self.run.look()
+            self.await_timers()
 
     def decide(self) -> str | None:
         """The deviation at this point, if any."""
@@ -276,7 +313,14 @@ class Stepper:
         before, _ = self.overdue.get(step.identity, (step.sent, step))
         self.overdue[step.identity] = due, step
         self.kernel.schedule(due, (self.come_due, step, limit, waiting))
-        self.record(step, round((due - step.sent) * 1e-9, 6), round((before - step.sent) * 1e-9, 6))
+        if step.number >= 0:
+            self.record(step, round((due - step.sent) * 1e-9, 6), round((before - step.sent) * 1e-9, 6))
+        else:
+            start, end = (round((time - self.run.begin) * 1e-9, 9) for time in (before, due))
+            name = self.names[step.rank[1]]
+            self.run.faults.append(
+                Fault("slow_disk", (name,), (), False, round(end - start, 6), start, end, "")
+            )
         if not self.timeless:
             self.run.prolong(due - self.kernel.now)
 

@@ -36,12 +36,18 @@ class Waits:
 
     def present(self, calls: Iterable[tuple[Any, ...]], until: int) -> Callable[[], bool]:
         """A test of whether one of the present timers, or of these calls that time out before ``until``, is
-        still waiting.  A call is given as the arguments of ``kernel.expire``."""
+        still waiting."""
         last, timed = self.count, [call for call in calls if call[2] <= until]
         return lambda: (
             any(number <= last and _runs(event) for number, event in self.timers.items())
-            or any(caller.env.up and caller.token == token and not caller.done for caller, token, *_ in timed)
+            or any(map(is_waiting, timed))
         )
+
+
+def is_waiting(call: tuple[Any, ...]) -> bool:
+    """Whether a call, given as the arguments of ``kernel.expire``, is still open."""
+    caller, token, *_ = call
+    return caller.env.up and caller.token == token and not caller.done
 
 
 def _runs(event: Event) -> bool:

@@ -1,0 +1,123 @@
+"""``check --exhaustive`` reaches idle processes, operations in turn, and steps that are slow but in time."""
+
+import itertools
+
+import pytest
+
+import polyarch as pa
+from polyarch.core import Architecture, Job, Node, Operation, Refused, Verdict, oneway, parameter, rpc
+from polyarch.experiment.check.exhaustive import Enumeration, exhaust
+from polyarch.experiment.check.schedule import Setting
+
+
+class Server(Node):
+    bug: str
+
+    async def start(self):
+        self.items, self.staged, self.holds = self.disk.entries("items", int), set(), False
+        if self.bug == "sweeps":
+            self.every(0.3, self.staged.clear)
+        if self.bug == "resets" and self.restarted and self.address == "server-2":
+            self.at("server-0").reset()
+        if self.address != "server-2":
+            begins = 0.51 if self.address == "server-0" else 0.52 if self.bug == "overlaps" else 0.54
+            self.after(begins, self.hold, True)
+            self.after(begins + 0.02, self.hold, False)
+
+    def hold(self, holds):
+        self.holds = holds
+
+    @oneway
+    def reset(self) -> None:
+        self.items = []
+
+    @rpc
+    def vet(self) -> None:
+        pass
+
+    @rpc
+    async def add(self, item: int) -> None:
+        self.staged.add(item)
+        await self.at("server-1").vet()
+        self.disk.append("items", item)
+        await self.disk.sync()
+        if item in self.staged:
+            self.items.append(item)
+
+    @rpc
+    async def claim(self, item: int) -> None:
+        if self.items:
+            raise Refused("taken")
+        self.items.append(item)
+        if self.bug != "forgets":
+            self.disk.append("items", item)
+            await self.disk.sync()
+
+    @rpc
+    def read(self) -> list[int]:
+        return self.items
+
+
+class Client(Node):
+    @rpc
+    async def add(self, item: int) -> None:
+        await self.at("server-0", Server).add(item)
+
+    @rpc
+    async def claim(self, item: int) -> None:
+        await self.at("server-0", Server).claim(item)
+
+    @rpc
+    async def read(self) -> list[int]:
+        return await self.at("server-0", Server).read()
+
+
+class Adding(Job):
+    port = Client
+    operation: str = parameter("add", "what the clients do")
+
+    def visits(self, random):
+        return ((Operation(self.operation, (item,)),) for item in itertools.count(1))
+
+    async def audit(self, client):
+        return await client.read()
+
+    def check(self, history, items):
+        done = {done.arguments[0] for done in history if done.ok}
+        return [
+            Verdict("kept", done <= {*items}) if self.operation == "add" else Verdict("one", len(done) < 2)
+        ]
+
+
+class Store(Architecture):
+    jobs = (Adding,)
+    bug: str = parameter("", "the error")
+
+    def build(self, system):
+        system.role("server", Server(bug=self.bug), count=3)
+        system.clients(Client())
+
+    def invariants(self, nodes, seen):
+        if sum(isinstance(node, Server) and node.holds for node in nodes.values()) > 1:
+            yield "one holder: there are two"
+
+
+@pytest.mark.parametrize(
+    ("bug", "operation", "operations", "kinds", "bound", "promise"),
+    [
+        ("resets", "add", 2, ("crash",), 2, "kept"),
+        ("forgets", "claim", 2, ("crash",), 2, "one"),
+        ("sweeps", "add", 1, ("delay", "reorder"), 1, "kept"),
+        ("sweeps", "add", 1, ("slow_disk",), 1, "kept"),
+        ("overlaps", "add", 1, (), 1, "one holder"),
+    ],
+)
+def test_a_bug_is_found_and_its_twin_is_clean(tmp_path, bug, operation, operations, kinds, bound, promise):
+    def checked(bug):
+        setting = Setting(Store(bug=bug), Adding(operation=operation), kinds=kinds)
+        return exhaust(Enumeration(setting, 0, operations), bound, workers=1, folder=tmp_path)
+
+    found, twin = checked(bug).violation, checked("")
+    assert found.kind == promise
+    assert pa.replay(found.file).exact
+    assert (twin.violation, twin.covered) == (None, bound)
