@@ -8,11 +8,8 @@ from __future__ import annotations
 
 import bisect
 import dataclasses
-import itertools
-import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from html import escape
 from typing import Any
 
 from polyarch.core import Architecture, Done, Job
@@ -26,6 +23,9 @@ from polyarch.faults.spec import Fault
 from polyarch.report import folding
 from polyarch.report.fault_sentences import FaultSentences
 from polyarch.report.figures import percent
+from polyarch.report.space_time import diagram as diagram
+from polyarch.report.space_time import natural
+from polyarch.report.space_time import picture as picture
 
 _SHORT = 30
 """A story of at most this many events is shown whole."""
@@ -119,15 +119,10 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     used = dict.fromkeys(name for e in events for name in (e.source, e.target) if name)
     clients = sorted(n for n in used if n == "client" or n.startswith("client-"))
     columns = clients + [n for n in used if n not in clients]
-    columns[len(clients) :] = sorted(columns[len(clients) :], key=_natural)
+    columns[len(clients) :] = sorted(columns[len(clients) :], key=natural)
     title = f"{example.architecture} · {example.job}: {(*result.violations, example.violation)[0].kind}"
     summary = _summary(example, result, conflict, sentences)
     return Story(title, summary, columns, events, result, example.is_run(result))
-
-
-def _natural(name: str) -> tuple[str, int]:
-    stem, _, number = name.rpartition("-")
-    return (stem, int(number)) if number.isdigit() else (name, 0)
 
 
 # -- what happened -----------------------------------------------------------------------------------------
@@ -269,10 +264,6 @@ def _said(kind: str, method: str, value: Any) -> str:
     return f"{method} = {in_words(ANSWER, value)}"
 
 
-def _short(text: str, most: int = 60) -> str:
-    return text if len(text) <= most else text[: most - 1] + "…"
-
-
 def _folded(events: Sequence[Event]) -> Iterator[Event]:
     """The events, with one line for each stretch of folded messages."""
     moments = [event.moment or folding.Moment(event.time) for event in events]
@@ -286,132 +277,3 @@ def _folded(events: Sequence[Event]) -> Iterator[Event]:
         what = "repeats" if repeats.issuperset(places) else "messages (--report shows them)"
         text = f"… {len(places):,} {what}: {', '.join(name for name, _ in names.most_common())}"
         yield Event(events[places[0]].time, "several", text, count=len(places))
-
-
-# -- in the terminal ---------------------------------------------------------------------------------------
-
-
-def _columns(names: Sequence[str], room: int) -> tuple[tuple[str, str], dict[str, int], int]:
-    """Two lines of headings (roles and numbers), the position of each process that fits, and the width."""
-    split = [("client", 0) if name == "client" else _natural(name) for name in names]
-    wide = max(3, min(8, room // len(names)))
-    roles, numbers, place = "", "", dict[str, int]()
-    for role, group in itertools.groupby(zip(names, split), lambda column: column[1][0]):
-        members = list(group)
-        each = max(wide, len(str(members[-1][1][1])) + 1, -(-(min(len(role), 14) + 1) // len(members)))
-        for name, (_, number) in members:
-            if len(numbers) + each <= room or len(place) < 2:
-                place[name] = len(numbers) + each // 2
-                numbered = name != role or role == "client"
-                numbers += f"{number if numbered else '':>{each // 2 + 1}}".ljust(each)
-        span = len(numbers) - len(roles)
-        roles += role[: max(0, span - 1)].center(span)
-    return (roles, numbers), place, len(numbers)
-
-
-def diagram(story: Story, width: int = 140) -> Iterator[tuple[str, str]]:
-    """A space-time diagram with a column for each process, line by line with the kind of each line."""
-    if not story.columns:
-        return
-    headings, place, size = _columns(story.columns, width - 44)
-    yield from (("head", f"{'':10}{heading}") for heading in headings)
-    lives = "".join("│" if at in place.values() else " " for at in range(size))
-    for event in story.events:
-        line = list(lives)
-        a, b = place.get(event.source), place.get(event.target)
-        text = event.text
-        if event.kind == "message" and a is not None and b is not None and a != b:
-            step = 1 if b > a else -1
-            for at in range(a + step, b, step):
-                line[at] = "─"
-            line[a] = "●"
-            if event.arrival is None:
-                line[b - step * max(1, abs(b - a) // 3)] = "✗"
-                for at in range(b - step * max(1, abs(b - a) // 3) + step, b, step):
-                    line[at] = "│" if at in place.values() else " "
-                text += "  LOST"
-            else:
-                line[b] = "▶" if step > 0 else "◀"
-        elif event.kind == "message" and (a is None or b is None):
-            text = f"{event.source} → {event.target}: {text}{'  LOST' * (event.arrival is None)}"
-        elif event.kind in ("operation", "answer") and a is None:
-            text = f"{event.source}: {text}"
-        elif a is not None:
-            line[a] = {"operation": "○", "answer": "●", "fault": "✗", "healed": "✓"}.get(event.kind, "·")
-        elif event.kind in ("fault", "healed", "violation"):
-            line = ["═" if c == " " else c for c in line]
-        if event.contradicts and event.kind == "answer":
-            text += "   ◀══ contradicts"
-        kind = "contradicts" if event.contradicts else "lost" if "LOST" in text else event.kind
-        first, *more = _wrapped(text, max(20, width - size - 12))
-        yield kind, f"{event.time:9.4f} {''.join(line)}  {first}"
-        yield from ((kind, f"{'':10}{lives}  {rest}") for rest in more)
-
-
-def _wrapped(text: str, width: int) -> list[str]:
-    return textwrap.wrap(text, width, subsequent_indent="  ", break_on_hyphens=False) or [""]
-
-
-# -- as a picture ------------------------------------------------------------------------------------------
-
-_ROW = 22
-_COLOURS = {"fault": "#b35900", "healed": "#2e7d32", "violation": "#b00020", "several": "#777"}
-
-
-def picture(story: Story) -> str:
-    """Time runs downwards, one step for each moment; arrows end where the message arrived."""
-    moments = sorted(
-        {e.time for e in story.events} | {e.arrival for e in story.events if e.arrival is not None}
-    )
-    y = {time: 50 + i * _ROW for i, time in enumerate(moments)}
-    gap = max(90, min(190, 760 // max(1, len(story.columns))))
-    x = {name: 90 + gap // 2 + i * gap for i, name in enumerate(story.columns)}
-    right = 90 + gap * len(story.columns)
-    height = 80 + len(moments) * _ROW
-    out = [f'<svg viewBox="0 0 {right + 460} {height}" width="{right + 460}" role="img">']
-    out.append(
-        '<defs><marker id="to" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="8" markerHeight="8" '
-        'orient="auto"><path d="M0 0 8 4 0 8z" fill="#1565c0"/></marker></defs>'
-    )
-    for name, at in x.items():
-        out.append(f'<text x="{at}" y="20" text-anchor="middle" font-weight="600">{escape(name)}</text>')
-        out.append(f'<line x1="{at}" y1="30" x2="{at}" y2="{height - 20}" stroke="#bbb"/>')
-    taken: dict[float, int] = {}
-    for event in story.events:
-        top = y[event.time]
-        row = taken[event.time] = taken.get(event.time, -1) + 1
-        a, b = x.get(event.source), x.get(event.target)
-        title = f"<title>{event.time:.6f} s  {escape(event.text)}</title>"
-        if event.kind == "message" and a is not None and b is not None:
-            if event.arrival is None:
-                style, end_x, end_y = (
-                    'stroke="#b00020" stroke-dasharray="4 3"',
-                    a + (b - a) * 0.7,
-                    top + _ROW * 0.7,
-                )
-                out.append(f'<text x="{end_x}" y="{end_y + 4}" fill="#b00020" text-anchor="middle">✗</text>')
-            else:
-                style, end_x, end_y = 'stroke="#1565c0" marker-end="url(#to)"', b, y[event.arrival]
-            out.append(f'<line x1="{a}" y1="{top}" x2="{end_x}" y2="{end_y}" {style}>{title}</line>')
-            out.append(
-                _label(right, top, f"{event.source} → {event.target} {event.text}", "", row, event.time)
-            )
-            continue
-        colour = "#b00020" if event.contradicts else _COLOURS.get(event.kind, "")
-        if event.kind in ("fault", "healed", "violation"):
-            out.append(
-                f'<line x1="80" y1="{top}" x2="{right}" y2="{top}" stroke="{colour}" stroke-width="1.5"/>'
-            )
-        if a is not None:
-            fill = colour or "#1565c0"
-            out.append(f'<circle cx="{a}" cy="{top}" r="5" fill="{fill}">{title}</circle>')
-        text = f"{event.source}: {event.text}" if event.kind in ("operation", "answer") else event.text
-        out.append(_label(right, top, text, colour, row, event.time))
-    return "".join([*out, "</svg>"])
-
-
-def _label(x: int, y: float, text: str, colour: str, row: int, time: float) -> str:
-    """The text of a line; the first one of several at the same time is preceded by the time."""
-    stamp = f'<text x="70" y="{y + 4}" text-anchor="end" fill="#888">{time:.4f}</text>' if row == 0 else ""
-    fill = f' fill="{colour}" font-weight="600"' if colour else ""
-    return f'{stamp}<text x="{x + 8 + row * 14}" y="{y + 4}"{fill}>{escape(_short(text, 80))}</text>'
