@@ -20,6 +20,7 @@ import pytest
 from polyarch.experiment.check import adversary, search, shrink
 
 EARLY = Path(__file__).parent / "early.py"
+FAULT = {"sources": [], "targets": [], "both_ways": False, "start": 0.1, "end": 0.2, "text": ""}
 COMMAND = [sys.executable, "-c", "from polyarch.cli.main import main; main()"]
 
 
@@ -128,6 +129,12 @@ def test_a_schedule_makes_nothing_run_that_the_user_has_not_named(
         ),
         ("schedule.visits", [[99, 0.1, []]], "operations of clients that do not exist"),
         ("schedule.duration", 1e300, "lasts too long"),
+        ("schedule.clients", 10**8, "more than"),
+        ("schedule.disk_sync", -1, "a disk whose flush takes -1 s"),
+        *(
+            ("schedule.faults", [{**FAULT, "kind": kind, "amount": amount}], "an impossible size")
+            for kind, amount in [("drift", 0), ("drift", -1), ("drift", 1e9), ("slow_disk", -1)]
+        ),
         ("schedule.latency", "soon", "--latency takes a time"),
         ("schedule.architecture.values", {"stores": "many"}, "--stores takes an integer"),
         ("schedule.architecture.values", {"shops": 1}, "no parameter 'shops'"),

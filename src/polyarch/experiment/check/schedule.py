@@ -7,6 +7,7 @@ The clients' operations, the faults and the links are all explicit in the record
 from __future__ import annotations
 
 import dataclasses
+import math
 from collections.abc import Iterator, Sequence
 from typing import Any, ClassVar, NamedTuple
 
@@ -21,7 +22,8 @@ from polyarch.runtimes.loading import ImportPath
 
 LINKS = ("1ms", "0.5ms-2ms", "exp:3ms")
 DISKS = (0.0002, 0.0005, 0.002, 0.01)
-_MOST_CLIENTS = 10_000
+_MOST_CLIENTS = 100_000
+_SLOWEST_CLOCK = 0.001  # times the right speed
 
 
 class PlannedVisit(Record, array_like=True):
@@ -180,13 +182,20 @@ def _visits(setting: Setting, faults: Sequence[Fault], random: Random) -> Iterat
 def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
     """A schedule from a file, with the arguments of its operations converted to their types; ``ValueError``
     if it refers to something that does not exist."""
-    clients = [f"client-{i}" if i else "client" for i in range(min(schedule.clients, _MOST_CLIENTS))]
+    if schedule.clients > _MOST_CLIENTS:
+        raise ValueError(f"the schedule has more than {_MOST_CLIENTS:,} clients")
+    if not 0 <= schedule.disk_sync < 1e6:
+        raise ValueError(f"the schedule has a disk whose flush takes {schedule.disk_sync:g} s")
+    clients = [f"client-{i}" if i else "client" for i in range(schedule.clients)]
     known = {*(p.name for p in architecture.system().processes()), *clients, LEADER, OTHERS, UNSYNCED}
     for fault in schedule.faults:
         if fault.kind not in (*KINDS, *RANDOM_FAULTS):
             raise ValueError(f"the schedule has a fault of an unknown kind: {fault.kind!r}")
         if unknown := {*fault.sources, *fault.targets} - known:
             raise ValueError(f"the schedule has a fault for the unknown process {min(unknown)!r}")
+        least = {"skew": -math.inf, "drift": _SLOWEST_CLOCK}.get(fault.kind, 0.0)
+        if fault.amount < least or (fault.kind == "drift" and fault.amount > 1 / least):
+            raise ValueError(f"the schedule has a {fault.kind} fault of an impossible size: {fault.amount:g}")
     if not 0 < schedule.duration < 1e6 or not all(0 <= v.client < len(clients) for v in schedule.visits):
         raise ValueError("the schedule lasts too long, or has operations of clients that do not exist")
     if schedule.order is not None and not (schedule.direct and 0 <= schedule.order.step <= 10**6):
