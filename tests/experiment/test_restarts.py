@@ -68,8 +68,8 @@ def setting(architecture):
     return Setting(architecture, Kv(**Kv.small))
 
 
-def after_a_restart(method, kind, back=0.11, simulator=SIMULATOR, down=0.1):
-    """The outcome of a put whose message is 0.2 s late, and how often the restarted keeper has heard it."""
+def late_put(method, kind, back=0.11, simulator=SIMULATOR, down=0.1):
+    """A run in which the message of a put is 0.2 s late, and the keeper restarts."""
     made = setting(Counting())
     key = ("call" if method == "ask" else "send", method, "client-0", "keeper-0")
     late = tied(Fault(kind, ("client",), ("keeper-0",), False, 0.2, 0.0, None, ""), key, 10**7, 0, 10**9)
@@ -81,6 +81,12 @@ def after_a_restart(method, kind, back=0.11, simulator=SIMULATOR, down=0.1):
     schedule = Schedule(*made.named, 0, 1.0, 1, "1ms", 0.001, (late, crash), visits, True)
     result = perform(schedule, made=(made.architecture, made.job), simulator=simulator)
     assert len(result.schedule.faults) == 2
+    return result
+
+
+def after_a_restart(*how, **more):
+    """The outcome of that put, and how often the restarted keeper has heard it."""
+    result = late_put(*how, **more)
     return result.history[0].outcome, result.history[1].value
 
 
@@ -98,6 +104,21 @@ def test_a_request_that_found_no_process_has_no_copy_that_finds_one():
 def test_it_is_in_doubt_if_the_process_is_still_down_and_in_schedules_of_earlier_simulators():
     assert after_a_restart("ask", "reorder", back=0.3) == ("info", 0)
     assert after_a_restart("ask", "reorder", simulator=4) == ("info", 0)
+
+
+@pytest.mark.parametrize("method", ["ask", "tell"])
+@pytest.mark.parametrize(
+    ("kind", "down", "said"),
+    [("reorder", 0.1, "arrives"), ("duplicate", 0.1, ""), ("duplicate", 0.4, "arrives again")],
+)
+def test_the_diagram_marks_a_late_arrival_unless_the_message_has_died_with_its_receiver(
+    method, kind, down, said
+):
+    result, made = late_put(method, kind, down + 0.01, down=down), setting(Counting())
+    example = Example(result.given, result.violations[0], "", "counting", "kv", 0, simulator=SIMULATOR)
+    events = story.tell(example, (made.architecture, made.job)).events
+    marks = [(round(e.time, 3), e.source, e.text) for e in events if e.kind == "arrival"]
+    assert marks == [(0.211, "keeper-0", f"{method}() that client-0 sent at 0.0100 {said}")] * bool(said)
 
 
 @pytest.mark.parametrize(("crash", "continues"), [(0.2, False), (0.5, True)])

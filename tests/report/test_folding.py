@@ -1,11 +1,14 @@
 """A counterexample's diagram leaves out repeats, but no message that may be guilty."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from polyarch.core import Refused
 from polyarch.experiment.check import search
 from polyarch.experiment.results.evidence import broken, readable
+from polyarch.faults.spec import Fault
 from polyarch.report import story
 from polyarch.report.folding import Moment, chatter, repeats
 
@@ -69,3 +72,32 @@ def test_evidence_names_no_made_up_client_and_has_the_times_of_the_diagram(detai
 def test_a_broken_rule_is_named_with_or_without_evidence():
     assert broken("adds count", "counted 1, expected 2.") == "Broken: adds count (counted 1, expected 2)."
     assert broken("adds count", "") == "Broken: adds count."
+
+
+def test_the_final_audit_is_shown_without_the_requests_that_it_makes_again():
+    def ask(time, server, kind="call", value=("key",)):
+        ends = ("client", server) if kind == "call" else (server, "client")
+        return story._Message(time, *ends, kind, kind == "call", "get", value, [time + 0.001])
+
+    refusal = Refused("not the leader")
+    during = [ask(0.5, "a"), ask(0.6, "a", "failure", refusal)]
+    audit = [
+        ask(1.1, "a"),
+        ask(1.2, "a", "failure", refusal),
+        ask(1.3, "b"),
+        ask(1.4, "b", "failure", refusal),
+    ]
+    assert [e.futile for e in story._messages([*during, *audit], 1.0)] == [0, 0, 1, 1, 0, 0]
+
+
+def test_a_message_that_is_overtaken_on_its_link_has_a_line_for_its_arrival():
+    sent = [(0.001, "b", 0.004), (0.002, "b", 0.003), (0.0025, "c", 0.0026), (0.003, "b", 0.005)]
+    messages = [story._Message(at, "a", to, "send", True, "tell", (), [then]) for at, to, then in sent]
+    assert [[a.time for a in e.stragglers] for e in story._messages(messages, 1.0)] == [[0.004], [], [], []]
+
+
+def test_of_crashes_that_overlap_the_first_to_end_restarts_the_process():
+    times = (1, 5), (2, 3), (4, 6), (7, 7)
+    faults = [Fault("crash", ("a",), (), False, 0.0, *span, "") for span in times]
+    down = story._outages(SimpleNamespace(faults=faults, duration=9.0), 9.0)
+    assert down == [("a", 1, 3), ("a", 4, 5), ("a", 7, 7)]

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from polyarch.report.story import Story
 
+_MARKS = {"operation": "○", "answer": "●", "fault": "✗", "healed": "✓", "arrival": "▼"}
+
 
 def natural(name: str) -> tuple[str, int]:
     stem, _, number = name.rpartition("-")
@@ -66,12 +68,13 @@ def diagram(story: Story, width: int = 140) -> Iterator[tuple[str, str]]:
         elif event.kind in ("operation", "answer") and a is None:
             text = f"{event.source}: {text}"
         elif a is not None:
-            line[a] = {"operation": "○", "answer": "●", "fault": "✗", "healed": "✓"}.get(event.kind, "·")
+            line[a] = _MARKS.get(event.kind, "·")
         elif event.kind in ("fault", "healed", "violation"):
             line = ["═" if c == " " else c for c in line]
         if event.contradicts and event.kind == "answer":
             text += "   ◀══ contradicts"
-        kind = "contradicts" if event.contradicts else "lost" if "LOST" in text else event.kind
+        lost = event.kind == "message" and event.arrival is None
+        kind = "contradicts" if event.contradicts else "lost" if lost else event.kind
         first, *more = _wrapped(text, max(20, width - size - 12))
         yield kind, f"{event.time:9.4f} {''.join(line)}  {first}"
         yield from ((kind, f"{'':10}{lives}  {rest}") for rest in more)

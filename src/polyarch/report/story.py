@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import bisect
 import dataclasses
+import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from polyarch.core import Architecture, Done, Job
 from polyarch.experiment.check.execute import Result
@@ -32,7 +33,7 @@ _SHORT = 30
 _LONGEST = 300
 """Beyond this many events, even messages that are not repeats are folded."""
 _LATE = 0.025
-"""A message that takes more seconds is shown with its arrival time."""
+"""A message that takes more seconds has a line for its arrival, and so has one that is overtaken."""
 _LINKS = ("partition", "loss", "delay", "duplicate", "reorder")
 
 
@@ -42,7 +43,8 @@ class Event:
 
     time: float
     kind: str
-    """``message``, ``operation``, ``answer``, ``fault``, ``healed``, ``several`` or ``violation``."""
+    """``message``, ``operation``, ``answer``, ``fault``, ``healed``, ``several``, ``arrival`` or
+    ``violation``."""
     text: str
     source: str = ""
     """The process in whose column it is shown."""
@@ -53,6 +55,10 @@ class Event:
     count: int = 1
     moment: folding.Moment | None = None
     """For a message: what decides whether it is a repeat."""
+    stragglers: tuple[Event, ...] = ()
+    """For a message: the lines for its arrivals that are late or out of order."""
+    futile: bool = False
+    """For a message: whether it is a request of the final audit that is made again, or its failure."""
 
 
 @dataclasses.dataclass
@@ -69,16 +75,31 @@ class Story:
     """Whether the run was identical to the saved one: the same trace and violation."""
 
 
+class _Message(NamedTuple):
+    time: float
+    source: str
+    goal: str
+    kind: str
+    asks: bool
+    """Whether it is no reply."""
+    method: str
+    value: Any
+    arrivals: list[float]
+
+
 class _Watcher:
     """Records every message between processes."""
 
     def __init__(self) -> None:
         self.messages: list[tuple[str, int, str, str, str, Any, tuple[int, ...]]] = []
         self.homes: dict[str, str] = {}
+        self.unconnected: set[int] = set()
 
     def __call__(self, session: Any) -> None:
         kernel = session.kernel
         kernel.observer = self.note
+        if kernel.unconnected is not None:
+            self.unconnected = kernel.unconnected
         self.homes = {address: env.process.name for address, env in kernel.directory.items()}
 
     def note(
@@ -105,7 +126,7 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
         [
             *_operations(result.history, conflict),
             *_faults(result, end, sentences),
-            *_messages(watcher, result, end),
+            *_messages(list(_delivered(watcher, result, end)), result.schedule.duration),
         ],
         key=lambda e: e.time,
     )
@@ -115,9 +136,11 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     if len(events) > _SHORT:
         events = list(_folded(events))
     if (over := result.schedule.duration) < end:
-        bisect.insort(events, Event(over, "healed", "the load ends"), key=lambda e: e.time)
+        bisect.insort(events, Event(over, "healed", "the load ends; final audit"), key=lambda e: e.time)
+    for arrival in [arrival for event in events for arrival in event.stragglers if arrival.time < end]:
+        bisect.insort(events, arrival, key=lambda e: e.time)
     used = dict.fromkeys(name for e in events for name in (e.source, e.target) if name)
-    clients = sorted(n for n in used if n == "client" or n.startswith("client-"))
+    clients = sorted(filter(_is_client, used))
     columns = clients + [n for n in used if n not in clients]
     columns[len(clients) :] = sorted(columns[len(clients) :], key=natural)
     title = f"{example.architecture} · {example.job}: {(*result.violations, example.violation)[0].kind}"
@@ -199,6 +222,10 @@ def _client(number: int) -> str:
     return f"client-{number}" if number else "client"
 
 
+def _is_client(process: str) -> bool:
+    return process == "client" or process.startswith("client-")
+
+
 def _operations(history: Sequence[Done], conflict: Sequence[Done]) -> Iterator[Event]:
     chosen = {(d.client, d.start) for d in conflict}
     for done in history:
@@ -221,39 +248,70 @@ def _faults(result: Result, end: float, sentences: FaultSentences) -> Iterator[E
                 yield Event(healed, "healed", sentences.ends(fault), where)  # a crash ends a pause
 
 
-def _messages(watcher: _Watcher, result: Result, end: float) -> Iterator[Event]:
-    begin = result.begin
-    down = [
-        (name, fault.start, min(end if fault.end is None else fault.end, result.schedule.duration))
-        for fault in result.schedule.faults
+def _outages(schedule: Schedule, end: float) -> list[tuple[str, float, float]]:
+    """From when to when each process is down.  Of crashes that overlap, the first to end restarts it."""
+    crashes = sorted(
+        (name, fault.start, min(end if fault.end is None else fault.end, schedule.duration))
+        for fault in schedule.faults
         if fault.kind in ("crash", "power")
         for name in fault.sources
-    ]
-    for kind, at, sender, target, method, value, arrivals in watcher.messages:
+    )
+    down: list[tuple[str, float, float]] = []
+    for name, start, own in crashes:
+        if not (down and down[-1][0] == name and start < down[-1][2]):
+            down.append((name, start, min([own, *(b for n, _, b in crashes if n == name and b > start)])))
+    return down
+
+
+def _delivered(watcher: _Watcher, result: Result, end: float) -> Iterator[_Message]:
+    """The messages of the load and the audit.  One that is on its way to a process dies with it, unless it is
+    a request that has no connection yet."""
+    down = _outages(result.schedule, end)
+    for kind, sent, sender, target, method, value, arrivals in watcher.messages:
         source, goal = watcher.homes[sender], watcher.homes[target]
-        time = at * 1e-9 - begin
+        time, asks, times = sent * 1e-9 - result.begin, kind in ("call", "send"), []
         if not 0 <= time <= end or "experimenter" in (source, goal):
             continue
-        arrival = min(arrivals) * 1e-9 - begin if arrivals else None
-        if arrival is not None and any(n == goal and a <= arrival < b for n, a, b in down):
-            arrival = None
-        text = _said(kind, method, value)
-        if len(arrivals) > 1:
-            text += "  (twice)" if len(arrivals) == 2 else f"  ({len(arrivals)} times)"
-        late = arrival is not None and (last := max(arrivals) * 1e-9 - begin) - time > _LATE
-        if late:
-            text += f"  ({'again' if len(arrivals) > 1 else 'arrives'} at {last:.4f})"
-        fate = arrival is None, len(arrivals), late
-        name = method if kind in ("call", "send") else f"{method} reply"
-        moment = folding.Moment(
-            time if arrival is None else arrival,
-            source,
-            goal,
-            name,
-            (repr(value), fate),
-            fate != (False, 1, False),
+        for arrival in sorted(arrivals):
+            at, spared = arrival * 1e-9 - result.begin, asks and arrival in watcher.unconnected
+            if not any(n == goal and a <= at and (at < b or (time < a and not spared)) for n, a, b in down):
+                times.append(at)
+        yield _Message(time, source, goal, kind, asks, method, value, times)
+
+
+def _messages(messages: Sequence[_Message], over: float) -> list[Event]:
+    """``over``: when the load ends.  Only the later messages show whether one is overtaken or futile."""
+    events = []
+    soonest: dict[tuple[str, str], float] = {}  # the first arrival of the later messages on each link
+    asked: dict[str, set[str]] = {}  # the arguments of the audit's later requests, by method
+    for time, source, goal, kind, asks, method, value, times in reversed(messages):
+        futile = False
+        if time >= over and asks and _is_client(source):
+            futile = repr(value) in asked.setdefault(method, set())
+            asked[method].add(repr(value))
+        elif time >= over and _is_client(goal):
+            futile = kind == "failure" and method in asked
+        what = f"{method}()" if asks else f"the answer to {method}()"
+        what += f" that {'client-0' if source == 'client' else source} sent at {time:.4f} arrives"
+        later = soonest.get((source, goal), math.inf)
+        soonest[source, goal] = min([later, *times])
+        stragglers = tuple(
+            Event(at, "arrival", what + " again" * bool(number), goal)
+            for number, at in enumerate(times)
+            if at > min(time + _LATE, later)
         )
-        yield Event(time, "message", text, source, goal, arrival, moment=moment)
+        text = _said(kind, method, value)
+        if len(times) > 1:
+            text += "  (twice)" if len(times) == 2 else f"  ({len(times)} times)"
+        if stragglers:
+            text += f"  ({'again' if len(times) > 1 else 'arrives'} at {times[-1]:.4f})"
+        fate, name = (len(times), bool(stragglers)), method if asks else f"{method} reply"
+        moment = folding.Moment(
+            min(times, default=time), source, goal, name, (repr(value), fate), fate != (1, False)
+        )
+        event = Event(time, "message", text, source, goal, min(times, default=None), moment=moment)
+        events.append(dataclasses.replace(event, stragglers=stragglers, futile=futile))
+    return events[::-1]
 
 
 def _said(kind: str, method: str, value: Any) -> str:
@@ -267,7 +325,7 @@ def _said(kind: str, method: str, value: Any) -> str:
 def _folded(events: Sequence[Event]) -> Iterator[Event]:
     """The events, with one line for each stretch of folded messages."""
     moments = [event.moment or folding.Moment(event.time) for event in events]
-    repeats = folding.repeats(moments)
+    repeats = folding.repeats(moments) | {place for place, event in enumerate(events) if event.futile}
     chatter = folding.chatter(moments, repeats, _LONGEST)
     for hidden, places in folding.runs(len(events), repeats | chatter):
         if not hidden:
