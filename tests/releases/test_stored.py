@@ -17,6 +17,10 @@ STORED = Path(__file__).with_name("stored")
 CASES = {
     "schedule of an own file": ("replay schedule.json store.py", 1, "Reproduced exactly"),
     "schedule of the catalogue": ("replay schedule-raft.json", 1, "Reproduced exactly"),
+    **{
+        f"exhaustive schedule of simulator {n}": (f"replay exhaustive-{n}.json", 1, "Reproduced exactly")
+        for n in (6, 7, 8)
+    },
     "recording": (
         "view recording.json.gz --no-browser --output out/page.html", 0, r"no operation succeeded for 0\.40 s"
     ),

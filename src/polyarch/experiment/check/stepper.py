@@ -100,9 +100,9 @@ class Stepper:
         self.timeless = kernel.revision < 7
         """Whether clocks stand still, and timers are ignored, as older saved schedules need."""
         kernel.lead = None if self.timeless else self.ticks
-        if not self.timeless:
+        if kernel.revision >= 8:
             self.woken += range(self.own)
-            self.await_timers()
+        self.await_timers()
         if self.observer is not None:
             kernel.observer = self.observe
         kernel.schedule(run.end - 1, (self.load_ends,))
@@ -260,12 +260,11 @@ class Stepper:
             self.let_go()
         else:
             self.last, self.idles = -1, self.idles or deviation == "idle"
-            if not self.timeless:
-                self.await_timers()
+            self.await_timers()
 
     def await_timers(self) -> None:
         """Until there is a step again, check the invariants whenever a timer has fired."""
-        if self.run.has_invariants:
+        if self.run.has_invariants and self.kernel.revision >= 8:
             self.kernel.schedule(min(self.kernel.next, self.run.end), (self.glance,))
 
     def glance(self, event: tuple[Any, ...]) -> None:

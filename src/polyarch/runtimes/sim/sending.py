@@ -160,7 +160,7 @@ class LinkEnv(SimEnv):
         now = kernel.now
         spec = target.process.spec
         # Within a process it does not wait for a core, or else a later call would overtake it.
-        waits = spec.cost_ns and (target.process is not process or kernel.revision < 7)
+        waits = spec.cost_ns and (target.process is not process or kernel.revision < 8)
         arrive = on_oneway_arrival if waits else on_oneway
         fixed = arguments if kernel.legacy else method.as_sent(arguments)
         if kernel.observer is not None and fixed is not arguments:
