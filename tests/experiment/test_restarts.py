@@ -1,5 +1,6 @@
 """What a restart forgets: the search restarts processes between two rivals' requests, and follows rivals."""
 
+import re
 import sys
 from pathlib import Path
 
@@ -136,6 +137,14 @@ def test_a_process_that_crashes_while_it_is_paused_is_not_said_to_continue(crash
     )
     told = story.tell(example, (made.architecture, made.job))
     assert any("continues" in event.text for event in told.events) == continues
+
+
+def test_the_diagram_says_which_unsynced_writes_a_crash_destroys(tmp_path):
+    found = pa.check(Raft(bug="append_unsynced"), Kv(**Kv.small), workers=1, folder=tmp_path)
+    assert re.search(
+        r"server-\d loses (a part of )?its unsynced writes to 'log'",
+        " ".join(found.text().replace("│", " ").split()),
+    )
 
 
 def test_processes_restart_right_after_their_answers():

@@ -10,7 +10,7 @@ from polyarch.experiment.check import search
 from polyarch.experiment.results.evidence import broken, readable
 from polyarch.faults.spec import Fault
 from polyarch.report import story
-from polyarch.report.folding import Moment, chatter, repeats
+from polyarch.report.folding import Moment, chatter, prelude, repeats
 
 SCHEDULES = Path(__file__).parent.parent / "architectures" / "schedules"
 
@@ -101,3 +101,9 @@ def test_of_crashes_that_overlap_the_first_to_end_restarts_the_process():
     faults = [Fault("crash", ("a",), (), False, 0.0, *span, "") for span in times]
     down = story._outages(SimpleNamespace(faults=faults, duration=9.0), 9.0)
     assert down == [("a", 1, 3), ("a", 4, 5), ("a", 7, 7)]
+
+
+def test_a_long_opening_is_folded_unless_nothing_but_the_violation_follows():
+    beats = [gossip(at, at) for at in range(10)]
+    assert prelude([*beats, Moment(10), gossip(11), Moment(12)], {8}, 3) == set(range(6))
+    assert prelude([*beats, Moment(10)], set(), 3) == set()

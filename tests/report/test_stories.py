@@ -22,6 +22,14 @@ def test_a_diagram_is_not_wider_than_the_terminal() -> None:
         assert max(map(len, lines)) <= width
 
 
+def test_long_names_of_roles_are_cut_before_a_process_loses_its_column() -> None:
+    columns = ["client", "client-2", "client-4", "broker-0", "broker-1", "controller-0", "topology-0"]
+    event = Event(1.0, "message", "beat()", "broker-0", "topology-0", 1.1)
+    *_, (_, line) = diagram(Story("", [], columns, [event], None, True), 80)
+    assert "▶" in line
+    assert len(line) <= 80
+
+
 SERVERS, CLIENTS = "s-0,s-1,s-2", "client,client-1,client-2"
 SENTENCES = FaultSentences(
     2.0, {"server": SERVERS.split(","), "client": CLIENTS.split(",")}, {"client": "client-0"}

@@ -102,7 +102,10 @@ def _(record: Replay, width: int, full: bool = False) -> Iterator[RenderableType
     else:
         what = "fails too" if record.violations else "does not fail any more"
         yield f"[yellow]This run differs from the saved one[/]: it {what}."
-        yield f"Its trace is {record.trace_hash}; the saved one is {record.saved_trace_hash}."
+        if record.trace_hash == record.saved_trace_hash:
+            yield "Its messages came in the same order, and its operations had the same results."
+        else:
+            yield f"Its trace is {record.trace_hash}; the saved one is {record.saved_trace_hash}."
 
 
 def _told(told: story.Story, width: int) -> Iterator[RenderableType]:

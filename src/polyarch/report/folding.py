@@ -3,7 +3,7 @@
 Nobody knows which message is guilty, so only repeats are folded: heartbeats and gossip that say again what
 the same link has just carried, between two processes that have heard nothing new since.  A stale message that
 overwrites a new value is thus shown, however often it was sent before.  Only a story that is still far too
-long loses more, beginning with its most frequent kind of message.
+long loses more, beginning with its most frequent kind of message, and so does a long undisturbed opening.
 """
 
 from __future__ import annotations
@@ -68,6 +68,12 @@ def chatter(moments: Sequence[Moment], folded: set[int], most: int) -> set[int]:
             break
         more.update(place for place in spare if moments[place].name == name)
     return more
+
+
+def prelude(moments: Sequence[Moment], folded: set[int], most: int) -> set[int]:
+    """The positions of the messages before the first operation or fault, except for the last ``most``."""
+    first = next((place for place, m in enumerate(moments[:-1]) if not m.name), 0)
+    return set([place for place in range(first) if place not in folded][:-most])
 
 
 def runs(count: int, folded: set[int]) -> Iterable[tuple[bool, list[int]]]:

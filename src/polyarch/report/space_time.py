@@ -13,6 +13,9 @@ if TYPE_CHECKING:
 
 _MARKS = {"operation": "○", "answer": "●", "fault": "✗", "healed": "✓", "arrival": "▼"}
 
+_Layout = tuple[tuple[str, str], dict[str, int], int]
+"""Two lines of headings (roles and numbers), the position of each process that fits, and the width."""
+
 
 def natural(name: str) -> tuple[str, int]:
     stem, _, number = name.rpartition("-")
@@ -22,14 +25,20 @@ def natural(name: str) -> tuple[str, int]:
 # -- in the terminal ---------------------------------------------------------------------------------------
 
 
-def _columns(names: Sequence[str], room: int) -> tuple[tuple[str, str], dict[str, int], int]:
-    """Two lines of headings (roles and numbers), the position of each process that fits, and the width."""
+def _columns(names: Sequence[str], room: int) -> _Layout:
+    """The roomiest layout in which as many processes fit as in any."""
+    widths = range(max(3, min(8, room // len(names))), 2, -1)
+    layouts = [_layout(names, room, wide, letters) for letters in (14, 8, 5, 3) for wide in widths]
+    return max(layouts, key=lambda layout: len(layout[1]))
+
+
+def _layout(names: Sequence[str], room: int, wide: int, letters: int) -> _Layout:
+    """``wide``: the least width of a column; ``letters``: so many of a role's name have room."""
     split = [("client", 0) if name == "client" else natural(name) for name in names]
-    wide = max(3, min(8, room // len(names)))
     roles, numbers, place = "", "", dict[str, int]()
     for role, group in itertools.groupby(zip(names, split), lambda column: column[1][0]):
         members = list(group)
-        each = max(wide, len(str(members[-1][1][1])) + 1, -(-(min(len(role), 14) + 1) // len(members)))
+        each = max(wide, len(str(members[-1][1][1])) + 1, -(-(min(len(role), letters) + 1) // len(members)))
         for name, (_, number) in members:
             if len(numbers) + each <= room or len(place) < 2:
                 place[name] = len(numbers) + each // 2

@@ -9,6 +9,7 @@ from __future__ import annotations
 import bisect
 import dataclasses
 import math
+import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
@@ -88,12 +89,14 @@ class _Message(NamedTuple):
 
 
 class _Watcher:
-    """Records every message between processes."""
+    """Records every message between processes, and the writes that crashes destroy."""
 
     def __init__(self) -> None:
         self.messages: list[tuple[str, int, str, str, str, Any, tuple[int, ...]]] = []
         self.homes: dict[str, str] = {}
         self.unconnected: set[int] = set()
+        self.unsynced: list[tuple[int, str, str]] = []
+        """The time, the process, and what it loses in words."""
 
     def __call__(self, session: Any) -> None:
         kernel = session.kernel
@@ -101,6 +104,17 @@ class _Watcher:
         if kernel.unconnected is not None:
             self.unconnected = kernel.unconnected
         self.homes = {address: env.process.name for address, env in kernel.directory.items()}
+        crash = session.control.crash
+
+        async def noted(name: str, **how: Any) -> None:
+            process = kernel.processes[name]
+            disks = [env._disk for env in process.envs if env._disk and not process.spec.page_cache]
+            if names := dict.fromkeys(repr(written) for disk in disks for written, _ in disk._journal):
+                lost = f"{'a part of ' * bool(how.get('kept'))}its unsynced writes to {', '.join(names)}"
+                self.unsynced.append((kernel.now, name, f"{name} loses {textwrap.shorten(lost, 120)}"))
+            await crash(name, **how)
+
+        session.control.crash = noted
 
     def note(
         self,
@@ -120,16 +134,24 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     watcher = _Watcher()
     result = replay(example, made, watch=watcher)
     conflict = list(made[1].conflict(result.history, result.audit)) if result.violations else []
-    end = max([v.at for v in result.violations[:1]], default=example.schedule.duration)
+    last = max([result.schedule.duration, *(m[1] * 1e-9 - result.begin for m in watcher.messages[-1:])])
+    end = result.violations[0].at if result.violations else last
+    audit = max([result.schedule.duration, *(done.end for done in result.history)])
     sentences = _sentences(result.schedule, made[0])
     events = sorted(
         [
             *_operations(result.history, conflict),
             *_faults(result, end, sentences),
-            *_messages(list(_delivered(watcher, result, end)), result.schedule.duration),
+            *(
+                Event(at * 1e-9 - result.begin + 1e-9, "fault", text, name)
+                for at, name, text in watcher.unsynced
+            ),
+            *_messages(list(_delivered(watcher, result, end)), audit),
         ],
         key=lambda e: e.time,
     )
+    if result.schedule.order is not None:  # its history is some nanoseconds behind its messages
+        events.sort(key=lambda e: (round(e.time, 6), e.kind not in ("operation", "answer")))
     if result.violations:
         violation = result.violations[0]
         events.append(Event(end, "violation", f"{violation.kind}: violated"))
@@ -280,7 +302,7 @@ def _delivered(watcher: _Watcher, result: Result, end: float) -> Iterator[_Messa
 
 
 def _messages(messages: Sequence[_Message], over: float) -> list[Event]:
-    """``over``: when the load ends.  Only the later messages show whether one is overtaken or futile."""
+    """``over``: when the final audit begins.  Only later messages show that one is overtaken or futile."""
     events = []
     soonest: dict[tuple[str, str], float] = {}  # the first arrival of the later messages on each link
     asked: dict[str, set[str]] = {}  # the arguments of the audit's later requests, by method
@@ -326,7 +348,7 @@ def _folded(events: Sequence[Event]) -> Iterator[Event]:
     """The events, with one line for each stretch of folded messages."""
     moments = [event.moment or folding.Moment(event.time) for event in events]
     repeats = folding.repeats(moments) | {place for place, event in enumerate(events) if event.futile}
-    chatter = folding.chatter(moments, repeats, _LONGEST)
+    chatter = folding.chatter(moments, repeats, _LONGEST) | folding.prelude(moments, repeats, _SHORT)
     for hidden, places in folding.runs(len(events), repeats | chatter):
         if not hidden:
             yield from (events[place] for place in places)
