@@ -8,6 +8,7 @@ import polyarch as pa
 from polyarch.core import Architecture, Job, Node, Operation, Refused, Verdict, oneway, parameter, rpc
 from polyarch.experiment.check.exhaustive import Enumeration, exhaust
 from polyarch.experiment.check.schedule import Setting
+from polyarch.jobs.kv import KeyValue, Kv
 
 
 class Server(Node):
@@ -121,3 +122,44 @@ def test_a_bug_is_found_and_its_twin_is_clean(tmp_path, bug, operation, operatio
     assert found.kind == promise
     assert pa.replay(found.file).exact
     assert (twin.violation, twin.covered) == (None, bound)
+
+
+class Copy(KeyValue):
+    """Each change goes to all copies, except to the one that is ``left_out``."""
+
+    left_out: str
+
+    async def start(self):
+        self.values = {}
+
+    async def get(self, key: str) -> str | int | None:
+        return self.values.get(key)
+
+    async def put(self, key: str, value: str | int) -> None:
+        for number in range(3):
+            if f"copy-{number}" != self.left_out:
+                await self.at(f"copy-{number}").keep(key, value)
+
+    async def compare_and_set(self, key: str, expected: str | int | None, value: str | int) -> bool:
+        raise Refused("unsupported")
+
+    @rpc
+    def keep(self, key: str, value: str | int) -> None:
+        self.values[key] = value
+
+
+class Copies(Architecture):
+    jobs = (Kv,)
+    left_out: str = parameter("", "the error")
+
+    def build(self, system):
+        system.role("copy", copy := Copy(left_out=self.left_out), count=3)
+        system.clients(copy)
+
+
+@pytest.mark.parametrize("left_out", ["copy-0", "copy-1", "copy-2", ""])
+def test_each_server_that_a_client_might_choose_is_read_in_the_end(tmp_path, left_out):
+    setting = Setting(Copies(left_out=left_out), Kv(keys=3, swaps=0), kinds=())
+    found = exhaust(Enumeration(setting, 0, 1), 0, workers=1, folder=tmp_path).violation
+    assert bool(found) == bool(left_out)
+    assert found is None or pa.replay(found.file).exact

@@ -27,6 +27,11 @@ def caller(server: Node, addresses: tuple[str, ...] = ()) -> Node:
     return _any_caller(kind)(servers=addresses) if len(addresses) > 1 else _caller(kind)(server=server)
 
 
+def choices(client: Any) -> tuple[str, ...]:
+    """The servers among which a ``caller`` chooses at random; none for any other client."""
+    return tuple(client.servers) if getattr(type(client), "_chooses", False) else ()
+
+
 @functools.cache
 def _any_caller(kind: Any) -> type[Node]:
     def behind(self: Any) -> Any:
@@ -38,6 +43,7 @@ def _any_caller(kind: Any) -> type[Node]:
         "__annotations__": {"servers": tuple[str, ...]},
         "timeout": None,
         "behind": property(behind),
+        "_chooses": True,
     }
     return type(f"{kind.__name__}Client", (Node,), {**_relays(kind), **own})
 

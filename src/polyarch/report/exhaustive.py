@@ -57,7 +57,8 @@ def coverage(record: ExhaustiveCheck) -> Iterator[Text]:
     )
     for kind in record.deviations:
         yield Text(f"  {_DEVIATIONS[kind].format(duration=record.duration_s)}")
-    yield Text("Not covered: faults during start-up, long outages, copies, wrong clocks.")
+    yield Text("Not covered: faults during start-up, long outages, copies, wrong clocks, and")
+    yield Text("other random choices, such as of the server that an operation goes to (--seed).")
     if record.fifo:
         yield Text("Messages on one link keep their order.")
     if record.cut:

@@ -26,6 +26,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.core.control import Experimenter
+from polyarch.core.relay import choices
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.core.tasks import Future, Task
 from polyarch.core.wire import BASE
@@ -223,11 +224,9 @@ class Performance:
         await settle(*self._injections)
 
         async def finish_scripts() -> None:
-            for script in self._scripts if schedule.direct else ():
-                if not script.done:  # a task of another node cannot be awaited
-                    script.watch((over := x.future()).set)
-                    await over
-            if not schedule.direct:
+            if schedule.direct:
+                await self._scripts_end()
+            else:
                 await settle(*self._scripts)
             if self.session.kernel.revision < 6:  # which did not wait for delayed messages
                 x.delayed_until = 0.0
@@ -238,6 +237,7 @@ class Performance:
             found = await examine(
                 x, self.architecture, self.job, paused=names, crashed=names, skewed=names,
                 ready_within=_HEALING, pass_or_fail=True, before_wait=finish_scripts,
+                before_audit=self._close,
             )  # fmt: skip
         except Failure as failure:
             return self._violated("can be looked at when all is healed", str(failure))
@@ -250,6 +250,23 @@ class Performance:
             else:
                 self._promises(verdict.name)
         return found.audit
+
+    async def _scripts_end(self) -> None:
+        for script in self._scripts:
+            if not script.done:  # a task of another node cannot be awaited
+                script.watch((over := self.x.future()).set)
+                await over
+
+    async def _close(self) -> None:
+        """Make the schedule's closing visits."""
+        for number, visit in enumerate(self.schedule.closing):
+            client: Any = self.session.kernel.directory[f"client-{visit.client}"].node
+            if servers := choices(client):
+                client.servers = (servers[number % len(servers)],)
+            self._script(visit.client, lambda script: script.follow(visit.client, (visit,)))  # noqa: B023
+            await self._scripts_end()
+            if servers:
+                client.servers = servers
 
     def _begin_load(self) -> None:
         x, kernel, schedule = self.x, self.session.kernel, self.schedule

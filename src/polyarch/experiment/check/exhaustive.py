@@ -16,14 +16,15 @@ import contextlib
 import dataclasses
 import itertools
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
 
 from polyarch.core import Random, Visit
+from polyarch.core.relay import choices
 from polyarch.experiment.check import garbage, search
-from polyarch.experiment.check.clients import about, probes_of, subject
+from polyarch.experiment.check.clients import about, probes_of, subject, subjects
 from polyarch.experiment.check.execute import Result, perform
 from polyarch.experiment.check.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.search import CheckRecord, Tally, Tried
@@ -109,6 +110,16 @@ def workload(setting: Setting, seed: int, count: int) -> tuple[PlannedVisit, ...
     return tuple(PlannedVisit(i % min(2, setting.clients), _START, visit) for i, visit in enumerate(chosen))
 
 
+def _closing(setting: Setting, visits: Sequence[PlannedVisit]) -> tuple[PlannedVisit, ...]:
+    """If clients choose a random server, a read from each, of what these visits are about.  The audit would
+    ask only one of them."""
+    about = {None, *(name for visit in visits for name in subjects(visit.operations))}
+    reads = [probe for probe in probes_of(setting.job) if subject(probe) in about]
+    first = [read for read in reads if visits and subject(read) == subject(visits[0].operations)]
+    servers = choices(setting.system.client)
+    return tuple(PlannedVisit(0, 0.0, read) for read in (first or reads)[:1] for _ in servers)
+
+
 def _without_effect(setting: Setting, visits: list[Visit]) -> list[Visit]:
     """Those of these visits whose kind leaves the job's audit as it is."""
 
@@ -152,6 +163,7 @@ class Enumeration:
             (),
             visits,
             direct=True,
+            closing=_closing(setting, visits),
         )
         apart = min(_START, setting.duration / (4 * max(1, len(visits))))
         turns = tuple(msgspec.structs.replace(v, at=v.at + i * apart) for i, v in enumerate(visits))

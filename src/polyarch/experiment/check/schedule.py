@@ -71,6 +71,9 @@ class Schedule(Record):
     """Whether each link keeps one latency.  Shrinking then disturbs the rest of the run far less."""
     chained: bool = False
     """Whether each visit is made to depend on the earlier ones when it begins (``Job.chained``)."""
+    closing: tuple[PlannedVisit, ...] = ()
+    """Visits before the final audit, one at a time.  A client that would choose a random server takes them
+    in turn."""
 
     @property
     def operations(self) -> int:
@@ -196,7 +199,8 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         least = {"skew": -math.inf, "drift": _SLOWEST_CLOCK}.get(fault.kind, 0.0)
         if fault.amount < least or (fault.kind == "drift" and fault.amount > 1 / least):
             raise ValueError(f"the schedule has a {fault.kind} fault of an impossible size: {fault.amount:g}")
-    if not 0 < schedule.duration < 1e6 or not all(0 <= v.client < len(clients) for v in schedule.visits):
+    planned = (*schedule.visits, *schedule.closing)
+    if not 0 < schedule.duration < 1e6 or not all(0 <= v.client < len(clients) for v in planned):
         raise ValueError("the schedule lasts too long, or has operations of clients that do not exist")
     if schedule.order is not None and not (schedule.direct and 0 <= schedule.order.step <= 10**6):
         raise ValueError("the schedule has an invalid order of steps")
@@ -210,5 +214,6 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         except Refused as refused:
             raise ValueError(f"the schedule has an invalid operation: {refused.detail}") from None
 
-    visits = tuple(PlannedVisit(v.client, v.at, tuple(map(operation, v.operations))) for v in schedule.visits)
-    return msgspec.structs.replace(schedule, visits=visits)
+    visits = tuple(PlannedVisit(v.client, v.at, tuple(map(operation, v.operations))) for v in planned)
+    count = len(schedule.visits)
+    return msgspec.structs.replace(schedule, visits=visits[:count], closing=visits[count:])

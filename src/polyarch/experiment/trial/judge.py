@@ -52,6 +52,7 @@ async def examine(
     pass_or_fail: bool = False,
     before_restart: Callable[[], Awaitable[None]] | None = None,
     before_wait: Callable[[], Awaitable[None]] | None = None,
+    before_audit: Callable[[], Awaitable[None]] | None = None,
 ) -> Findings:
     """Heal the system, wait until it is ready, and audit it.  Raises ``Failure`` if it does not answer.
 
@@ -69,6 +70,8 @@ async def examine(
     missing = await wait_until_ready(x, architecture, ready_within, raise_bugs=not pass_or_fail)
     if pass_or_fail and missing is not None:
         return Findings(missing)
+    if before_audit is not None:
+        await before_audit()
     audit, converging = await patiently(x, lambda: run_audit(x, architecture, job))
     observing = patiently(x, lambda: architecture.observe(x)) if pass_or_fail else architecture.observe(x)
     metrics, verdicts = await observing
