@@ -128,6 +128,7 @@ def test_a_schedule_makes_nothing_run_that_the_user_has_not_named(
             "an invalid operation: KeyValue.put: argument 'key'",
         ),
         ("schedule.visits", [[99, 0.1, []]], "operations of clients that do not exist"),
+        ("schedule.visits", [[0, 0.1, [], "nobody"]], "the unknown server 'nobody'"),
         ("schedule.duration", 1e300, "lasts too long"),
         ("schedule.clients", 10**8, "more than"),
         ("schedule.disk_sync", -1, "a disk whose flush takes -1 s"),

@@ -6,6 +6,8 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Architecture, Job, Node, Operation, Refused, Verdict, oneway, parameter, rpc
+from polyarch.experiment.check.adversary import attempt
+from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.exhaustive import Enumeration, exhaust
 from polyarch.experiment.check.schedule import Setting
 from polyarch.jobs.kv import KeyValue, Kv
@@ -163,3 +165,12 @@ def test_each_server_that_a_client_might_choose_is_read_in_the_end(tmp_path, lef
     found = exhaust(Enumeration(setting, 0, 1), 0, workers=1, folder=tmp_path).violation
     assert bool(found) == bool(left_out)
     assert found is None or pa.replay(found.file).exact
+
+
+def test_the_search_keeps_clients_with_a_server_and_a_replay_sends_them_there_too():
+    setting = Setting(Copies(), Kv(keys=3, swaps=0))
+    results = [attempt(setting, seed) for seed in range(40)]
+    aimed = [result for result in results if any(visit.server for visit in result.schedule.visits)]
+    assert aimed
+    for result in aimed:
+        assert perform(result.schedule).history == result.history

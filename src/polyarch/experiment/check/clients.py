@@ -11,6 +11,7 @@ from typing import Any
 
 from polyarch.core import Job, Random, Visit
 from polyarch.core.messages import FOREVER_NS
+from polyarch.core.relay import choices
 from polyarch.experiment.check.execute import Performance
 from polyarch.experiment.check.schedule import Setting
 from polyarch.runtimes.sim.agenda import ns
@@ -120,6 +121,8 @@ class Clients:
         self.pending: dict[int, Pending] = {}
         self.witnesses: Sequence[int] = ()
         """These clients are left idle, so that they stay with the server that they used last."""
+        self.kept: dict[int, str] = {}
+        """The server for the visits that are aimed at a client, if it would choose one at random."""
         self.alone: Steps | None = None
         """The steps that have interrupted all others."""
         self.interrupted: list[Steps] = []
@@ -218,8 +221,14 @@ class Clients:
         self.pending[client] = pending = Pending(visit, probe, self.kernel.now)
         if not probe:
             self.changes(pending)
-        self.run.visit(client, visit)
+        self.run.visit(client, visit, self.kept.get(client, "") if among else "")
         return pending
+
+    def keep(self, clients: Sequence[int], process: str) -> None:
+        """Let these clients stay with a process, even if they would choose a random server."""
+        servers, directory = choices(self.run.session.system.client), self.kernel.directory
+        here = [server for server in servers if directory[server].process.name == process]
+        self.kept = {client: server for client in clients for server in here[:1]}
 
     def ended(self, client: int, ok: bool) -> None:
         visit, random = self.pending.pop(client), self.random

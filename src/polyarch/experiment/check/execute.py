@@ -184,7 +184,7 @@ class Performance:
         self.job = job
         self.session = session
         self.control = session.control
-        self.plan = plan
+        self.plan, plan.route = plan, self._route
         self.seen: dict[Any, Any] = {}
         self.violations: list[Violation] = []
         self.waived: dict[str, bool] = {}
@@ -259,14 +259,13 @@ class Performance:
 
     async def _close(self) -> None:
         """Make the schedule's closing visits."""
-        for number, visit in enumerate(self.schedule.closing):
-            client: Any = self.session.kernel.directory[f"client-{visit.client}"].node
-            if servers := choices(client):
-                client.servers = (servers[number % len(servers)],)
+        for visit in self.schedule.closing:
             self._script(visit.client, lambda script: script.follow(visit.client, (visit,)))  # noqa: B023
             await self._scripts_end()
-            if servers:
-                client.servers = servers
+
+    def _route(self, client: int, server: str) -> None:
+        node: Any = self.session.kernel.directory[f"client-{client}"].node
+        node.servers = (server,) if server else choices(self.session.system.client)
 
     def _begin_load(self) -> None:
         x, kernel, schedule = self.x, self.session.kernel, self.schedule
@@ -297,9 +296,9 @@ class Performance:
         directory = self.session.kernel.directory
         return [client for client in self.plan.idle if directory[_script_of(client)].up]
 
-    def visit(self, client: int, operations: Visit) -> None:
+    def visit(self, client: int, operations: Visit, server: str = "") -> None:
         """Let an idle client begin a visit now."""
-        visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations)
+        visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations, server)
         self.visits.append(visit)
         self._script(client, lambda script: script.improvise(visit))
 

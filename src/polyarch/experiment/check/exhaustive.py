@@ -117,7 +117,7 @@ def _closing(setting: Setting, visits: Sequence[PlannedVisit]) -> tuple[PlannedV
     reads = [probe for probe in probes_of(setting.job) if subject(probe) in about]
     first = [read for read in reads if visits and subject(read) == subject(visits[0].operations)]
     servers = choices(setting.system.client)
-    return tuple(PlannedVisit(0, 0.0, read) for read in (first or reads)[:1] for _ in servers)
+    return tuple(PlannedVisit(0, 0.0, read, server) for read in (first or reads)[:1] for server in servers)
 
 
 def _without_effect(setting: Setting, visits: list[Visit]) -> list[Visit]:

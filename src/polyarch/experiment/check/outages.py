@@ -189,7 +189,9 @@ class Outages(Plots):
         idle = self.random.sample(self.run.plan.idle, len(self.run.plan.idle))
         idle.sort(key=lambda client: self.clients.homes.get(client) != name)
         count = len(self.clients_names)
-        return idle[: count - 1 if many else min(count // 2, 1 + self.random.chance(0.7))]
+        witnesses = idle[: count - 1 if many else min(count // 2, 1 + self.random.chance(0.7))]
+        self.clients.keep(witnesses, name)
+        return witnesses
 
     def consult(self, witnesses: Sequence[int], kind: str) -> Steps:
         """Ask a process that may not know yet that the others have gone on."""

@@ -15,6 +15,7 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Operation, Random, Record, Refused, System, Visit
 from polyarch.core.messages import schema_of
+from polyarch.core.relay import choices
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS, UNSYNCED, FaultGenerator
 from polyarch.faults.spec import KINDS, LEADER, OTHERS, Fault
 from polyarch.runtimes.hints import expect
@@ -26,12 +27,14 @@ _MOST_CLIENTS = 100_000
 _SLOWEST_CLOCK = 0.001  # times the right speed
 
 
-class PlannedVisit(Record, array_like=True):
+class PlannedVisit(Record, array_like=True, omit_defaults=True):
     """A visit: its client, its earliest start, and its operations, one after another."""
 
     client: int
     at: float
     operations: tuple[Operation, ...]
+    server: str = ""
+    """Where they go, if the client would otherwise choose a server at random."""
 
 
 class Order(Record):
@@ -72,8 +75,7 @@ class Schedule(Record):
     chained: bool = False
     """Whether each visit is made to depend on the earlier ones when it begins (``Job.chained``)."""
     closing: tuple[PlannedVisit, ...] = ()
-    """Visits before the final audit, one at a time.  A client that would choose a random server takes them
-    in turn."""
+    """Visits before the final audit, one at a time."""
 
     @property
     def operations(self) -> int:
@@ -202,6 +204,8 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
     planned = (*schedule.visits, *schedule.closing)
     if not 0 < schedule.duration < 1e6 or not all(0 <= v.client < len(clients) for v in planned):
         raise ValueError("the schedule lasts too long, or has operations of clients that do not exist")
+    if unknown := {v.server for v in planned} - {"", *choices(architecture.system().client)}:
+        raise ValueError(f"the schedule sends an operation to the unknown server {min(unknown)!r}")
     if schedule.order is not None and not (schedule.direct and 0 <= schedule.order.step <= 10**6):
         raise ValueError("the schedule has an invalid order of steps")
     methods = schema_of(job.port).methods
@@ -214,6 +218,8 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         except Refused as refused:
             raise ValueError(f"the schedule has an invalid operation: {refused.detail}") from None
 
-    visits = tuple(PlannedVisit(v.client, v.at, tuple(map(operation, v.operations))) for v in planned)
+    visits = tuple(
+        msgspec.structs.replace(v, operations=tuple(map(operation, v.operations))) for v in planned
+    )
     count = len(schedule.visits)
     return msgspec.structs.replace(schedule, visits=visits[:count], closing=visits[count:])

@@ -36,6 +36,8 @@ class Plan:
         """The clients that can be given a visit while the schedule runs."""
         self.ended: Callable[[int, bool], None] = lambda client, ok: None
         """Called when such a visit is over, with whether it succeeded."""
+        self.route: Callable[[int, str], None] = lambda client, server: None
+        """Makes a client ask only this server, or any again."""
         self.stamp: Callable[[float], float] = float
         """The time for the history, given the seconds of the load."""
 
@@ -70,9 +72,13 @@ class Script(Node):
         for visit in visits:
             if (wait := plan.begin + visit.at - self.now) > 0:
                 await self.sleep(wait)
+            if visit.server:
+                plan.route(number, visit.server)
             for operation in plan.operations_of(visit):
                 if not await self.do(task, client, number, operation):
                     break
+            if visit.server:
+                plan.route(number, "")
 
     async def do(self, task: Task, client: Any, number: int, operation: Operation) -> bool:
         plan, start, place = self.plan, self.plan.stamp(self.now - self.plan.begin), next(self.plan.numbers)
