@@ -6,10 +6,8 @@ import itertools
 import textwrap
 from collections.abc import Iterator, Sequence
 from html import escape
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from polyarch.report.story import Story
+from polyarch.report.story_lines import Story
 
 _MARKS = {"operation": "○", "answer": "●", "fault": "✗", "healed": "✓", "arrival": "▼"}
 
@@ -18,6 +16,7 @@ _Layout = tuple[tuple[str, str], dict[str, int], int]
 
 
 def natural(name: str) -> tuple[str, int]:
+    """A process's role and number, so that ``server-10`` is sorted after ``server-9``."""
     stem, _, number = name.rpartition("-")
     return (stem, int(number)) if number.isdigit() else (name, 0)
 

@@ -28,6 +28,8 @@ from polyarch.report.figures import percent
 from polyarch.report.space_time import diagram as diagram
 from polyarch.report.space_time import natural
 from polyarch.report.space_time import picture as picture
+from polyarch.report.story_lines import Event as Event
+from polyarch.report.story_lines import Story as Story
 
 _SHORT = 30
 """A story of at most this many events is shown whole."""
@@ -36,44 +38,6 @@ _LONGEST = 300
 _LATE = 0.025
 """A message that takes more seconds has a line for its arrival, and so has one that is overtaken."""
 _LINKS = ("partition", "loss", "delay", "duplicate", "reorder")
-
-
-@dataclasses.dataclass
-class Event:
-    """One line of the story.  Times are seconds since the start of the load."""
-
-    time: float
-    kind: str
-    """``message``, ``operation``, ``answer``, ``fault``, ``healed``, ``several``, ``arrival`` or
-    ``violation``."""
-    text: str
-    source: str = ""
-    """The process in whose column it is shown."""
-    target: str = ""
-    arrival: float | None = None
-    """For a message: its arrival time; None: never."""
-    contradicts: bool = False
-    count: int = 1
-    moment: folding.Moment | None = None
-    """For a message: what decides whether it is a repeat."""
-    stragglers: tuple[Event, ...] = ()
-    """For a message: the lines for its arrivals that are late or out of order."""
-    futile: bool = False
-    """For a message: whether it is a request of the final audit that is made again, or its failure."""
-
-
-@dataclasses.dataclass
-class Story:
-    """The explanation of one schedule."""
-
-    title: str
-    summary: list[str]
-    columns: list[str]
-    """The processes that appear, clients first."""
-    events: list[Event]
-    result: Result
-    exact: bool
-    """Whether the run was identical to the saved one: the same trace and violation."""
 
 
 class _Message(NamedTuple):

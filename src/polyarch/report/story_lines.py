@@ -1,0 +1,46 @@
+"""The explanation of a schedule as data: ``story.py`` collects it, and ``space_time.py`` draws it."""
+
+from __future__ import annotations
+
+import dataclasses
+
+from polyarch.experiment.check.execute import Result
+from polyarch.report import folding
+
+
+@dataclasses.dataclass
+class Event:
+    """One line of the story.  Times are seconds since the start of the load."""
+
+    time: float
+    kind: str
+    """``message``, ``operation``, ``answer``, ``fault``, ``healed``, ``several``, ``arrival`` or
+    ``violation``."""
+    text: str
+    source: str = ""
+    """The process in whose column it is shown."""
+    target: str = ""
+    arrival: float | None = None
+    """For a message: its arrival time; None: never."""
+    contradicts: bool = False
+    count: int = 1
+    moment: folding.Moment | None = None
+    """For a message: what decides whether it is a repeat."""
+    stragglers: tuple[Event, ...] = ()
+    """For a message: the lines for its arrivals that are late or out of order."""
+    futile: bool = False
+    """For a message: whether it is a request of the final audit that is made again, or its failure."""
+
+
+@dataclasses.dataclass
+class Story:
+    """The explanation of one schedule."""
+
+    title: str
+    summary: list[str]
+    columns: list[str]
+    """The processes that appear, clients first."""
+    events: list[Event]
+    result: Result
+    exact: bool
+    """Whether the run was identical to the saved one: the same trace and violation."""
