@@ -77,7 +77,7 @@ def test_a_broken_rule_is_named_with_or_without_evidence():
 def test_the_final_audit_is_shown_without_the_requests_that_it_makes_again():
     def ask(time, server, kind="call", value=("key",)):
         ends = ("client", server) if kind == "call" else (server, "client")
-        return story._Message(time, *ends, kind, kind == "call", "get", value, [time + 0.001])
+        return story._Message(time, *ends, kind, "get", value, [time + 0.001])
 
     refusal = Refused("not the leader")
     during = [ask(0.5, "a"), ask(0.6, "a", "failure", refusal)]
@@ -92,7 +92,7 @@ def test_the_final_audit_is_shown_without_the_requests_that_it_makes_again():
 
 def test_a_message_that_is_overtaken_on_its_link_has_a_line_for_its_arrival():
     sent = [(0.001, "b", 0.004), (0.002, "b", 0.003), (0.0025, "c", 0.0026), (0.003, "b", 0.005)]
-    messages = [story._Message(at, "a", to, "send", True, "tell", (), [then]) for at, to, then in sent]
+    messages = [story._Message(at, "a", to, "send", "tell", (), [then]) for at, to, then in sent]
     assert [[a.time for a in e.stragglers] for e in story._messages(messages, 1.0)] == [[0.004], [], [], []]
 
 

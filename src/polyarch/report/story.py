@@ -37,6 +37,7 @@ _LONGEST = 300
 """Beyond this many events, even messages that are not repeats are folded."""
 _LATE = 0.025
 """A message that takes more seconds has a line for its arrival, and so has one that is overtaken."""
+_REQUESTS = ("call", "send")
 _LINKS = ("partition", "loss", "delay", "duplicate", "reorder")
 
 
@@ -45,8 +46,6 @@ class _Message(NamedTuple):
     source: str
     goal: str
     kind: str
-    asks: bool
-    """Whether it is no reply."""
     method: str
     value: Any
     arrivals: list[float]
@@ -255,14 +254,14 @@ def _delivered(watcher: _Watcher, result: Result, end: float) -> Iterator[_Messa
     down = _outages(result.schedule, end)
     for kind, sent, sender, target, method, value, arrivals in watcher.messages:
         source, goal = watcher.homes[sender], watcher.homes[target]
-        time, asks, times = sent * 1e-9 - result.begin, kind in ("call", "send"), []
+        time, times = sent * 1e-9 - result.begin, []
         if not 0 <= time <= end or "experimenter" in (source, goal):
             continue
         for arrival in sorted(arrivals):
-            at, spared = arrival * 1e-9 - result.begin, asks and arrival in watcher.unconnected
+            at, spared = arrival * 1e-9 - result.begin, kind in _REQUESTS and arrival in watcher.unconnected
             if not any(n == goal and a <= at and (at < b or (time < a and not spared)) for n, a, b in down):
                 times.append(at)
-        yield _Message(time, source, goal, kind, asks, method, value, times)
+        yield _Message(time, source, goal, kind, method, value, times)
 
 
 def _messages(messages: Sequence[_Message], over: float) -> list[Event]:
@@ -270,8 +269,8 @@ def _messages(messages: Sequence[_Message], over: float) -> list[Event]:
     events = []
     soonest: dict[tuple[str, str], float] = {}  # the first arrival of the later messages on each link
     asked: dict[str, set[str]] = {}  # the arguments of the audit's later requests, by method
-    for time, source, goal, kind, asks, method, value, times in reversed(messages):
-        futile = False
+    for time, source, goal, kind, method, value, times in reversed(messages):
+        asks, futile = kind in _REQUESTS, False
         if time >= over and asks and _is_client(source):
             futile = repr(value) in asked.setdefault(method, set())
             asked[method].add(repr(value))
@@ -301,7 +300,7 @@ def _messages(messages: Sequence[_Message], over: float) -> list[Event]:
 
 
 def _said(kind: str, method: str, value: Any) -> str:
-    if kind in ("call", "send"):
+    if kind in _REQUESTS:
         return f"{method}({in_words(CALL, value)})"
     if kind == "failure":
         return f"{method}: {in_words(FAILURE, value)}"

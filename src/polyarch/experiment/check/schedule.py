@@ -23,7 +23,7 @@ from polyarch.runtimes.loading import ImportPath
 
 LINKS = ("1ms", "0.5ms-2ms", "exp:3ms")
 DISKS = (0.0002, 0.0005, 0.002, 0.01)
-_MOST_CLIENTS = 100_000
+_MOST_CLIENTS = 100_000  # at least the limit of --clients, so that every saved schedule opens
 _SLOWEST_CLOCK = 0.001  # times the right speed
 
 
