@@ -327,6 +327,18 @@ def test_the_audit_waits_for_a_timer_that_a_slow_clock_has_stretched():
     assert perform(schedule, simulator=6).violations
 
 
+@pytest.mark.parametrize("kind", ["slow_disk", "slow_core"])
+def test_two_slow_spells_that_overlap_leave_nothing_slow(kind):
+    """The second one took the first one's speed for the usual one, so the audit timed out."""
+    made = setting(Journal())
+    faults = tuple(Fault(kind, tuple(made.processes), (), False, 2.0, at, at + 0.2, "") for at in (0.1, 0.2))
+    put = PlannedVisit(0, 3.0, (Operation("put", ("key-0", 1)),))
+    schedule = Schedule(*made.named, 0, 4.0, 1, "1ms", 0.001, faults, (put,), True)
+    now, saved = (perform(schedule, made=(made.architecture, made.job), simulator=n) for n in (9, 8))
+    assert ([done.outcome for done in now.history], now.violations) == (["ok"], [])
+    assert [done.outcome for done in saved.history] == ["info"]
+
+
 def test_a_paused_client_is_given_no_visit():
     pause = Fault("pause", ("client-1",), (), False, 0.0, 0.0, 1.0, "")
     result = attempt(setting(Journal(), faults=(pause,), duration=2.0), 0)

@@ -198,6 +198,8 @@ class Performance:
         """The places of the faults whose moments have not come."""
         self._injections: list[Task] = []
         self._undone: dict[int, Future[None]] = {}
+        self._speeds: dict[tuple[str, str], list[int]] = {}
+        """For each disk or core that was slowed, its usual time and those of the faults that last."""
         self._scripts: list[Any] = []
         kind = type(architecture)
         self.has_invariants = kind.invariants is not Architecture.invariants
@@ -433,13 +435,16 @@ class Performance:
         what = "flush_ns" if fault.kind == "slow_disk" else "cost_ns"
         machines = [self.session.kernel.processes[name] for name in fault.sources]
         usual = [getattr(machine.spec, what) for machine in machines]
-        for machine in machines:
+        for machine, before in zip(machines, usual):
+            self._speeds.setdefault((machine.name, what), [before]).append(ns(fault.amount))
             machine.change(**{what: ns(fault.amount)})
         await self._over(fault, begin, end, undone)
         # A cost of 1 ns makes later messages queue behind those that still wait for the core.
         least = int(what == "cost_ns" and not self.session.kernel.legacy)
         for machine, before in zip(machines, usual):
-            machine.change(**{what: max(before, least)})
+            (speeds := self._speeds[machine.name, what]).pop(speeds.index(ns(fault.amount), 1))
+            overlaps = self.session.kernel.revision >= 9  # earlier, two such faults could leave it slow
+            machine.change(**{what: max(speeds[-1] if overlaps else before, least)})
 
     async def _over(self, fault: Fault, begin: float, end: float, undone: Future[None] | None = None) -> None:
         until = end if fault.end is None else min(end, begin + fault.end)
