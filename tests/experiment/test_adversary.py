@@ -1,6 +1,7 @@
 """The adversary: what it does is a schedule like any other, stays within the kinds of faults that are wanted,
 and finds bugs that need narrow timing."""
 
+import dataclasses
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -148,6 +149,15 @@ def test_a_replay_takes_a_parameter_that_fixes_the_bug(tmp_path):
     assert "violated" not in fixed.text()
     with pytest.raises(pa.BadUse, match="has no parameter 'fence'"):
         pa.replay(file, fence=2)
+
+
+def test_a_replay_with_another_final_state_is_not_exact():
+    made = setting(Journal(bug="read_unsynced"))
+    example = check(made, 60, workers=1, folder=None)[1]
+    again = replay(example, (made.architecture, made.job))
+    other = dataclasses.replace(again, audit=again.audit | {"key-0": "other"})
+    assert (example.is_run(again), example.is_run(other)) == (True, False)
+    assert msgspec.structs.replace(example, audit_hash="").is_run(other), "an older file"
 
 
 def test_progress_is_logged_when_there_is_no_terminal(monkeypatch, capsys):

@@ -120,10 +120,21 @@ class Example(Record):
     """The format of this file."""
     simulator: int = 1
     """The revision of the simulator that found it."""
+    audit_hash: str = ""
+    """Of the final state, which the trace does not contain.  Older files have none."""
 
     def is_run(self, result: Result) -> bool:
-        """Whether a repetition had the same result: the same trace and violation."""
-        return result.trace_hash == self.trace_hash and result.violations[:1] == [self.violation]
+        """Whether a repetition had the same result: the same trace, final state and violation."""
+        same = result.trace_hash == self.trace_hash and self.audit_hash in ("", _hash_of(result.audit))
+        return same and result.violations[:1] == [self.violation]
+
+
+def _hash_of(audit: Any) -> str:
+    """Empty if it is no plain data."""
+    try:
+        return hashlib.sha256(msgspec.msgpack.encode(audit, order="deterministic")).hexdigest()[:8]
+    except (TypeError, OverflowError, RecursionError, UnicodeError):
+        return ""
 
 
 class Replay(ResultRecord):
@@ -390,8 +401,9 @@ def _example(result: Result, seed: int) -> Example:
     s = result.schedule
     architecture, job = (type(made).name or type(made).__name__ for made in s.make())
     example = Example(
-        s, result.violations[0], result.trace_hash, architecture, job, seed, simulator=SIMULATOR
-    )
+        s, result.violations[0], result.trace_hash, architecture, job, seed, simulator=SIMULATOR,
+        audit_hash=_hash_of(result.audit),
+    )  # fmt: skip
     return msgspec.json.decode(msgspec.json.encode(example), type=Example)
 
 
