@@ -5,6 +5,7 @@ from __future__ import annotations
 import abc
 import inspect
 from collections.abc import Callable, Coroutine, Sequence
+from types import CoroutineType
 from typing import Any
 
 from polyarch.core.bulk import Bulk, digest_of
@@ -20,6 +21,8 @@ __all__ = ["Env"]
 
 def _is_coroutine(result: Any) -> bool:
     """Whether it does nothing until it is run: a coroutine, or a remote call, which may be a generator."""
+    if type(result) is CoroutineType:  # much faster than the test for the abstract class
+        return True
     return isinstance(result, Coroutine) or (inspect.isgenerator(result) and inspect.isawaitable(result))
 
 

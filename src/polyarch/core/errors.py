@@ -103,7 +103,7 @@ def of_a_copy(outcome: Any) -> Any:
     result that can itself be a refusal, as in HTTP, has a method of this name."""
     if isinstance(outcome, Refused):
         return Timeout(f"one of two copies of the request was refused ({outcome})")
-    return outcome.of_a_copy() if hasattr(type(outcome), "of_a_copy") else outcome
+    return outcome.of_a_copy() if hasattr(outcome, "of_a_copy") else outcome
 
 
 def copy_of(failure: Failure) -> Failure:
