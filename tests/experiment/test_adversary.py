@@ -15,7 +15,7 @@ from polyarch.architectures.peer_to_peer.multicast import Multicast
 from polyarch.cli import checking
 from polyarch.core import Operation, Random
 from polyarch.experiment.check import shrink, stale, themes
-from polyarch.experiment.check.adversary import DRAWN_EVERY, Adversary, attempt
+from polyarch.experiment.check.adversary import DRAWN_EVERY, adversary_of, attempt
 from polyarch.experiment.check.clients import probes_of
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.moments import BRIEF, in_a_sentence, is_of_one_message
@@ -119,7 +119,7 @@ def test_a_crash_between_a_write_and_its_sync_is_found_soon():
 @pytest.mark.parametrize("kind", [Raft, Failover])
 def test_an_outage_ends_when_the_others_have_gone_on_and_the_load_when_its_visits_are_used_up(kind):
     made = setting(kind(), kinds=("pause",), rate=2.0)
-    runs = [(Adversary(made, seed).opening, attempt(made, seed).schedule) for seed in range(7)]
+    runs = [(adversary_of(made, seed).opening, attempt(made, seed).schedule) for seed in range(7)]
     assert any(done.duration < planned.duration for planned, done in runs)
     for planned, done in runs:
         if done.duration < planned.duration:
@@ -192,7 +192,7 @@ def test_a_bare_quorum_leaves_out_a_minority_and_not_always_the_same():
 def test_clients_never_crash_and_one_way_replies_show_who_leads(kind):
     made = setting(kind())
     for seed in range(DRAWN_EVERY - 1):
-        adversary = Adversary(made, seed)
+        adversary = adversary_of(made, seed)
         result = perform(adversary.opening, made=(made.architecture, made.job), adversary=adversary.begin)
         assert not result.violations
         assert adversary.clients.serving in made.processes
@@ -239,8 +239,8 @@ def test_only_what_ordinary_work_does_not_need_is_rare_news():
         (Raft(bug="longest_log_wins"), Kv, "_SHIFTS"),
         (Fencing(bug="reads_unfenced"), BankJob, "_STORMS"),
         (Viewstamped(bug="status_forgotten"), Kv, "_LAGGARDS"),
-        (Fencing(bug="target_unfenced"), BankJob, "_STORIES"),
-        (Commit(bug="abort_presumed_early"), BankJob, "_PATTERNS"),
+        (Fencing(bug="target_unfenced"), BankJob, "_FOG"),
+        (Commit(bug="abort_presumed_early"), BankJob, "_FOG"),
         (Leases(bug="lease_from_answer"), Kv, "_OVERDUE"),
         (MultiPaxos(bug="stale_promise"), Kv, "_OVERDUE"),
         (MultiPaxos(bug="own_vote_preferred"), Kv, "_RELAYS"),
@@ -257,8 +257,8 @@ def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, 
 
 
 @pytest.mark.parametrize("kind", [Register, Failover, Fencing])
-def test_a_story_pauses_clients_ends_its_holds_and_replays(kind, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._STORIES)
+def test_a_fog_pauses_clients_ends_its_outages_and_replays(kind, monkeypatch):
+    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._FOG)
     job = kind.jobs[0]
     made, paused = Setting(kind(), job(**job.small | kind.load)), set()
     for seed in range(DRAWN_EVERY - 1):

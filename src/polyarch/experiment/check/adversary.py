@@ -1,8 +1,8 @@
-"""The adversary decides faults and operations while a schedule runs, from what the kernel shows it.
+"""The adversary that follows scripts, and the choice between it and a ``fog``.
 
-It knows no protocol, and works in rounds: a burst of visits, a plot (``scenarios.py``), and reads until the
-system works again.  So faults meet a system that has something to lose, and no later change hides what it has
-lost.  Each schedule has its own mix (``themes.py``) of three ways to choose the moment of a plot:
+Its rounds consist of a burst of visits, a plot (``scenarios.py``), and reads until the system works again, so
+that no later change hides what it has lost.  Each schedule has its own mix (``themes.py``) of three ways to
+choose the moment of a plot:
 
 * One of the kinds of messages and flushes of the bursts, so that heartbeats get no more than any other kind.
 * News (``news.py``), such as a vote or the first message in a new role.
@@ -10,11 +10,9 @@ lost.  Each schedule has its own mix (``themes.py``) of three ways to choose the
 
 In many schedules some kinds of messages are also tampered with throughout the bursts, or quorums are bare
 (``quorums.py``), for as long as visits succeed.  In many others, the rounds are overdue exchanges
-(``overdue.py``), relays (``relay.py``), stories (``stories.py``) or faults at random (``fog.py``,
-``patterns.py``) instead, and processes may restart when they have answered (``amnesia.py``).  Any round is
-interrupted when a value is on too few disks (``custody.py``), or two processes lead (``rivals.py``), and new
-messages may bring copies of old ones with them (``stale.py``).  All that the adversary does is written into
-an ordinary schedule, which is replayed without it.
+(``overdue.py``) or relays (``relay.py``) instead, and processes may restart when they have answered
+(``amnesia.py``).  Any round is interrupted when a value is on too few disks (``custody.py``), or two
+processes lead (``rivals.py``), and new messages may bring copies of old ones with them (``stale.py``).
 """
 
 from __future__ import annotations
@@ -23,42 +21,32 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any
 
-from polyarch.core import Random
 from polyarch.core.errors import of_a_copy
 from polyarch.experiment.check.amnesia import Amnesia
-from polyarch.experiment.check.clients import Clients, Doze, Steps, spread
+from polyarch.experiment.check.clients import Doze, Steps, spread
 from polyarch.experiment.check.custody import Custody
 from polyarch.experiment.check.execute import Performance, Result, perform
 from polyarch.experiment.check.fog import Fog
-from polyarch.experiment.check.holds import Holds
 from polyarch.experiment.check.moments import Arrivals, Key, value_name
-from polyarch.experiment.check.nemesis import FaultGenerator
 from polyarch.experiment.check.news import SILENCE, News
 from polyarch.experiment.check.overdue import NEEDS, Overdue
-from polyarch.experiment.check.patterns import patterns
 from polyarch.experiment.check.plots import Event, Habit
 from polyarch.experiment.check.quorums import Quorums
 from polyarch.experiment.check.relay import Relay
 from polyarch.experiment.check.replies import Replies
 from polyarch.experiment.check.rivals import Rivals
-from polyarch.experiment.check.scenarios import Scenarios
-from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting, draw
-from polyarch.experiment.check.scouting import heartbeats, routine
+from polyarch.experiment.check.schedule import Setting, draw
+from polyarch.experiment.check.scouting import heartbeats
 from polyarch.experiment.check.shifts import shifts
+from polyarch.experiment.check.stage import Stage
 from polyarch.experiment.check.stale import Stale
-from polyarch.experiment.check.stories import Story
-from polyarch.experiment.check.themes import theme_of
+from polyarch.experiment.check.themes import Theme, theme_of
 from polyarch.experiment.check.ways import NEVER, Way
-from polyarch.faults.spec import Fault
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
 
 DRAWN_EVERY = 32
 """One schedule in so many is drawn in advance, with the full duration and the patterns of ``nemesis``."""
-_CHAINED = 0.7  # of the schedules; some errors, such as a repeated put, show only in the others
-_BEAT = 0.15  # seconds between heartbeats, above which outages grow in proportion
-_EVENTS = (300, 2000)
-"""The range of the number of messages and flushes after which no round begins, for up to five processes."""
 
 Kind = tuple[str, str]
 
@@ -69,7 +57,7 @@ def attempt(setting: Setting, seed: int, *, hashed: bool = False, of: int = 1) -
     made = setting.architecture, setting.job
     if seed % DRAWN_EVERY == DRAWN_EVERY - 1:
         return perform(draw(setting, seed), made=made, hashed=hashed)
-    adversary = Adversary(setting, seed)
+    adversary = adversary_of(setting, seed)
 
     def begin(run: Performance) -> None:
         total = adversary.clients.duration * min(of, DRAWN_EVERY)  # one alone may be too short for a hint
@@ -77,6 +65,12 @@ def attempt(setting: Setting, seed: int, *, hashed: bool = False, of: int = 1) -
         adversary.begin(run)
 
     return perform(adversary.opening, made=made, hashed=hashed, adversary=begin)
+
+
+def adversary_of(setting: Setting, seed: int) -> Stage:
+    """The adversary of a seed whose schedule is not drawn in advance."""
+    theme = theme_of(seed - seed // DRAWN_EVERY, bool(heartbeats(setting)))
+    return (Adversary if theme.plots else Fog)(setting, seed, theme)
 
 
 @dataclasses.dataclass(slots=True)
@@ -97,45 +91,12 @@ class _Aim:
     inner_request: bool
 
 
-class Adversary:
+class Adversary(Stage):
     """The adversary of one schedule."""
 
-    def __init__(self, setting: Setting, seed: int) -> None:
-        self.random = random = Random(seed).fork("adversary")
-        usual, beats = routine(setting), heartbeats(setting)
-        self.usual = usual
-        self.theme = theme = theme_of(seed - seed // DRAWN_EVERY, bool(beats))
-        beat = beats[-random.chance(0.25)] if beats else 0.0
-        self.scale = max(1.0, setting.duration / 10, min(beat / _BEAT, setting.duration / 3))
-        if beats and beat < _BEAT / 5 and random.chance(0.6):
-            self.scale *= max(0.25, beat * 5 / _BEAT)
-        duration = self.scale * (spread(random, 2.5, 5.0) if theme.long else spread(random, 1.5, 3.0))
-        # The user's own faults have their times.
-        duration = setting.duration if setting.faults else min(setting.duration, round(duration, 3))
-        kinds, names = [theme.only] if theme.only in setting.kinds else setting.kinds, setting.processes
-        generator = FaultGenerator(random.fork("faults"), kinds, names, setting.clients, duration)
-        timed = list(setting.faults)
-        self.machines: list[Fault] = []
-        if names and not timed and random.chance(0.1 if theme.plain else 0.35):
-            self.machines += generator.machines(random.choice((0.1, 0.35, 1.0)))
-        if names and not timed and random.chance(0.2):
-            self.machines += generator.clocks()
-        links = random.choice((*LINKS, LINKS[1]))
-        slow = random.chance(0.25 + 0.7 * theme.exposed)  # much can happen in a slow flush
-        disks = random.choice((0.01, 0.02) if slow else (*DISKS, DISKS[2]))
-        limit = setting.duration
-        self.opening = Schedule(
-            *setting.named, seed, limit, setting.clients, links, disks, tuple(timed), (), direct=True,
-            per_link=links != LINKS[0], chained=random.chance(_CHAINED),
-        )  # fmt: skip
-        self.clients = Clients(setting, random.fork("clients"), duration, 0.008 + 2 * disks, usual.skip)
-        size = max(1.0, len(names) / 5) ** 2 * max(1.0, self.clients.most / 70)
-        self.budget = spread(random, *_EVENTS) * size
-        """How many more messages and flushes there may be when a round begins."""
-        longest = self.scale * (random.choice((1.2, 1.2, 2.2, 3.5)) if theme.long else 0.7)
-        longest = min(longest, max(1.2 * self.scale, 0.35 * limit))
-        self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves, kinds)
-        self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
+    def __init__(self, setting: Setting, seed: int, theme: Theme) -> None:
+        super().__init__(setting, seed, theme)
+        random, usual, kinds = self.random, self.usual, self.plots.kinds
         self.custody = Custody(self.plots, usual.copies, 1.1 * self.scale)
         self.rivals = Rivals(self.plots, 0.8 * self.scale)
         forgets = "crash" in kinds and random.chance(0.15 if theme.plain else 0.5)
@@ -168,47 +129,34 @@ class Adversary:
         self.burst: _Burst | None = None
         self.shifting = False
         """Whether this round is one of shifting majorities."""
-        self.holds: Holds | None = None
-        """Those of this round, if it is a story."""
-        self.traps: list[Fog | Overdue | Relay] = []
+        self.traps: list[Overdue | Relay] = []
         """Those of this round's plots that look at each event themselves."""
         self.may_hold = self.plots.may_be_late and {*kinds} >= NEEDS
         self.eventful = False
         """Whether something new may have been written to a disk in this round, such as a snapshot."""
 
     def begin(self, run: Performance) -> None:
-        """The load begins."""
-        self.run, self.kernel, self.end = run, run.session.kernel, run.end
-        self.clients.begin(run)
-        self.plots.begin(run)
-        if any(self.plots.moves):
-            self.kernel.meddle = self.meddle
+        super().begin(run)
         if self.stale:
             run.session.system.at_close.append(self.stale.clear)
-        self.clients.play(self.rounds())
 
     # -- rounds ----------------------------------------------------------------------------------------------
 
-    def rounds(self) -> Steps:
-        """The load ends when its visits or events are used up, unless it has faults with given times."""
-        random, clients, timed = self.random, self.clients, bool(self.opening.faults)
-        lasting = [self.plots.throughout(fault) for fault in self.machines]
-        yield spread(random, 0.0001, 0.01)
+    def prelude(self) -> Steps:
         self.burst = _Burst("quiet")  # which shows what there is to aim at
-        yield from clients.insist(False, self.scale)
-        self.burst, self.budget = None, max(1.0, self.budget)
-        while timed or (clients.made < clients.most and self.budget > 0):
-            yield clients.rest() if timed else spread(random, 0.01, 0.3) * random.chance(0.1)
-            if (clients.failures or clients.pending) and random.chance(1.0 if self.theme.plain else 0.6):
-                yield from clients.recover(self.scale)
-            yield clients.pace * random.between(0.5, 2.0) * random.chance(0.6)
-            self.alert = max(self.alert, self.first_alert / 2)
-            faults, outages, self.eventful = len(self.run.faults), self.plots.outages_over, False
-            yield from self.attack(random.choice(self.theme.plots))
-            self.traps = [trap for trap in self.traps if not trap.over]
-            yield from self.inspect(len(self.run.faults) > faults, self.plots.outages_over > outages)
-        self.end, self.custody.trials, self.rivals.trials = self.kernel.now, 0, 0
-        yield from self.plots.end(lasting)
+        yield from super().prelude()
+        self.burst = None
+
+    def round(self) -> Steps:
+        self.alert = max(self.alert, self.first_alert / 2)
+        faults, outages, self.eventful = len(self.run.faults), self.plots.outages_over, False
+        yield from self.attack(self.random.choice(self.theme.plots))
+        self.traps = [trap for trap in self.traps if not trap.over]
+        yield from self.inspect(len(self.run.faults) > faults, self.plots.outages_over > outages)
+
+    def stop(self) -> None:
+        super().stop()
+        self.custody.trials = self.rivals.trials = 0
 
     def attack(self, plot: str) -> Steps:
         random, clients, plots = self.random, self.clients, self.plots
@@ -229,11 +177,6 @@ class Adversary:
             self.shifting = True
             yield from shifts(plots)
             self.shifting = False
-        elif plot == "story":
-            story = Story(plots)
-            self.holds = story.holds
-            yield from story.tell()
-            self.holds = None
         elif plot == "overdue" and self.may_hold:
             yield from self.overdue().hunt(0.3 * self.scale * bool(self.news.heartbeats))
             while plots.active:
@@ -243,15 +186,6 @@ class Adversary:
             self.shifting = True
             yield from relay.run()
             self.shifting = False
-        elif plot == "fog":
-            self.traps.append(fog := Fog(plots, self.usual))
-            self.shifting = fog.beats
-            yield from fog.run()
-            self.shifting = False
-        elif plot == "patterns" and plots.names:
-            self.burst = _Burst("quiet")
-            yield from patterns(plots)
-            self.burst = None
         elif plot == "unseat":
             self.alert = 0.7
             yield from plots.unseat()
@@ -359,11 +293,6 @@ class Adversary:
             habit = None
         if (snare := plots.snares.get(way.kind)) and now > snare.until:
             snare = None
-        if (holds := self.holds) and holds.prey and not snare:
-            beat = key[1] in self.news.heartbeats
-            ordinary = beat or key[1] in self.news.work or (not way.inner and way.kind in self.aims)
-            minor = beat or (way.asks and not way.ours and bool(self.news.work))
-            plot = "story" if holds.springs(key, ordinary, minor) else plot
         sprung = None
         for trap in () if snare else self.traps:
             if not trap.over and trap.springs(way, answers, arrivals):
@@ -382,8 +311,6 @@ class Adversary:
                 sprung.catch(event)
             elif plot == "overdue" and self.may_hold and arrivals:
                 self.overdue().catch(event)
-            elif holds and plot == "story":
-                holds.catch(event)
             elif plot:
                 plots.hatch(event, plot)
             elif habit:
@@ -426,7 +353,7 @@ class Adversary:
             not clients.succeeded or clients.setbacks > 2 or self.plots.active >= 3
         ):  # there is nothing to lose
             return ""
-        if self.shifting or self.holds:  # another outage would spoil it
+        if self.shifting:  # another outage would spoil it
             return random.choice(("blink", "blink", "slip")) if random.chance(self.first_alert / 4) else ""
         chance = max(self.alert, 0.4 * (worth == "rare")) / (3 - 2 * way.asks) * 0.3**self.plots.directed
         if not random.chance(chance):

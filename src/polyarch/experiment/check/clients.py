@@ -104,8 +104,8 @@ class Clients:
         """Each list is emptied by whatever comes first: the end of the wait, or ``wake``."""
         self.setbacks = 1
         """The number of plots since the last visit succeeded.  The start counts as one."""
-        self.succeeded = False
-        """Whether any visit has."""
+        self.succeeded = 0
+        """When that was, if any has."""
         self.last_arrival = 0
         """Of the messages that were tampered with."""
         self.reads = 0
@@ -169,11 +169,11 @@ class Clients:
             self.kernel.now + ns(seconds + 1e-6 + 1e-5 * self.random.random()), (self._step, cell)
         )
 
-    def wake(self) -> None:
+    def wake(self, at_once: bool = False) -> None:
         dozing, self.dozing = self.dozing, []
         for cell in dozing:
             if cell:
-                self._resume([cell.pop()], self.pace * self.random.random() ** 3 / 4)
+                self._resume([cell.pop()], 0.0 if at_once else self.pace * self.random.random() ** 3 / 4)
 
     def wait(self, visit: Pending | None, seconds: float) -> Steps:
         """Until a visit is over, but not for longer than ``seconds``."""
@@ -191,13 +191,18 @@ class Clients:
 
     # -- visits ----------------------------------------------------------------------------------------------
 
+    @property
+    def spent(self) -> bool:
+        """Whether no more visits may begin."""
+        return self.made > 1.5 * self.most
+
     def start(self, probe: bool, among: Sequence[int] = (), within: set[str] | None = None) -> Pending | None:
         """Let an idle client begin a visit, if there is one.  ``within``: the subjects that a change should
         keep to; if it is empty, those of this change are added."""
         random, idle = self.random, self.run.free_clients()
         if among or self.witnesses:
             idle = [c for c in idle if (c in among if among else c not in self.witnesses)]
-        if not idle or self.made > 1.5 * self.most or self.latest == self.kernel.now:
+        if not idle or self.spent or self.latest == self.kernel.now:
             return None
         if probe and self.probes:
             wanted = random.choice(self.changed[-2:])
@@ -235,7 +240,7 @@ class Clients:
         visit.ok, visit.until = ok, self.kernel.now
         self.failures = 0 if ok else self.failures + 1
         if ok:
-            self.setbacks, self.succeeded = 0, True
+            self.setbacks, self.succeeded = 0, self.kernel.now
             self.serving = self.homes.get(client, self.serving)
             self.served(visit, self.run.plan.history[-1].value if visit.visit else None)
         elif self.failures > 2:
@@ -321,10 +326,8 @@ class Clients:
                 yield from self.wait(self.start(kind == "r"), max(self.pace, left / 2))
         yield max(0.0, (until - self.kernel.now) * 1e-9)
 
-    def insist(
-        self, probe: bool, seconds: float, enough: Callable[[], bool] = bool
-    ) -> Generator[float, None, bool]:
-        """Try until a visit succeeds; returns whether one did in so many seconds, and before ``enough``."""
+    def insist(self, probe: bool, seconds: float) -> Generator[float, None, bool]:
+        """Try until a visit succeeds; returns whether one did in so many seconds."""
         until, pause = self.kernel.now + ns(seconds), self.pace
         yield 0.0
         visits: list[Pending] = []
@@ -338,8 +341,6 @@ class Clients:
                 yield Doze((again - self.kernel.now) * 1e-9)
                 if any(visit.ok for visit in visits):
                     return True
-                if enough():
-                    return False
         return False
 
     def sweep(self, among: Sequence[int]) -> Steps:

@@ -1,90 +1,122 @@
-"""A fog: for a while any message may be lost, late or copied, and clients keep coming regardless.
+"""A fog: any message or flush may be hit by a fault, and clients keep coming regardless.
 
-It aims at nothing, so it finds what no script foresees.  A system with heartbeats hardly notices single
-messages, so there one process after another is also cut off.
+It follows no script, so it finds what no script foresees.  Its ``climate`` says how often each of the
+``fates`` hits which events, and how the partitions of its ``cuts`` follow each other.
 """
 
 from __future__ import annotations
 
-from polyarch.experiment.check.clients import Doze, Steps, spread
-from polyarch.experiment.check.moments import BRIEF, Arrivals, Key
-from polyarch.experiment.check.outages import Outages
+from typing import Any
+
+from polyarch.experiment.check.clients import Doze, Steps
+from polyarch.experiment.check.climate import OF_THE_MESSAGE, Climate, Fate
+from polyarch.experiment.check.cuts import Cuts
+from polyarch.experiment.check.fates import Fates
+from polyarch.experiment.check.moments import Arrivals, Key, value_name
 from polyarch.experiment.check.plots import Event
-from polyarch.experiment.check.schedule import Routine
+from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.stage import Stage
+from polyarch.experiment.check.themes import Theme
 from polyarch.experiment.check.ways import Way
 from polyarch.runtimes.sim.agenda import ns
 
-_FATES = {"reorder": 10, "loss": 7, "duplicate": 5, "crash": 3}  # in these proportions
-_RECOVERY = 0.15  # the least share of the messages that ordinary work does not need
+_MOST = 0.8  # of the events of one kind that are hit
+_SHARED = frozenset(fate.name for fate in OF_THE_MESSAGE)
 
 
-class Fog:
-    """One round of it."""
+class Fog(Stage):
+    """The adversary of one schedule."""
 
-    def __init__(self, plots: Outages, usual: Routine) -> None:
-        self.plots, self.random, self.clients, self.usual = plots, plots.random, plots.clients, usual
-        self.over = False
-        self.beats = bool(usual.heartbeats)
-        self.share = spread(self.random, *((0.03, 0.12) if self.beats else (0.1, 0.25)))
-        """Of the ordinary messages, how many are hit."""
-        kinds = [kind for kind in _FATES if kind in plots.kinds and not (kind == "crash" and self.beats)]
-        self.fates = [kind for kind in kinds for _ in range(_FATES[kind])]
-        self.blocked: dict[Key, int] = {}
-        """Until when the messages after a lost one are lost too, because a retry would mend a single loss."""
+    def __init__(self, setting: Setting, seed: int, theme: Theme) -> None:
+        super().__init__(setting, seed, theme)
+        self.climate = Climate(self.plots, self.usual)
+        self.cuts = Cuts(self.plots, self.climate)
+        self.fates = Fates(self.plots, self.climate, self.cuts)
+        self.shares = {events: sum(f.weight for f in fates) for events, fates in self.climate.fates.items()}
+        self.ways: dict[Key, Way] = {}
+        self.factors: dict[tuple[str, str], int] = {}
+        """For each kind of event, in this round."""
+        self.senders: dict[str, Any] = {}
+        """The process that has last sent each kind of request."""
+        self.until = 0
+        """The end of the round."""
+        self.gust = 0
+        """Until when further faults are more likely."""
+        self.broadcast: tuple[int, object, str] = (0, (), "")
+        """The last one whose messages share a fate: when it left, its key without a receiver, the fate."""
 
-    def run(self) -> Steps:
-        random, clients, plots = self.random, self.clients, self.plots
-        length = plots.longest * (3.0 if self.beats else 1.5) * random.between(0.6, 1.4)
-        until, crowd = plots.kernel.now + ns(length), random.choice((2, 2, 3))
-        if self.beats and "partition" in plots.kinds and len(plots.names) > 1:
-            clients.play(self.cuts(until))
-        while (left := clients.left(until)) and not plots.full:
-            if len(clients.pending) >= crowd:
+    def round(self) -> Steps:
+        random, clients, plots, climate = self.random, self.clients, self.plots, self.climate
+        if random.chance(0.8):  # a system can take over only when it has formed
+            yield clients.left(self.run.begin + ns(0.3 * self.scale))
+        self.factors.clear()
+        self.until = self.cuts.until = until = self.kernel.now + ns(climate.length)
+        plots.perhaps_operate()
+        clients.play(self.cuts.run())
+        while (left := clients.left(until)) and not (plots.full or clients.spent):
+            if len(clients.pending) >= climate.crowd:
                 yield Doze(left)
                 continue
-            clients.start(random.chance(0.35))
+            clients.start(random.chance(climate.reads))
             yield clients.pace * random.random() ** 2 * (1 + 3 * min(clients.failures, 4))
-            if not clients.pending or random.chance(0.4):
-                yield random.exponential(0.1 * plots.longest)
-        self.over = True
-        plots.outages_over += 1
+            if (not clients.pending or random.chance(0.4)) and random.chance(climate.resting):
+                yield random.exponential(climate.rest)
+        self.until = self.cuts.until = 0
+        self.fates.clear()
+        yield from clients.insist(True, 2 * self.scale)
 
-    def cuts(self, until: int) -> Steps:
-        """Partitions, one after another, with clients on either side."""
-        random, clients, plots = self.random, self.clients, self.plots
-        while (left := clients.left(until)) and not plots.full:
-            length = min(left, plots.longest * spread(random, 0.2, 0.9))
-            name = clients.serving if clients.serving and random.chance(0.6) else random.choice(plots.names)
-            far = [other for other in plots.names if other != name]
-            far = far if random.chance(0.6) else random.sample(far, 1 + random.below(len(far)))
-            far += [client for client in plots.clients_names if random.chance(0.5)]
-            both = random.chance(0.6)
-            plots.strike(None, "partition", [name], far, lag=1e-6, length=length, amount=1.0, both_ways=both)
-            yield length * random.between(0.7, 1.7)
+    def meddle(self, kind: str, sender: Any, target: Any, method: Any, value: Any, arrivals: Arrivals) -> Any:
+        key = (kind, value_name(value) if method is None else method.name, sender.address, target.address)
+        if (way := self.ways.get(key)) is None:
+            way = self.ways[key] = Way(key, sender.process, target.process, self.plots, self.usual)
+        now = self.kernel.now
+        gap, way.last = now - way.last, now
+        self.budget -= 1
+        if way.serves:
+            self.clients.homes[way.client] = way.sender.name
+        if now >= self.until or gap < 4 or way.spared or now >= self.end:
+            return arrivals
+        if method is None:
+            self.plots.synced[key[2]] = now + way.sender.spec.flush_ns
+        elif not arrivals:
+            return arrivals
+        if (fate := self.fate(way, now, arrivals)) and not self.plots.full:
+            timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
+            timeout = min(timeout, self.clients.duration / 4)
+            event = Event(key, gap, way.sender, way.target, timeout, arrivals, kind == "answer", value)
+            getattr(self.fates, fate)(event)
+            return event.arrivals
+        return arrivals
 
-    def springs(self, way: Way, answers: bool, arrivals: Arrivals) -> bool:
-        """Whether this message is hit."""
-        kind, name = way.kind
-        if kind == "flush" or name in self.usual.heartbeats or not (arrivals and self.fates):
-            return False
-        if self.plots.full or (self.beats and not way.inner):
-            return False
-        recovery = way.inner and name not in self.usual.work
-        return self.is_blocked(way.key) or self.random.chance(max(self.share, _RECOVERY * recovery))
+    def fate(self, way: Way, now: int, arrivals: Arrivals) -> str:
+        """That of an event, or nothing."""
+        events, fates, climate = way.events, self.fates, self.climate
+        if way.directs and self.senders.setdefault(way.key[1], way.sender) is not way.sender:
+            self.senders[way.key[1]], events = way.sender, "recovery"  # the first request in a new role
+        if events != "heartbeat":
+            if self.cuts.waiting and way.inner:
+                self.cuts.sees(way.sender.name)
+            if fates.held and way.asks and (events == "recovery" or not self.usual.heartbeats):
+                fates.overtaken(way.sender, way.target, arrivals[-1])
+        if fates.blocked and fates.blocked.get(way.key, 0) > now:
+            return "lose"
+        if self.broadcast[0] == now and self.broadcast[1] == way.key[:3]:
+            return self.broadcast[2]
+        if not (share := self.shares[events]) or self.clients.failures > climate.mercy:
+            return ""
+        if (factor := self.factors.get(way.kind)) is None:
+            factor = self.factors[way.kind] = self.random.choice(climate.factors)
+        luck = self.random.random()
+        if luck >= share * factor * climate.gusts[now < self.gust] or luck >= _MOST:
+            return ""
+        return self.hit(way, now, climate.fates[events], share)
 
-    def is_blocked(self, key: Key) -> bool:
-        return self.blocked.get(key, 0) > self.plots.kernel.now
-
-    def catch(self, event: Event) -> None:
-        plots, random, pace = self.plots, self.random, self.clients.pace
-        if self.is_blocked(event.key):
-            plots.tamper(event, "loss", 0.0)
-        elif (fate := random.choice(self.fates)) == "crash":
-            process, lag = plots.handler(event)
-            if process.name in plots.own:
-                plots.strike(event, "crash", [process.name], lag=lag, length=0.0005)
-        else:
-            if fate == "loss":
-                self.blocked[event.key] = plots.kernel.now + ns(plots.longest * spread(random, 0.05, 0.7))
-            late = spread(random, pace, max(pace, 0.7 * plots.longest))
-            plots.tamper(event, fate, late if plots.may_be_late else min(late, BRIEF * random.random()))
+    def hit(self, way: Way, now: int, fates: list[Fate], share: float) -> str:
+        """Choose one of these fates, whose weights add up to ``share``."""
+        left, pace = share * self.random.random(), ns(self.clients.pace)
+        name = next((fate.name for fate in fates if (left := left - fate.weight) < 0), "")
+        if now >= self.gust + pace:
+            self.gust = now + 2 * pace
+        if name in _SHARED and self.random.chance(self.climate.broadcasts):
+            self.broadcast = now, way.key[:3], name
+        return name

@@ -28,6 +28,11 @@ class Outages(Plots):
         """Whether it is the only process of its role."""
         return any(len(names) == 1 and name in names for names in self.roles.values())
 
+    def minority(self, name: str) -> list[str]:
+        """A process, and as many others as a majority can also do without."""
+        peers = next(peers for peers in self.roles.values() if name in peers)
+        return [name, *self.random.sample([p for p in peers if p != name], max(0, (len(peers) - 3) // 2))]
+
     def degrade(self) -> Steps:
         """As many replicas are absent as the others can do without, until one of these fails.  So there is no
         spare copy, and whatever one of them loses in the next plot is missed."""

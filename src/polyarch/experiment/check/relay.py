@@ -147,7 +147,7 @@ class Relay:
             plots.tamper(event, "loss", 0.0)
 
     def strand(self, event: Event) -> None:
-        plots, side = self.plots, self.side(event.sender.name)
+        plots, side = self.plots, self.plots.minority(event.sender.name)
         _, asker = self.asked.get(side[0], (0, side[0]))
         outside = [name for name in plots.names if name not in side]
         inside = [*side, asker] if asker not in plots.own and self.random.chance(0.7) else side
@@ -166,13 +166,8 @@ class Relay:
         random, present = self.random, self.holds.present() or self.plots.names
         name = self.driver if self.driver in present and random.chance(0.85) else random.choice(present)
         kind = "partition" * ("partition" in self.plots.kinds and random.chance(0.5))
-        self.holds.remove(event, self.side(name), 1e-6, kind)
+        self.holds.remove(event, self.plots.minority(name), 1e-6, kind)
         self.end_leg()
-
-    def side(self, name: str) -> list[str]:
-        """A process, and as many others as a majority can also do without."""
-        peers = next(peers for peers in self.plots.roles.values() if name in peers)
-        return [name, *self.random.sample([p for p in peers if p != name], max(0, (len(peers) - 3) // 2))]
 
     def end_leg(self) -> None:
         self.goal = self.driver = self.leader = ""

@@ -11,9 +11,9 @@ from polyarch.experiment.check.plots import Moves
 class Theme(NamedTuple):
     moves: Moves
     plots: tuple[str, ...]
-    """Choices for each round: a plot of ``scenarios.py``, ``overdue``, ``relay``, ``story``, ``patterns``,
-    ``fog``, ``shifts``, ``flood``, ``quiet`` (a burst without a plot, and then perhaps an outage) or ``any``
-    (moves at random)."""
+    """Choices for each round: a plot of ``scenarios.py``, ``overdue``, ``relay``, ``shifts``, ``flood``,
+    ``quiet`` (a burst without a plot, and then perhaps an outage) or ``any`` (moves at random).  A fog has
+    none."""
     exposed: float = 0.0
     """How likely a message from a process with unsynced writes begins a plot."""
     noise: tuple[float, ...] = (0.0, 0.0, 0.4)
@@ -49,30 +49,24 @@ _SPLITS = Theme(Moves(0.6, 0.1, 0.7), (*_OUTAGES, "any", "any"), 0.2, (0.0, 0.5,
 _STORMS = Theme(Moves(0.6, 0.1, 0.6), ("weather", "weather", "freeze"), noise=(0.0, 0.0, 0.4))
 _LAGGARDS = Theme(Moves(0.6, 0.3, 0.8), _LOSSES, 0.1, (0.0, 0.0, 0.5), bare=0.0, degraded=0.9)
 _SHIFTS = Theme(Moves(0.3, 0.1, 0.9), ("shifts",), noise=(0.0,), bare=0.0)
-_STORIES = Theme(Moves(0.6, 0.3, 0.6), ("story",), noise=(0.0,), bare=0.15)
-_TALES = Theme(Moves(0.6, 0.3, 0.15), ("story",), noise=(0.0,))
 _OVERDUE = Theme(Moves(0.3, 0.1, 0.9), (*["overdue"] * 3, "unseat"), noise=(0.0,), bare=0.25, plain=True)
 _RELAYS = Theme(Moves(0.3, 0.1, 0.9), ("relay",), noise=(0.0,), bare=0.0, plain=True)
-_FOG = _RELAYS._replace(plots=("fog",))
-_PATTERNS = Theme(Moves(0.3, 0.3, 0.6), ("patterns",), 0.1, noise=(0.0,), bare=0.2)
+_FOG = _RELAYS._replace(plots=())
 # No operation fails, so nothing is hidden by the room that a rule leaves for those with an unknown outcome.
 _COPIES = Theme(Moves(1.0, 0.0, 0.0), ("any", "any", "overtake"), noise=(0.8,), bare=0.0, only="duplicate")
 
 _WITHOUT_HEARTBEATS = (
-    _DISKS, _OVERDUE, _STORIES, _MESSAGES, _PATTERNS, _QUORUMS, _RELAYS, _ALL, _FLOODS, _OVERDUE, _TALES,
-    _RESTARTS, _COPIES, _GIVING_UP, _PATTERNS, _STORMS, _OVERDUE, _MESSAGES, _QUORUMS, _STORIES, _RELAYS,
-    _LAGGARDS, _TALES, _DISKS, _PATTERNS, _OVERDUE, _STORMS, _GIVING_UP, _MESSAGES,
+    _DISKS, _OVERDUE, _MESSAGES, _QUORUMS, _RELAYS, _GIVING_UP, _ALL, _FLOODS, _RESTARTS, _COPIES, _DISKS,
+    _STORMS, _OVERDUE, _MESSAGES, _QUORUMS, _RELAYS, _LAGGARDS, _GIVING_UP, _MESSAGES,
 )  # fmt: skip
 _WITH_HEARTBEATS = (
-    _OVERDUE, _ALL, _RELAYS, _PATTERNS, _STORIES, _SHIFTS, _OVERDUE, _LAGGARDS, _MESSAGES, _RELAYS, _LEADERS,
-    _OVERDUE, _STORMS, _COPIES, _SPLITS, _RESTARTS, _RELAYS, _OVERDUE, _SHIFTS, _PATTERNS, _STORIES,
-    _LAGGARDS, _OVERDUE, _RELAYS, _ALL, _TALES, _LEADERS, _OVERDUE, _MESSAGES,
+    _OVERDUE, _ALL, _RELAYS, _SHIFTS, _OVERDUE, _LAGGARDS, _MESSAGES, _RELAYS, _LEADERS, _OVERDUE, _COPIES,
+    _STORMS, _SHIFTS, _SPLITS, _OVERDUE, _RESTARTS, _RELAYS, _LAGGARDS, _OVERDUE,
 )  # fmt: skip
-_FOG_EVERY = 4
 
 
 def theme_of(seed: int, heartbeats: bool) -> Theme:
-    """A system with heartbeats detects failures and changes roles, so most of its themes are about that."""
+    """Every other one is a fog.  A system with heartbeats detects failures and changes roles, so most of its
+    other themes are about that."""
     themes = _WITH_HEARTBEATS if heartbeats else _WITHOUT_HEARTBEATS
-    fogs, turn = divmod(seed, _FOG_EVERY)
-    return _FOG if turn == _FOG_EVERY - 1 else themes[(seed - fogs) % len(themes)]
+    return _FOG if seed % 2 else themes[seed // 2 % len(themes)]

@@ -31,3 +31,15 @@ class Way:
         """Whether only a leader sends it."""
         self.chatter = key[0] != "flush" and key[1] in usual.heartbeats and key[1] not in usual.leaders
         """Whether it is a heartbeat that several processes send, and so says nothing about their roles."""
+        self.directs = self.inner and self.asks and not self.chatter and bool(usual.leaders)
+        """Whether it is a request whose sender may be the leader."""
+        self.events = _class_of(key, self.inner, usual)
+
+
+def _class_of(key: Key, inner: bool, usual: Routine) -> str:
+    """As in ``climate.py``."""
+    if key[0] == "flush":
+        return "flush"
+    if not inner:
+        return "client"
+    return "heartbeat" if key[1] in usual.heartbeats else "work" if key[1] in usual.work else "recovery"

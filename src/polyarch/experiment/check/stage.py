@@ -1,0 +1,108 @@
+"""What every adversary has: the machines and clients of a schedule, and a load that consists of rounds.
+
+An adversary knows no protocol.  It decides faults and operations while a schedule runs, from what the kernel
+shows it.  A round begins when the system works again, so that faults meet a system with something to lose.
+All that an adversary does is written into an ordinary schedule, which is replayed without it.
+"""
+
+from __future__ import annotations
+
+import abc
+from typing import Any
+
+from polyarch.core import Random
+from polyarch.experiment.check.clients import Clients, Steps, spread
+from polyarch.experiment.check.execute import Performance
+from polyarch.experiment.check.moments import Arrivals
+from polyarch.experiment.check.nemesis import FaultGenerator
+from polyarch.experiment.check.scenarios import Scenarios
+from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting
+from polyarch.experiment.check.scouting import heartbeats, routine
+from polyarch.experiment.check.themes import Theme
+from polyarch.faults.spec import Fault
+
+_CHAINED = 0.7  # of the schedules; some errors, such as a repeated put, show only in the others
+_BEAT = 0.15  # seconds between heartbeats, above which outages grow in proportion
+_EVENTS = (300, 2000)
+"""The range of the number of messages and flushes after which no round begins, for up to five processes."""
+
+
+class Stage(abc.ABC):
+    """The base of the adversary of one schedule."""
+
+    def __init__(self, setting: Setting, seed: int, theme: Theme) -> None:
+        self.random = random = Random(seed).fork("adversary")
+        self.usual, self.theme, beats = routine(setting), theme, heartbeats(setting)
+        beat = beats[-random.chance(0.25)] if beats else 0.0
+        self.scale = max(1.0, setting.duration / 10, min(beat / _BEAT, setting.duration / 3))
+        if beats and beat < _BEAT / 5 and random.chance(0.6):
+            self.scale *= max(0.25, beat * 5 / _BEAT)
+        duration = self.scale * (spread(random, 2.5, 5.0) if theme.long else spread(random, 1.5, 3.0))
+        # The user's own faults have their times.
+        duration = setting.duration if setting.faults else min(setting.duration, round(duration, 3))
+        kinds, names = [theme.only] if theme.only in setting.kinds else setting.kinds, setting.processes
+        generator = FaultGenerator(random.fork("faults"), kinds, names, setting.clients, duration)
+        timed = list(setting.faults)
+        self.machines: list[Fault] = []
+        if names and not timed and random.chance(0.1 if theme.plain else 0.35):
+            self.machines += generator.machines(random.choice((0.1, 0.35, 1.0)))
+        if names and not timed and random.chance(0.2):
+            self.machines += generator.clocks()
+        links = random.choice((*LINKS, LINKS[1]))
+        slow = random.chance(0.25 + 0.7 * theme.exposed)  # much can happen in a slow flush
+        disks = random.choice((0.01, 0.02) if slow else (*DISKS, DISKS[2]))
+        limit = setting.duration
+        self.opening = Schedule(
+            *setting.named, seed, limit, setting.clients, links, disks, tuple(timed), (), direct=True,
+            per_link=links != LINKS[0], chained=random.chance(_CHAINED),
+        )  # fmt: skip
+        self.clients = Clients(setting, random.fork("clients"), duration, 0.008 + 2 * disks, self.usual.skip)
+        size = max(1.0, len(names) / 5) ** 2 * max(1.0, self.clients.most / 70)
+        self.budget = spread(random, *_EVENTS) * size
+        """How many more messages and flushes there may be when a round begins."""
+        longest = self.scale * (random.choice((1.2, 1.2, 2.2, 3.5)) if theme.long else 0.7)
+        longest = min(longest, max(1.2 * self.scale, 0.35 * limit))
+        self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves, kinds)
+        self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
+
+    def begin(self, run: Performance) -> None:
+        """The load begins."""
+        self.run, self.kernel, self.end = run, run.session.kernel, run.end
+        """``end``: of the last round."""
+        self.clients.begin(run)
+        self.plots.begin(run)
+        if any(self.plots.moves):
+            self.kernel.meddle = self.meddle
+        self.clients.play(self.rounds())
+
+    def rounds(self) -> Steps:
+        """The load ends when its visits or events are used up, unless it has faults with given times."""
+        random, clients, timed = self.random, self.clients, bool(self.opening.faults)
+        lasting = [self.plots.throughout(fault) for fault in self.machines]
+        yield spread(random, 0.0001, 0.01)
+        yield from self.prelude()
+        self.budget = max(1.0, self.budget)
+        while timed or (clients.made < clients.most and self.budget > 0):
+            yield clients.rest() if timed else spread(random, 0.01, 0.3) * random.chance(0.1)
+            if (clients.failures or clients.pending) and random.chance(1.0 if self.theme.plain else 0.6):
+                yield from clients.recover(self.scale)
+            yield clients.pace * random.between(0.5, 2.0) * random.chance(0.6)
+            yield from self.round()
+        self.stop()
+        yield from self.plots.end(lasting)
+
+    def prelude(self) -> Steps:
+        """The first change."""
+        yield from self.clients.insist(False, self.scale)
+
+    def stop(self) -> None:
+        """No more faults begin."""
+        self.end = self.kernel.now
+
+    @abc.abstractmethod
+    def round(self) -> Steps:
+        """Faults, and the visits that meet them."""
+
+    @abc.abstractmethod
+    def meddle(self, kind: str, sender: Any, target: Any, method: Any, value: Any, arrivals: Arrivals) -> Any:
+        """A message leaves, or a flush begins: see ``Links.meddle``."""
