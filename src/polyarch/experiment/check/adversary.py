@@ -299,8 +299,7 @@ class Adversary(Stage):
                 sprung = trap
         forgets = answers and self.amnesia and self.amnesia.strikes(key[1], sender)
         if plot or snare or habit or forgets or sprung:
-            timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
-            timeout = min(timeout, self.clients.duration / 4)
+            timeout = self.timeout_of(method)
             answers |= kind == "answer"  # also to a client
             event = Event(key, gap, sender.process, target.process, timeout, arrivals, answers, value)
             if forgets:

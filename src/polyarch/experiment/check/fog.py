@@ -38,8 +38,6 @@ class Fog(Stage):
         """For each kind of event, in this round."""
         self.senders: dict[str, Any] = {}
         """The process that has last sent each kind of request."""
-        self.until = 0
-        """The end of the round."""
         self.gust = 0
         """Until when further faults are more likely."""
         self.broadcast: tuple[int, object, str] = (0, (), "")
@@ -50,7 +48,7 @@ class Fog(Stage):
         if random.chance(0.8):  # a system can take over only when it has formed
             yield clients.left(self.run.begin + ns(0.3 * self.scale))
         self.factors.clear()
-        self.until = self.cuts.until = until = self.kernel.now + ns(climate.length)
+        self.cuts.until = until = self.kernel.now + ns(climate.length)
         plots.perhaps_operate()
         clients.play(self.cuts.run())
         while (left := clients.left(until)) and not (plots.full or clients.spent):
@@ -61,7 +59,7 @@ class Fog(Stage):
             yield clients.pace * random.random() ** 2 * (1 + 3 * min(clients.failures, 4))
             if (not clients.pending or random.chance(0.4)) and random.chance(climate.resting):
                 yield random.exponential(climate.rest)
-        self.until = self.cuts.until = 0
+        self.cuts.until = 0
         self.fates.clear()
         yield from clients.insist(True, 2 * self.scale)
 
@@ -74,15 +72,14 @@ class Fog(Stage):
         self.budget -= 1
         if way.serves:
             self.clients.homes[way.client] = way.sender.name
-        if now >= self.until or gap < 4 or way.spared or now >= self.end:
+        if now >= self.cuts.until or gap < 4 or way.spared or now >= self.end:
             return arrivals
         if method is None:
             self.plots.synced[key[2]] = now + way.sender.spec.flush_ns
         elif not arrivals:
             return arrivals
         if (fate := self.fate(way, now, arrivals)) and not self.plots.full:
-            timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
-            timeout = min(timeout, self.clients.duration / 4)
+            timeout = self.timeout_of(method)
             event = Event(key, gap, way.sender, way.target, timeout, arrivals, kind == "answer", value)
             getattr(self.fates, fate)(event)
             return event.arrivals

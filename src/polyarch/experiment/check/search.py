@@ -130,7 +130,7 @@ class Example(Record):
 
 
 def _hash_of(audit: Any) -> str:
-    """Empty if it is no plain data."""
+    """Empty if the audit cannot be encoded."""
     try:
         return hashlib.sha256(msgspec.msgpack.encode(audit, order="deterministic")).hexdigest()[:8]
     except (TypeError, OverflowError, RecursionError, UnicodeError):

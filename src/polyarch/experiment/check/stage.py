@@ -99,6 +99,11 @@ class Stage(abc.ABC):
         """No more faults begin."""
         self.end = self.kernel.now
 
+    def timeout_of(self, method: Any) -> float:
+        """Seconds that the sender of a message is taken to wait; ``method`` is None for a flush."""
+        timeout = 0.2 if method is None or method.is_oneway else method.timeout_ns * 1e-9
+        return min(timeout, self.clients.duration / 4)
+
     @abc.abstractmethod
     def round(self) -> Steps:
         """Faults, and the visits that meet them."""
