@@ -38,6 +38,7 @@ from polyarch.report.table import Command
 from polyarch.report.view.telling import tell
 
 _LONG = 16  # operations and faults of a failure that is hard to follow
+_PARTS = 6  # of the code that never ran
 CUT_SHORT = "Shrinking was interrupted, so a smaller failure may exist."
 _COLOURS = {
     "contradicts": "bold red", "violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green",
@@ -97,6 +98,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
             yield f"  To see it, add: --no-waivers --seed {how.first_seed}"
     yield from _faults(record)
     yield from _lulls(record)
+    yield from _never_ran(record)
     if failing:
         yield f"This was found in {tried}."
     elif record.seeds_tried and not record.operations:
@@ -132,6 +134,19 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
         yield f"With its lulls, a schedule lasted up to {_long(record.longest_s)}{fault and ', and '}{fault}."
     if timer := record.timer_not_awaited:
         yield f"[yellow]Not waited for[/]: a timer of {_long(timer.seconds)} in {escape(timer.node)}"
+
+
+def _never_ran(record: CheckRecord) -> Iterator[RenderableType]:
+    """The longest parts, in the order of their lines."""
+    if not record.never_ran:
+        return
+    yield "[yellow]Never ran[/], so a bug there was not looked for:"
+    longest = sorted(record.never_ran, key=lambda part: (not part.whole, part.first - part.last))[:_PARTS]
+    for part in (part for part in record.never_ran if part in longest):
+        lines = f"{part.first}-{part.last}" if part.last > part.first else part.first
+        yield Text(f"  {Path(part.file).name}:{lines}, {'all of' if part.whole else 'in'} {part.function}")
+    if more := len(record.never_ran) - len(longest):
+        yield f"  and {counted(more, 'shorter part')}, which --json lists"
 
 
 def _long(seconds: float) -> str:

@@ -100,9 +100,14 @@ def users_line(error: BaseException | None) -> str:
     empty if there is none."""
     if error is None:
         return ""
-    own = [place for place in _places(error) if not place.startswith(_OTHERS) and Path(place).is_absolute()]
-    own = [place for place in own if not re.search(r"[/\\](site|dist)-packages[/\\]", place)]
+    own = [place for place in _places(error) if is_users(place) and Path(place).is_absolute()]
     return users_line(error.__cause__) or (own[-1] if own else "")
+
+
+def is_users(file: str) -> bool:
+    """Whether a file belongs neither to Polyarch, nor to Python or an installed package."""
+    installed = file.startswith((*_OTHERS, "<frozen")) or re.search(r"[/\\](site|dist)-packages[/\\]", file)
+    return bool(file) and not installed
 
 
 def our_line(error: BaseException) -> str:

@@ -25,6 +25,7 @@ from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting, not_tolerated, typed
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.check.tally import Tally, Timer, Tried, Waived, summary
+from polyarch.experiment.check.unreached import Unreached, Watch
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.recording.format import Run, Violated, assembled
 from polyarch.experiment.recording.sim import Recorder
@@ -99,6 +100,8 @@ class CheckRecord(ResultRecord):
     """That of the longest outage or late message, if any counted as ``lasting``."""
     timer_not_awaited: Timer | None = None
     """The longest timer, if no schedule lasted that long."""
+    never_ran: tuple[Unreached, ...] = ()
+    """The parts of the user's nodes that no schedule reached, if none failed."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -185,11 +188,13 @@ def explore(
     seconds: float | None = None,
 ) -> Tally:
     """Perform the schedules of these seeds until one fails.  ``seconds``: start none after this time."""
-    tally, began = Tally(), time.monotonic()
+    tally, began, watch = Tally(), time.monotonic(), Watch(setting)
 
     def attempted(seed: int) -> Tried:
         garbage.collect()
-        return summary(setting, seed, attempt(setting, seed, of=len(seeds)))
+        with watch.marking():
+            result = attempt(setting, seed, of=len(seeds))
+        return summary(setting, seed, result, watch.marks())
 
     def begin(count: int) -> None:
         nonlocal began
@@ -330,6 +335,7 @@ def record_of(
         longest_s=round(tally.longest, 1),
         longest_fault_s=round(tally.lasting, 1),
         timer_not_awaited=tally.timer if tally.timer and tally.timer.seconds > longest else None,
+        never_ran=Watch(setting).unreached(tally.marks) if tally.marks and found is None else (),
     )
 
 

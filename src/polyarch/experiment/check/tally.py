@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 from collections import Counter
 
 from polyarch.core import Record
@@ -46,6 +47,8 @@ class Tried(Record, array_like=True):
     timer: Timer | None = None
     lasting: float = 0.0
     """The seconds of its longest fault, if that counts as ``lasting``."""
+    marks: bytes = b""
+    """Which blocks of the user's code have run in its worker (``unreached.py``)."""
 
 
 @dataclasses.dataclass
@@ -74,6 +77,8 @@ class Tally:
     """The longest."""
     lasting: float = 0.0
     """The seconds of the longest fault of that kind."""
+    marks: bytes = b""
+    """Which blocks of the user's code have run in any of the schedules."""
 
     def count(self, told: Tried) -> None:
         self.seeds += 1
@@ -91,12 +96,14 @@ class Tally:
         self.lasting = max(self.lasting, told.lasting)
         if told.timer and (self.timer is None or told.timer.seconds > self.timer.seconds):
             self.timer = told.timer
+        if told.marks != self.marks:
+            self.marks = bytes(map(any, itertools.zip_longest(self.marks, told.marks)))
         self.undecided += told.undecided
         if told.kind is not None:
             self.failing = told.seed
 
 
-def summary(setting: Setting, seed: int, result: Result) -> Tried:
+def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> Tried:
     """What a worker reports of a run."""
     return Tried(
         seed,
@@ -110,6 +117,7 @@ def summary(setting: Setting, seed: int, result: Result) -> Tried:
         * (result.schedule.duration > setting.duration and not result.schedule.order),
         result.timer and Timer(round(result.timer.seconds, 1), result.timer.address),
         max(lasting(result.schedule.faults), default=0.0),
+        marks,
     )
 
 
