@@ -12,9 +12,12 @@ from polyarch.architectures.agreement.central_mutex import CentralMutex, Coordin
 from polyarch.architectures.agreement.ricart_agrawala import Process, RicartAgrawala
 from polyarch.architectures.agreement.token_ring import Station, Token, TokenRing
 from polyarch.blocks.coordination.critical_section import Resource, SectionClient
-from polyarch.core import Architecture, Failure, Random, Refused, System, settle
+from polyarch.core import Architecture, Failure, Operation, Random, Refused, System, settle
 from polyarch.core.control import Experimenter
+from polyarch.experiment.check import execute
+from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
 from polyarch.experiment.trial.trial import Question, run
+from polyarch.faults.spec import Fault
 from polyarch.jobs.mutex import Mutex, Turn, Usage
 from polyarch.runtimes.sim.network import Constant, Network, Uniform
 from polyarch.runtimes.sim.session import SimSession
@@ -308,3 +311,17 @@ def test_an_impossible_participant_is_refused_and_a_resource_that_dies_is_no_gra
     wrong, gone = perform(CentralMutex(), experiment)
     assert isinstance(wrong, Refused)
     assert isinstance(gone, Failure)
+
+
+@pytest.mark.parametrize(("slow", "seconds", "stay"), [("station-0", 1.4, 2.0), ("station-1", 4.2, 1.0)])
+def test_a_token_that_waits_for_a_slow_disk_is_not_replaced(slow, seconds, stay):
+    stations = tuple(f"station-{i}" for i in range(5))
+    faults = (
+        Fault("crash", stations, (), False, 0.0, 1.0, 1.01, ""),
+        Fault("slow_disk", (slow,), (), False, seconds, 1.5, 7.0, ""),
+    )
+    visits = tuple(PlannedVisit(i, 2.0, (Operation("enter", (i, stay)),)) for i in range(5))
+    named = Setting(TokenRing(), Mutex()).named
+    result = execute.perform(Schedule(*named, 0, 25.0, 5, "1ms", 0.001, faults, visits, direct=True))
+    assert [done.outcome for done in result.history] == ["ok"] * 5
+    assert not result.violations

@@ -78,6 +78,7 @@ class Station(Participant):
         self.waiting = self.future()
         self.asked = False
         self.passing = False
+        self.storing = 0  # tokens that wait for the disk
         self.seen = self.now
         self.trace: Token | None = None  # the newest that others had seen when the monitor last asked
         self.unknown = 0  # tokens up to this number may be copies that it had seen before a crash
@@ -110,9 +111,15 @@ class Station(Participant):
         renewed = token.number > self.latest.number
         self.latest = token
         if renewed:
-            self.disk.put("latest", token.number)
-            await self.disk.sync()
+            await self.store(token)
         self.have(token)
+
+    async def store(self, token: Token) -> None:
+        """The token is here meanwhile, however slow the disk is."""
+        self.storing += 1
+        self.disk.put("latest", token.number)
+        await self.disk.sync()
+        self.storing -= 1
 
     def have(self, token: Token) -> None:
         self.token, self.seen = token, self.now
@@ -158,12 +165,11 @@ class Station(Participant):
     @rpc
     async def trace_of_token(self) -> Trace:
         """The latest token seen here, and whether it is here."""
-        return Trace(self.latest, self.token is not None or self.passing)
+        return Trace(self.latest, self.token is not None or self.passing or self.storing > 0)
 
     async def make_token(self) -> None:
         self.latest = Token(self.latest.number + 1, 0)
-        self.disk.put("latest", self.latest.number)
-        await self.disk.sync()
+        await self.store(self.latest)
         self.have(self.latest)
 
     # -- the critical section --------------------------------------------------------------------------------
