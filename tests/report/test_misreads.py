@@ -35,7 +35,7 @@ def swap(old, new, got):
         ([ONE, swap(1, 2, True), final(1)], MISSING),
         ([DOUBTFUL, get(1), final(None)], "A previously read value is missing from the final audit."),
         ([ONE, TWO, get(2), final(1)], BACK),
-        ([ONE, swap(1, 2, False), get(2)], "A change that was reported as failed took effect."),
+        ([ONE, swap(1, 2, False), get(2)], "A change that was reported as not made took effect."),
     ],
 )
 def test_what_is_said_of_operations_in_a_row(operations, claim):

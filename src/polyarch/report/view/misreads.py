@@ -65,7 +65,7 @@ def misread(run: Run, conflict: Sequence[int], final: Mapping[str, str] = {}) ->
     read, history = accesses[last], list(accesses.values())
     source = next((one for one in history if one.written == read.found), None)
     if source is not None and source.denied:
-        return Claim("A change that was reported as failed took effect")
+        return Claim("A change that was reported as not made took effect")
     earlier = [one for i, one in accesses.items() if i in conflict and one.end <= read.begin]
     past = [one for one in history if one is not read and (one.written or one.end <= read.begin)]
     newer = [one for one in earlier if _older(past, read.found, one.value)]
