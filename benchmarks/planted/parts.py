@@ -66,6 +66,7 @@ class Client(KeyValue):
 
     servers: tuple[str, ...]
     bug: str = ""
+    writing = frozenset()
 
     async def start(self):
         self.number = 0
@@ -75,12 +76,22 @@ class Client(KeyValue):
         return (await self.ask(Command("get", key))).value
 
     async def put(self, key: str, value: str | int) -> None:
-        self.number += 1
-        await self.ask(Command("put", key, value, None, self.address, self.number))
+        await self.change("put", key, value, None)
 
     async def compare_and_set(self, key: str, expected: Value, value: str | int) -> bool:
+        return (await self.change("swap", key, value, expected)).ok
+
+    async def change(self, name, key, value, expected):
+        """A session has one write in flight, so concurrent writes take a session each."""
         self.number += 1
-        return (await self.ask(Command("swap", key, value, expected, self.address, self.number))).ok
+        session = self.address
+        while session in self.writing:
+            session += "+"
+        self.writing |= {session}
+        try:
+            return await self.ask(Command(name, key, value, expected, session, self.number))
+        finally:
+            self.writing -= {session}
 
     def choose(self, command):
         return self.servers[self.turn % len(self.servers)]

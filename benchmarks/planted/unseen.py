@@ -4,6 +4,7 @@ from planted.aries import Aries
 from planted.backlog import Backlog
 from planted.barriers import Barriers
 from planted.bookies import Bookies
+from planted.bucketed import Bucketed
 from planted.calvin import Calvin
 from planted.capabilities import Capabilities
 from planted.certifier import Certified
@@ -45,13 +46,16 @@ from planted.mencius import Mencius
 from planted.mirrors import Mirrors
 from planted.multipaxos import MultiPaxos
 from planted.namenodes import QuorumJournal
+from planted.observers import Observers
 from planted.oplog import Oplog
+from planted.oracle import Oracle
 from planted.orphans import Orphans
 from planted.outbox import Outbox
 from planted.pacifica import PacificA
 from planted.peering import Peering
 from planted.percolator import Percolator
 from planted.pipelined import Pipelined
+from planted.postponed import Postponed
 from planted.precopy import Precopy
 from planted.prevote import PreVote
 from planted.producers import Producers
@@ -63,23 +67,29 @@ from planted.remus import Remus
 from planted.reservations import Reservations
 from planted.rifl import Rifl
 from planted.ring import Ring
+from planted.rollover import Rollover
 from planted.rotating import Rotating
 from planted.safekeepers import Safekeepers
+from planted.segmented import Segmented
 from planted.semisync import Semisync
 from planted.seqnos import SequenceNumbers
 from planted.shards import Shards
+from planted.shipping import Shipping
 from planted.sinfonia import Sinfonia
 from planted.snapshots import Snapshots
 from planted.spread import Spread
 from planted.staging import Staging
 from planted.standbys import Standbys
 from planted.tokens import Tokens
+from planted.trailing import Trailing
 from planted.unbundled import Unbundled
 from planted.viewservice import ViewService
 from planted.viewstamped import Viewstamped
 from planted.volumes import Volumes
 from planted.voters import Voters
+from planted.walship import WalShipping
 from planted.watchdog import Watchdog
+from planted.wraparound import Wraparound
 from planted.zab import Zab
 
 WITNESSED = (
@@ -93,9 +103,11 @@ SEEN = (
     Peering, Volumes, Rambo, Mencius, QuorumJournal, SequenceNumbers, Standbys, Lightweight, Mirrors,
     Megastore, Handover, Staging, Unbundled, Lsm, Lookaside, Ephemeral, Barriers, Lakehouse, MultiPaxos,
     PreVote, ViewService, Tokens, *WITNESSED, Watchdog, Backlog, Producers, Spread, Orphans,
+    Bucketed, Observers, Rollover, Shipping, Trailing,
 )  # fmt: skip
 ASIDE = (
     Pipelined, Ring, Remus, Reclaim, Aries, Calvin, Redelivery, Rifl, Cheriton, Derecho, EPaxos, HalfRound,
-    PaxosCommit, Informers, Controllers, Capabilities, Grains, Intents,
+    PaxosCommit, Informers, Controllers, Capabilities, Grains, Intents, Oracle, Postponed, Segmented,
+    WalShipping, Wraparound,
 )  # fmt: skip
-"""The last five keep real time constants, and their bugs show only after these."""
+"""The last ten keep real constants, and their bugs show only beyond these: five of time, and five of size."""
