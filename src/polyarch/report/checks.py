@@ -68,7 +68,9 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
                 yield f"Some may only set the timing. --seed {found.seed + 1} may find a shorter failure."
         if found.kind in STUCK:
             yield "If it only needs longer to recover, set recovers_within in its architecture."
-        if record.schedules_with_lulls and lasting(found.example.schedule.faults):
+        if (record.schedules_with_lulls or record.schedules_with_surges) and lasting(
+            found.example.schedule.faults
+        ):
             yield "If it need not survive so long a fault, add: --random all,-lasting"
         if record.interrupted:
             yield Text(CUT_SHORT, "yellow")
@@ -98,6 +100,8 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
             yield f"  To see it, add: --no-waivers --seed {how.first_seed}"
     yield from _faults(record)
     yield from _lulls(record)
+    if count := record.schedules_with_surges:
+        yield f"{counted(count, 'schedule')} had surges, with up to {record.most_in_surges:,} operations."
     yield from _never_ran(record)
     if failing:
         yield f"This was found in {tried}."

@@ -19,7 +19,7 @@ from polyarch.experiment.check.moments import LASTING, in_a_sentence, is_of_one_
 from polyarch.experiment.check.search import Example, replay
 from polyarch.experiment.results.evidence import readable
 from polyarch.faults.spec import Fault
-from polyarch.report import folding, story_messages
+from polyarch.report import folding, story_messages, story_surges
 from polyarch.report.fault_sentences import FaultSentences, outages, sentences_for, slows_one_flush
 from polyarch.report.space_time import diagram as diagram
 from polyarch.report.space_time import natural
@@ -74,8 +74,9 @@ def _events(
         happened = (e for e in events if round(e.time, digits) <= round(end, digits))
         return sorted(happened, key=lambda e: (round(e.time, digits), _RANKS.get(e.kind, 0), -e.waited))
 
-    messages = watcher.delivered(result, end)
-    operations = list(_operations(result.history, conflict))
+    dull = story_surges.middles(result, conflict)
+    messages = story_surges.outside(watcher.delivered(result, end), dull)
+    operations = list(_operations(story_surges.shown(result.history, dull), conflict))
     if result.schedule.order is not None:
         _align(operations, messages, result.schedule.order.step / 1e9)
     faults = list(_faults(result, end, sentences))
@@ -93,6 +94,7 @@ def _events(
     verdict = [Event(end, "violation", f"{violation.kind}: violated") for violation in result.violations[:1]]
     events = [event for event in folded([*events, *verdict]) if event.kind != "violation"]
     story_messages.note_races(events)
+    events += story_surges.lines(result.history, dull)
     if over < end:
         rest = "final audit" if audit == over else "final audit after the last operation"
         clocks = "clocks jump to the right time; " * clocks_jump
@@ -121,7 +123,12 @@ def _summary(
     lines.append(f"seed {example.found_with_seed}; {'one message or flush at a time' if s.order else timing}")
     lines += [sentences.line(fault) for fault in _in_order(result)] or ["no faults"]
     lulls = [(since, until - since) for since, until in long_gaps(s)[::-1] if until - since > LASTING]
-    lines += [f"lull at {at:.4f} s: no operation begins for {seconds:,.0f} s" for at, seconds in lulls]
+    lines += [
+        f"lull at {at:.4f} s: no operation begins for {seconds:,.0f} s"
+        for at, seconds in lulls
+        if not result.surges
+    ]
+    lines += map(story_surges.sentence, sorted(result.surges, key=lambda surge: surge.since))
     violated = [": ".join(filter(None, (v.kind, readable(v.detail)))) for v in result.violations[:1]]
     lines += [f"violated: {text}" for text in violated] or ["no violation in this run"]
     if conflict:

@@ -23,10 +23,10 @@ class Absence:
         self.place: int | None = None
         self.kept: Kept | None = None
 
-    def begin(self) -> Steps:
-        """Between two operations, or in the middle of one."""
+    def begin(self, holding: float = 0.15) -> Steps:
+        """Between two operations, or in the middle of one.  ``holding``: how likely it is one request."""
         random, plots = self.random, self.plots
-        if plots.may_be_late and {"loss", "lasting"} <= {*plots.kinds} and random.chance(0.15):
+        if plots.may_be_late and {"loss", "lasting"} <= {*plots.kinds} and random.chance(holding):
             self.kind = "loss"
         if self.kind == "loss" or (self.kind and random.chance(0.25)):
             yield from self.interrupt()

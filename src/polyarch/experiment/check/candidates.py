@@ -19,6 +19,7 @@ from polyarch.experiment.check.schedule import Schedule
 from polyarch.experiment.workers.pool import Pipe, can_fork, forks, hear
 
 _ALONE = 0.1  # seconds after which forking workers pays
+_PER_RUN = 300  # visits of a surge that count as another run
 
 
 class Exhausted(Exception):
@@ -102,7 +103,7 @@ class Candidates(contextlib.ExitStack):
             raise Exhausted
         told = candidate.told
         result = self.failing(candidate.schedule) if told is True else told or None
-        self.runs += 1
+        self.runs += 1 + sum(len(visit.surge) for visit in candidate.schedule.visits) // _PER_RUN
         garbage.collect()
         self.counted(self.runs)
         if result is None:

@@ -45,12 +45,16 @@ def subjects(visit: Visit) -> set[str]:
     return {argument for operation in visit for argument in operation.arguments if type(argument) is str}
 
 
+def kind_of(visit: Visit) -> tuple[str, ...]:
+    return tuple(operation.name for operation in visit)
+
+
 def probes_of(job: Job) -> list[Visit]:
     """Visits that the job itself repeats word for word: its reads, as a rule.  They can be added anywhere."""
     sample = list(itertools.islice(job.visits(Random(0)), 120))
     by_name: dict[tuple[str, ...], list[Visit]] = collections.defaultdict(list)
     for visit in sample:
-        by_name[tuple(operation.name for operation in visit)].append(visit)
+        by_name[kind_of(visit)].append(visit)
     probes: list[Visit] = []
     for same in by_name.values():
         counts = collections.Counter(map(repr, same))
@@ -82,7 +86,8 @@ class Clients:
         if setting.probes is None:
             setting.probes = probes_of(setting.job)
         self.probes = setting.probes
-        self.visits: Iterator[Visit] = itertools.islice(setting.job.visits(random.fork("job")), skip, None)
+        self.source = itertools.islice(setting.job.visits(random.fork("job")), skip, None)
+        self.visits: Iterator[Visit] = self.source
         focus = subject(random.choice(self.probes)) if self.probes and random.chance(0.8) else None
         if focus:  # the others grow old, as data must if it is to be lost in a snapshot or a transfer
             self.visits = about(focus, self.visits, lambda: random.chance(0.25))
@@ -233,6 +238,24 @@ class Clients:
         if not probe:
             self.changes(pending)
         self.run.visit(client, visit, self.kept.get(client, "") if among else "")
+        return pending
+
+    def a_change(self) -> Visit:
+        """One of the most common kind, which is not made.  If the job repeats all its visits word for word,
+        any of them may be a change."""
+        some = [visit for visit in itertools.islice(self.source, 16) if visit not in self.distinct]
+        kinds = [kind_of(visit) for visit in some]
+        return max(
+            some, key=lambda v: kinds.count(kind_of(v)), default=self.random.choice(self.distinct or [()])
+        )
+
+    def surge(self, visits: Iterator[Visit]) -> Pending | None:
+        """Let an idle client make these visits in a row, until one fails."""
+        idle = [client for client in self.run.free_clients() if client not in self.witnesses]
+        if not idle or not (first := next(visits, ())):
+            return None
+        self.pending[client := self.random.choice(idle)] = pending = Pending((), True, self.kernel.now)
+        self.run.visit(client, first, further=visits)
         return pending
 
     def keep(self, clients: Sequence[int], process: str) -> None:

@@ -7,10 +7,9 @@ work again, and the history seen by the clients is judged.  The first violation 
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import functools
 import operator
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from typing import Any
 
 import msgspec
@@ -43,10 +42,12 @@ from polyarch.experiment.check.moments import (
     moment_of,
 )
 from polyarch.experiment.check.nemesis import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED, waits
+from polyarch.experiment.check.result import Result as Result
+from polyarch.experiment.check.result import Violation as Violation
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule
 from polyarch.experiment.check.script import Plan, Script
 from polyarch.experiment.check.stepper import Stepper
-from polyarch.experiment.check.timers import LongTimer, idle_steps
+from polyarch.experiment.check.timers import idle_steps
 from polyarch.experiment.results.evidence import without_made_up_times
 from polyarch.experiment.trial.judge import allowed, examine, with_grace
 from polyarch.faults.spec import LEADER, OTHERS, Fault, inject, resolve_leader
@@ -77,57 +78,6 @@ class _Condition(Record):
 
     unsynced: bool
     former: str | None
-
-
-class Violation(Record):
-    """A violated promise or invariant."""
-
-    kind: str
-    """The property, as a sentence."""
-    detail: str
-    """The observation that violates it."""
-    at: float
-    """When it was noticed, in seconds since the start of the load."""
-
-
-@dataclasses.dataclass
-class Result:
-    """The result of a run.  Times are seconds since the start of the load."""
-
-    schedule: Schedule
-    """With the faults as they were injected: ``leader`` is replaced by the process that led."""
-    history: list[Done]
-    violations: list[Violation]
-    undecided: list[str]
-    """Properties for which a checker exceeded its budget."""
-    tested: dict[str, bool]
-    """The job's promises, and whether the run produced evidence for or against them."""
-    audit: Any
-    given: Schedule
-    """With the faults as they were given.  If one of them waited for a condition, only this schedule
-    reproduces the run event for event."""
-    begin: float
-    """Virtual time in seconds at which the load began."""
-    events: int
-    trace_hash: str
-    numbered: list[int]
-    """The number of each operation in the history, as contained in messages."""
-    waived: dict[str, bool] = dataclasses.field(default_factory=dict)
-    """The properties that the architecture does not promise under these faults, and whether they were
-    violated."""
-    chained: dict[tuple[int, float], Visit] = dataclasses.field(default_factory=dict)
-    """What has become of each visit of a chained schedule, by its client and its time."""
-    timer: LongTimer | None = None
-    """The longest that an adversary has seen running."""
-
-    def spelled_out(self) -> Result:
-        """The same, with a schedule that has the visits as they were made, whatever the job becomes."""
-        visits = tuple(
-            msgspec.structs.replace(v, operations=self.chained.get((v.client, v.at), v.operations))
-            for v in self.schedule.visits
-        )
-        schedule = msgspec.structs.replace(self.schedule, visits=visits, chained=False)
-        return dataclasses.replace(self, schedule=schedule)
 
 
 def perform(
@@ -203,7 +153,7 @@ class Performance:
         self.job = job
         self.session = session
         self.control = session.control
-        self.plan, plan.route = plan, self._route
+        self.plan, plan.route, plan.is_over = plan, self._route, lambda: session.kernel.now >= self.end
         self.seen: dict[Any, Any] = {}
         self.violations: list[Violation] = []
         self.waived: dict[str, bool] = {}
@@ -326,11 +276,11 @@ class Performance:
         directory = self.session.kernel.directory
         return [client for client in self.plan.idle if directory[_script_of(client)].up]
 
-    def visit(self, client: int, operations: Visit, server: str = "") -> None:
-        """Let an idle client begin a visit now."""
-        visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations, server)
-        self.visits.append(visit)
-        self._script(client, lambda script: script.improvise(visit))
+    def visit(self, client: int, operations: Visit, server: str = "", further: Iterable[Visit] = ()) -> None:
+        """Let an idle client begin a visit now.  ``further``: its surge, which is noted as it is made."""
+        at = (self.session.kernel.now - self.begin) / 1e9
+        self.visits.append(visit := PlannedVisit(client, at, operations, server, [] if further else ()))
+        self._script(client, lambda script: script.improvise(visit, further))
 
     def strike(self, place: int, fault: Fault, arrivals: Arrivals, *, open_ended: bool = False) -> Arrivals:
         """The moment of a fault has come.  Returns when the message of that moment arrives.  ``open_ended``:
@@ -580,7 +530,7 @@ class Performance:
         return Result(
             schedule, history, self.violations, undecided, tested, audit, planned, plan.begin,
             kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)], self.waived,
-            plan.chained,
+            plan.chained, surges=plan.surges,
         )  # fmt: skip
 
 

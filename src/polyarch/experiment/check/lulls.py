@@ -20,7 +20,7 @@ from polyarch.runtimes.sim.agenda import ns
 
 _LENGTHS = (100_000.0, 8000.0, 700.0, 140.0, 70.0, 35.0, 18.0)
 """Seconds of a lull, each a little more than some common time constants."""
-_ROOM = 900_000.0  # seconds for all lulls of a schedule
+ROOM = 900_000.0  # seconds for all lulls of a schedule
 _MOST = 200_000  # events in a lull
 _VISITS = 12  # around a lull
 _BASE = 250  # the events that these cost
@@ -68,7 +68,7 @@ class Lulls:
         """``attack``: an ordinary round."""
         random, clients, run = self.random, self.clients, self.run
         usual = run.schedule.duration
-        run.prolong(ns(_ROOM))
+        run.prolong(ns(ROOM))
         clients.spare = 0
         yield clients.left(run.begin + ns(self.plots.over_at()))
         for _ in range(random.choice((1, 2, 2, 3))):

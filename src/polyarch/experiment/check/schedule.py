@@ -35,6 +35,8 @@ class PlannedVisit(Record, array_like=True, omit_defaults=True):
     operations: tuple[Operation, ...]
     server: str = ""
     """Where they go, if the client would otherwise choose a server at random."""
+    surge: Sequence[Visit] = ()
+    """Further visits, which follow at once until one fails or the load ends."""
 
 
 class Order(Record):
@@ -111,6 +113,10 @@ class Routine(NamedTuple):
     """Events per second while it is idle."""
     reads_clocks: bool = False
     """Whether any of its processes does."""
+    effort: float = 0.0
+    """Events per visit."""
+    sizes: tuple[int, ...] = ()
+    """As from ``sizes_of``."""
 
 
 @dataclasses.dataclass
@@ -245,8 +251,10 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         except Refused as refused:
             raise ValueError(f"the schedule has an invalid operation: {refused.detail}") from None
 
-    visits = tuple(
-        msgspec.structs.replace(v, operations=tuple(map(operation, v.operations))) for v in planned
-    )
+    def visit(v: PlannedVisit) -> PlannedVisit:
+        first, *surge = (tuple(map(operation, one)) for one in (v.operations, *v.surge))
+        return msgspec.structs.replace(v, operations=first, surge=tuple(surge))
+
+    visits = tuple(map(visit, planned))
     count = len(schedule.visits)
     return msgspec.structs.replace(schedule, visits=visits[:count], closing=visits[count:])

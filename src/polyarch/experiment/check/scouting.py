@@ -11,6 +11,7 @@ from polyarch.experiment.check.copies import Marks, holders
 from polyarch.experiment.check.execute import Performance, perform
 from polyarch.experiment.check.moments import Arrivals, value_name, without_digits
 from polyarch.experiment.check.schedule import DISKS, LINKS, PlannedVisit, Routine, Schedule, Setting
+from polyarch.experiment.check.sizes import sizes_of
 from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.events import on_wake
@@ -29,7 +30,7 @@ def routine(setting: Setting) -> Routine:
         flushes: set[str] = set()
         timeouts: set[float] = set()
         processes: list[Any] = []
-        events, readers = 0, set[str]()
+        events, effort, readers = 0, 0, set[str]()
         own, idle = frozenset(setting.processes), min(_SECONDS, setting.duration)
 
         def begin(run: Performance) -> None:
@@ -47,9 +48,10 @@ def routine(setting: Setting) -> Routine:
                 return at
 
             def count(event: tuple[Any, ...]) -> tuple[Any, ...]:
-                nonlocal events
+                nonlocal events, effort
                 sleeps = event[0] is on_wake and event[1].address == EXPERIMENTER
                 events += busy - ns(idle / 2) <= kernel.now < busy and not sleeps
+                effort += busy <= kernel.now < run.end
                 return event
 
             def read(env: Any) -> float:
@@ -85,6 +87,8 @@ def routine(setting: Setting) -> Routine:
             tuple(sorted(timeouts)),
             events / (idle / 2),
             not own.isdisjoint(readers),
+            effort / _VISITS,
+            sizes_of(setting.architecture.system()),
         )
     return setting.routine
 

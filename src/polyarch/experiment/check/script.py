@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -12,6 +12,15 @@ from polyarch.core import Done, Failure, Job, Node, Operation, Visit, rpc
 from polyarch.core.tasks import Task, running_task
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule
+
+
+class Surge(NamedTuple):
+    """One that is over.  Times are seconds of the load."""
+
+    client: int
+    since: float
+    until: float
+    operations: int
 
 
 class Plan:
@@ -38,6 +47,9 @@ class Plan:
         """Called when such a visit is over, with whether it succeeded."""
         self.route: Callable[[int, str], None] = lambda client, server: None
         """Makes a client ask only this server, or any again."""
+        self.is_over: Callable[[], bool] = bool
+        """Whether the load has ended."""
+        self.surges: list[Surge] = []
         self.stamp: Callable[[float], float] = float
         """The time for the history, given the seconds of the load."""
 
@@ -60,9 +72,10 @@ class Script(Node):
     async def perform(self, number: int) -> None:
         await self.follow(number, self.plan.visits.get(number, ()))
 
-    async def improvise(self, visit: PlannedVisit) -> None:
+    async def improvise(self, visit: PlannedVisit, further: Iterable[Visit] = ()) -> None:
         self.plan.idle.remove(visit.client)
-        await self.follow(visit.client, (visit,))
+        made = msgspec.structs.replace(visit, surge=_noted(further, visit.surge)) if further else visit
+        await self.follow(visit.client, (made,))
         self.plan.idle.append(visit.client)
         self.plan.ended(visit.client, not visit.operations or self.plan.history[-1].outcome == "ok")
 
@@ -74,11 +87,28 @@ class Script(Node):
                 await self.sleep(wait)
             if visit.server:
                 plan.route(number, visit.server)
+            since, made = self.now - plan.begin, 0
             for operation in plan.operations_of(visit):
                 if not await self.do(task, client, number, operation):
                     break
+            else:
+                made = await self.surge(task, client, number, visit.surge)
+            if made:
+                plan.surges.append(Surge(number, since, self.now - plan.begin, len(visit.operations) + made))
             if visit.server:
                 plan.route(number, "")
+
+    async def surge(self, task: Task, client: Any, number: int, visits: Iterable[Visit]) -> int:
+        """Returns how many of their operations have begun."""
+        made = 0
+        for visit in visits:
+            if self.plan.is_over():
+                break
+            for operation in visit:
+                made += 1
+                if not await self.do(task, client, number, operation):
+                    return made
+        return made
 
     async def do(self, task: Task, client: Any, number: int, operation: Operation) -> bool:
         plan, start, place = self.plan, self.plan.stamp(self.now - self.plan.begin), next(self.plan.numbers)
@@ -99,3 +129,9 @@ class Script(Node):
             )
         )  # fmt: skip
         return outcome == "ok"
+
+
+def _noted(visits: Iterable[Visit], notes: Any) -> Iterator[Visit]:
+    for visit in visits:
+        notes.append(visit)
+        yield visit

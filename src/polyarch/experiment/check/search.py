@@ -100,6 +100,10 @@ class CheckRecord(ResultRecord):
     """That of the longest outage or late message, if any counted as ``lasting``."""
     timer_not_awaited: Timer | None = None
     """The longest timer, if no schedule lasted that long."""
+    schedules_with_surges: int = 0
+    """Those with hundreds or thousands of changes in a row.  They too go on beyond ``duration_s``."""
+    most_in_surges: int = 0
+    """The most operations in the surges of one schedule."""
     never_ran: tuple[Unreached, ...] = ()
     """The parts of the user's nodes that no schedule reached, if none failed."""
 
@@ -335,6 +339,8 @@ def record_of(
         longest_s=round(tally.longest, 1),
         longest_fault_s=round(tally.lasting, 1),
         timer_not_awaited=tally.timer if tally.timer and tally.timer.seconds > longest else None,
+        schedules_with_surges=tally.surges,
+        most_in_surges=tally.surged,
         never_ran=Watch(setting).unreached(tally.marks) if tally.marks and found is None else (),
     )
 
@@ -346,6 +352,7 @@ def _left_out(setting: Setting) -> tuple[str, ...]:
 
 
 def _events(schedule: Schedule) -> int:
+    """A surge counts as one operation."""
     return schedule.operations + len(schedule.faults)
 
 

@@ -23,6 +23,7 @@ from polyarch.experiment.check.execute import STUCK, Result, perform
 from polyarch.experiment.check.gaps import lengths, long_gaps, shortened
 from polyarch.experiment.check.moments import is_of_one_message, moment_of
 from polyarch.experiment.check.nemesis import waits
+from polyarch.experiment.check.preludes import preludes
 from polyarch.experiment.check.schedule import Schedule
 from polyarch.faults.spec import Fault
 
@@ -110,6 +111,7 @@ class _Shrinking:
     def _round(self) -> bool:
         """Try every reduction once; returns whether any succeeded."""
         before = _size(self.best.schedule)
+        self._first_failing(preludes(self.best))
         self._shorten_gaps()
         self._end_early()
         self._unchain()
@@ -127,6 +129,7 @@ class _Shrinking:
             self._shorten_gaps()
         self._begin_early()
         self._unchain()
+        self._shorten_surges()
         return _size(self.best.schedule)[:2] < before[:2]
 
     # -- trying candidates -----------------------------------------------------------------------------------
@@ -168,6 +171,8 @@ class _Shrinking:
 
     def _shorten_gaps(self) -> None:
         """Remove a lull, or else find by bisection how long it must be.  Each later run is then cheaper."""
+        if self.best.surges and _size(self.best.schedule)[0] > _SMALL:  # its gaps are not idle
+            return
         for since, _ in long_gaps(self.best.schedule)[-1:]:
             self._try(**self._until(since + 0.5))
         for gap in long_gaps(self.best.schedule):
@@ -178,6 +183,19 @@ class _Shrinking:
             while tried:
                 tried = tried[:at] if self._try(**shortened(schedule, *gap, tried[at])) else tried[at + 1 :]
                 at = len(tried) // 2
+
+    def _shorten_surges(self) -> None:
+        """Find by bisection how long each must be, to within a twentieth."""
+        for place, visit in enumerate(visits := self.best.schedule.visits):
+            least, most = -1, len(visit.surge)
+            length = most * 19 // 20  # if it was shortened before, one run shows that
+            while most - least > 1 + most // 20:
+                shorter = msgspec.structs.replace(visit, surge=visit.surge[:length])
+                if self._try(visits=(candidate := (*visits[:place], shorter, *visits[place + 1 :]))):
+                    visits, most = candidate, length
+                else:
+                    least = length
+                length = (least + most) // 2
 
     def _end_early(self) -> None:
         """Remove everything after the violation, and find a shorter load that still shows it by bisection."""

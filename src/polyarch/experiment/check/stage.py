@@ -20,6 +20,7 @@ from polyarch.experiment.check.nemesis import FaultGenerator
 from polyarch.experiment.check.scenarios import Scenarios
 from polyarch.experiment.check.schedule import DISKS, LINKS, Schedule, Setting
 from polyarch.experiment.check.scouting import heartbeats, routine
+from polyarch.experiment.check.surges import Surges, size_of
 from polyarch.experiment.check.themes import Theme
 from polyarch.experiment.check.timers import LongTimer, long_timers
 from polyarch.faults.spec import Fault
@@ -98,16 +99,36 @@ class Stage(abc.ABC):
         self.budget = max(1.0, self.budget)
         if "operate" in self.plots.kinds and random.chance(0.4):
             clients.play(self.operator(self.scale * spread(random, 0.1, 0.8)))
+        luck = Random(self.opening.seed).fork("surges")
+        size, most = 0 if timed else size_of(luck, self.usual), clients.most
+        if size:
+            clients.most *= luck.choice((0.0, 0.0, 0.3))
+        yield from self.series(timed)
+        self.end = self.kernel.now
+        if not size:
+            self.stop()
+        for place in lasting:
+            yield from self.plots.lifted(place, 0.0)
+        if size:
+            self.timers = []
+            surges = Surges(self.plots, luck, size, self.usual, 2 * self.scale)
+            yield from surges.waves(lambda: self.series_after_surge(most / 2))
+            self.stop()
+        yield from self.ending(None if size else self.lulls(), self.once_more)
+
+    def series_after_surge(self, visits: float) -> Steps:
+        self.end, self.budget, self.clients.most = self.run.end, _EVENTS[1], self.clients.made + visits
+        yield from self.series(False)
+        self.end = self.kernel.now
+
+    def series(self, timed: bool) -> Steps:
+        random, clients = self.random, self.clients
         while timed or (clients.made < clients.most and self.budget > 0):
             yield clients.rest() if timed else spread(random, 0.01, 0.3) * random.chance(0.1)
             if (clients.failures or clients.pending) and random.chance(1.0 if self.theme.plain else 0.6):
                 yield from clients.recover(self.scale)
             yield clients.pace * random.between(0.5, 2.0) * random.chance(0.6)
             yield from self.round()
-        self.stop()
-        for place in lasting:
-            yield from self.plots.lifted(place, 0.0)
-        yield from self.ending(self.lulls(), self.once_more)
 
     def time_is_up(self, event: tuple[Any, ...]) -> None:
         """The rounds of a slow system do not end by themselves, but it needs lulls most of all."""

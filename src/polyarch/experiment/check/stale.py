@@ -16,7 +16,7 @@ import operator
 from typing import Any, TypeVar
 
 from polyarch.experiment.check.clients import spread
-from polyarch.experiment.check.moments import Arrivals, Key, tied
+from polyarch.experiment.check.moments import LASTING, Arrivals, Key, tied
 from polyarch.experiment.check.plots import Plots
 from polyarch.experiment.check.schedule import Routine
 from polyarch.faults.spec import Fault
@@ -141,6 +141,8 @@ class Stale:
     def copy(self, old: _Sent, target: Any, wanted: float) -> None:
         plots, run = self.plots, self.plots.run
         late = round((wanted - old.arrival) * 1e-9, 6)
+        if late > LASTING and "lasting" not in plots.kinds:
+            return
         if self.left and not plots.full and plots.kernel.now < (again := old.arrival + ns(late)) < run.end:
             self.left, old.arrival = self.left - 1, again
             copy = Fault("duplicate", (old.sender,), (target.name,), False, late, 0.0, None, "")

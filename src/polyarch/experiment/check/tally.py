@@ -47,6 +47,8 @@ class Tried(Record, array_like=True):
     timer: Timer | None = None
     lasting: float = 0.0
     """The seconds of its longest fault, if that counts as ``lasting``."""
+    surged: int = 0
+    """The number of operations in its surges."""
     marks: bytes = b""
     """Which blocks of the user's code have run in its worker (``unreached.py``)."""
 
@@ -77,6 +79,10 @@ class Tally:
     """The longest."""
     lasting: float = 0.0
     """The seconds of the longest fault of that kind."""
+    surges: int = 0
+    """The number of schedules with a surge."""
+    surged: int = 0
+    """The most operations in the surges of one of them."""
     marks: bytes = b""
     """Which blocks of the user's code have run in any of the schedules."""
 
@@ -93,6 +99,7 @@ class Tally:
         self.faults.update(told.faults)
         self.faultless += not told.faults
         self.lulls, self.longest = self.lulls + bool(told.lull), max(self.longest, told.lull)
+        self.surges, self.surged = self.surges + bool(told.surged), max(self.surged, told.surged)
         self.lasting = max(self.lasting, told.lasting)
         if told.timer and (self.timer is None or told.timer.seconds > self.timer.seconds):
             self.timer = told.timer
@@ -105,6 +112,7 @@ class Tally:
 
 def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> Tried:
     """What a worker reports of a run."""
+    lasts = result.schedule.duration > setting.duration
     return Tried(
         seed,
         result.violations[0].kind if result.violations else None,
@@ -113,10 +121,10 @@ def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> 
         result.tested,
         result.waived,
         _injected(result.schedule),
-        result.schedule.duration
-        * (result.schedule.duration > setting.duration and not result.schedule.order),
+        result.schedule.duration * (lasts and not result.schedule.order and not result.surges),
         result.timer and Timer(round(result.timer.seconds, 1), result.timer.address),
         max(lasting(result.schedule.faults), default=0.0),
+        sum(surge.operations for surge in result.surges),
         marks,
     )
 

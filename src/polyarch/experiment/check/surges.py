@@ -1,0 +1,175 @@
+"""Surges: clients make hundreds or thousands of changes in a row, and then the rounds go on.
+
+Real logs are compacted, and real windows and backlogs are full, only after so many.  A surge costs as much as
+many other schedules, so there are none unless the user's code has a number that may be such a size.  Each
+further change would hide what has gone wrong, so most surges end just before that size, or at a *milestone*:
+a kind of flush or message that the last changes did not need, such as that of a snapshot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from polyarch.core import Random, Visit
+from polyarch.experiment.check.absences import Absence
+from polyarch.experiment.check.clients import Doze, Steps, kind_of, spread, subject
+from polyarch.experiment.check.lulls import ROOM, Lulls
+from polyarch.experiment.check.moments import Arrivals, Key, value_name
+from polyarch.experiment.check.plots import Event
+from polyarch.experiment.check.scenarios import Scenarios
+from polyarch.experiment.check.schedule import Routine
+from polyarch.runtimes.sim.agenda import ns
+
+_WORTH = 45.0  # the mean number of changes in the first surge of a schedule
+_OFTEN = 0.1  # of the schedules at most
+_SMALL = 150  # below which a number is often a time
+_LONGEST = 20_000  # changes
+_MOST = 1_000_000  # events of a schedule's surges
+_CHEAP = 1500  # changes up to which another surge is likely
+_RARE = 30  # changes without a kind of event, after which it is a milestone
+
+
+def size_of(random: Random, usual: Routine) -> int:
+    """The number of changes that a schedule's surges go by; 0 if it has none."""
+    if not usual.sizes:
+        return 0
+    size = random.choice(usual.sizes)
+    if size > _LONGEST or (size >= 4096 and size % 1024 == 0 and random.chance(0.8)):  # bytes
+        size = int(size / spread(random, 16, 100))
+    fits = size <= _LONGEST and size * usual.effort < _MOST / 3
+    return size if fits and random.chance(min(_OFTEN * min(1.0, size / _SMALL), _WORTH / size)) else 0
+
+
+class Surges(Lulls):
+    """The end of one schedule.  A surge takes the place of a lull, and whatever is kept away misses it."""
+
+    plots: Scenarios
+
+    def __init__(self, plots: Scenarios, random: Random, size: int, usual: Routine, patience: float) -> None:
+        super().__init__(plots, random, 0.0, usual.bustle, patience)
+        self.size, self.usual = size, usual
+        self.made = 0
+        """The number of changes in surges."""
+        self.goal = self.until = 0
+        """The number of changes and the time at which this surge ends."""
+        self.milestone = self.period = 0
+        """The number of changes in the schedule at the last one, and that between two of them."""
+
+    @property
+    def count(self) -> int:
+        """About how many changes the schedule has had."""
+        return self.made + len(self.clients.changed)
+
+    def waves(self, rounds: Callable[[], Steps]) -> Steps:
+        """Surges, each followed by ordinary ``rounds``.  A fault that the present end of the load cuts short
+        would last longer in a replay."""
+        clients, plots, run, usual = self.clients, self.plots, self.run, self.run.schedule.duration
+        while run.begin + ns(plots.over_at()) < run.end - 1 and not plots.full:
+            run.prolong(ns(ROOM))
+            yield clients.left(run.begin + ns(plots.over_at()))
+            clients.spare, clients.most = 0, clients.made + 30
+            yield from self.wave()
+            run.finish(max(plots.over_at(), (self.kernel.now - run.begin) * 1e-9) + usual)
+            yield from rounds()
+            room = (self.made + 3 * self.size) * self.usual.effort < _MOST
+            if not (room and self.random.chance(0.7 if self.made < _CHEAP else 0.3)):
+                return
+
+    def wave(self) -> Steps:
+        """A surge passes the size, ends at a milestone, or leaves the last few changes to the rounds."""
+        random, clients, plots = self.random, self.clients, self.plots
+        name = clients.serving if random.chance(0.35) or not plots.names else random.choice(plots.names)
+        clients.witnesses = witnesses = plots.witnesses_of(name, many=False)
+        absence, aim = Absence(plots, random, name, witnesses), random.choice(("past", "milestone", "before"))
+        yield from self.changes()
+        if random.chance(0.9 if aim == "past" else 0.4):
+            yield from absence.begin(holding=0.3 * (aim == "past"))
+        yield from self.changes()
+        if aim == "past":
+            count = int(self.size * random.choice((1.02, 1.1, 1.3, 2.1))) + random.below(8)
+        elif aim == "before":
+            count = (self.milestone - self.count - random.below(12)) % (self.period or self.size)
+        else:
+            count = int(1.1 * self.size) + 2 * _RARE
+        yield from self.surge(count, aim == "milestone")
+        if (absence.place is not None or absence.kept) and random.chance(0.5):
+            yield from plots.consult(witnesses, absence.kind)
+        yield from absence.end()
+        yield 0.0
+        for client in witnesses if random.chance(0.5) else ():
+            yield from clients.wait(clients.start(random.chance(0.5), [client]), self.patience / 4)
+        clients.witnesses = ()
+        yield self.patience * spread(random, 0.01, 0.3) * random.chance(0.5)
+        yield from self.perhaps_restart(0.0 if aim == "before" else 0.5)
+
+    def surge(self, count: int, to_milestone: bool) -> Steps:
+        """So many changes, unless they fail again and again or are far slower than before."""
+        clients, kernel, meddle = self.clients, self.kernel, self.kernel.meddle
+        seconds = min(_MOST / (1 + self.usual.bustle), 30 * count * clients.pace + self.patience)
+        self.goal, self.until = self.made + count, kernel.now + ns(seconds)
+        kernel.meddle = meddle and self.watcher(meddle, to_milestone)
+        models, hot = (
+            [clients.a_change() for _ in range(self.random.choice((1, 1, 2, 3)))],
+            self.random.chance(0.75),
+        )
+        for _ in range(4):
+            visits = []
+            for model in models:
+                yield 0.0
+                visits.append(clients.surge(self.like(model, hot)))
+            for visit in visits:
+                yield from clients.wait(visit, clients.left(self.until) + self.patience)
+            if self.is_over() or not (yield from clients.insist(False, self.patience)):
+                break
+        self.goal, kernel.meddle = 0, meddle
+        clients.changed += map(subject, models)
+        while self.plots.active:
+            yield Doze(1.0)
+
+    def is_over(self) -> bool:
+        return self.made >= self.goal or self.kernel.now >= self.until
+
+    def like(self, model: Visit, hot: bool) -> Iterator[Visit]:
+        """The job's changes of this kind.  ``hot``: on its subject, so that the others grow old."""
+        kind, about, skipped = kind_of(model), subject(model), 0
+        while not self.is_over() and (visit := next(self.clients.source, ())):
+            skipped += 1
+            if skipped > 100 or ((not hot or subject(visit) == about) and kind_of(visit) == kind):
+                self.made, skipped = self.made + 1, 0
+                yield visit
+
+    def watcher(self, meddle: Callable[..., Arrivals], stops: bool) -> Callable[..., Arrivals]:
+        """Looks for milestones.  ``stops``: the surge ends at the first, where a plot begins."""
+        seen, flushed = dict[str, int](), dict[Key, int]()
+        first = quiet = self.made
+        own, beats = self.plots.own, self.usual.heartbeats
+
+        def watch(kind: str, sender: Any, target: Any, method: Any, value: Any, arrivals: Arrivals) -> Any:
+            nonlocal quiet
+            arrivals, now, made = (
+                meddle(kind, sender, target, method, value, arrivals),
+                self.kernel.now,
+                self.made,
+            )
+            if kind in ("answer", "failure"):
+                return arrivals
+            rare = False
+            for name in [name for name, _ in value] if method is None else (method.name,):
+                rare |= made - seen.get(name, first) > _RARE and name not in beats
+                seen[name] = made
+            if rare or method is None:
+                key = (kind, method.name if method else value_name(value), sender.address, target.address)
+                gap, flushed[key] = now - flushed.get(key, 0), now
+            if rare and made - quiet > _RARE and sender.process.name in own and not self.is_over():
+                self.period, self.milestone = self.period or self.count, self.count
+                if stops and gap >= 4:
+                    self.goal = 0
+                    event = Event(key, gap, sender.process, target.process, 0.2, arrivals, False, value)
+                    if plot := self.random.choice(("", "", "window", "any")):
+                        self.plots.hatch(event, plot)
+                    arrivals = event.arrivals
+            quiet = made if rare else quiet
+            return arrivals
+
+        return watch

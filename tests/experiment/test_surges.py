@@ -1,0 +1,135 @@
+"""Bugs behind sizes of hundreds and thousands are found, shrunk to those sizes, and told briefly."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+import polyarch as pa
+from polyarch.experiment.check import search, stage
+from polyarch.experiment.check.adversary import attempt
+from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.moments import implied
+from polyarch.experiment.check.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.sizes import sizes_of
+from polyarch.jobs.kv import Kv
+
+sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
+from planted.bucketed import Bucketed
+from planted.journal import Journal
+from planted.observers import Observers
+from planted.parts import Client, Command, Result, Server, State
+from planted.rollover import Rollover
+from planted.shipping import Shipping
+from planted.trailing import Trailing
+
+
+class Limits(pa.Record):
+    entries: int
+
+
+class Bounded(Server):
+    limits: Limits
+
+    async def start(self):
+        self.state, self.changes = State({}, {}), 0
+
+    @pa.rpc(timeout=0.3)
+    async def submit(self, command: Command) -> Result:
+        self.changes += command.name != "get"
+        if self.changes == self.limits.entries:
+            self.state.data.clear()
+        return self.state.apply(command)
+
+
+class Overflowing(pa.Architecture):
+    jobs = (Kv,)
+    entries: int = pa.parameter(400, "changes after which the values are gone")
+
+    def build(self, system):
+        system.role("server", Bounded(limits=Limits(self.entries)))
+        system.clients(Client(servers=system.addresses("server", 1)))
+
+
+def setting(architecture, **more):
+    return Setting(architecture, Kv(**Kv.small), **more)
+
+
+def seen(result):
+    return [(done.client, done.name, done.outcome, done.value, round(done.end, 7)) for done in result.history]
+
+
+@pytest.fixture
+def always(monkeypatch):
+    monkeypatch.setattr(stage, "size_of", lambda *_: 70)
+
+
+@pytest.mark.parametrize(
+    ("kind", "sizes"),
+    [
+        (Overflowing, (400,)),
+        (Trailing, (300, 1000, 5000)),
+        (Observers, (500, 1000)),
+        (Shipping, (255, 1000)),
+        (Rollover, (16_384,)),
+        (Bucketed, (65_536,)),
+        (Journal, ()),
+    ],
+)
+def test_sizes_are_seen_however_they_are_written(kind, sizes):
+    assert sizes_of(kind().system()) == sizes
+
+
+def test_an_overflow_is_found_without_faults_and_shrinks_to_its_size(tmp_path):
+    record = pa.check(Overflowing, random="none", seeds=200, workers=1, folder=tmp_path)
+    visits = record.violation.example.schedule.visits
+    assert len(visits) <= 4
+    assert 400 <= sum(1 + len(visit.surge) for visit in visits) < 430
+    text = record.text()
+    assert "operations in a row" in text
+    assert "… the surge since" in text
+    assert "lull" not in text.partition("Found with")[0]
+    assert len(text.splitlines()) < 150
+    assert pa.replay(record.violation.file).exact
+
+
+@pytest.mark.parametrize("made", [Observers(bug="snap_only_in_memory"), Rollover(bug="numbered_by_count")])
+def test_faults_meet_a_snapshot_and_a_purge(made):
+    _, example = search.check(setting(made), 1000, workers=1, folder=None, budget=0)
+    assert any(visit.surge for visit in example.schedule.visits)
+
+
+def test_an_all_clear_says_how_far_the_surges_went_and_what_was_beyond_them():
+    record = pa.check(Overflowing, entries=10**7, random="none", seeds=20, workers=1)
+    assert (record.exit_code, record.schedules_with_surges) == (0, 0)
+    assert [part.function for part in record.never_ran if not part.whole][-1] == "Bounded.submit"
+    record = pa.check(Observers, seeds=40, workers=1)
+    assert record.most_in_surges > 400
+    assert f"had surges, with up to {record.most_in_surges:,} operations" in record.text()
+
+
+@pytest.mark.parametrize("kind", [Shipping, Observers])
+def test_a_schedule_with_surges_is_repeated_without_its_adversary(kind, always):
+    made = setting(kind())
+    for seed in range(26):
+        result = attempt(made, seed)
+        assert not result.violations
+        assert seen(perform(result.schedule)) == seen(result)
+
+
+def test_no_fault_lasts_if_that_is_left_out(monkeypatch):
+    monkeypatch.setattr(stage, "size_of", lambda *_: 900)
+    made = setting(Observers(), kinds=[kind for kind in RANDOM_FAULTS if kind != "lasting"])
+    schedules = [attempt(made, seed).schedule for seed in range(8)]
+    assert max(schedule.duration for schedule in schedules) > 25
+    assert not any("lasting" in implied(schedule.faults) for schedule in schedules)
+
+
+def test_a_surge_in_a_file_is_checked_like_any_visit(tmp_path):
+    record, _ = search.check(setting(Overflowing(entries=150), kinds=()), 200, workers=1, folder=tmp_path)
+    file = Path(record.violation.file)
+    before, _, after = file.read_text().rpartition('"put"')
+    file.write_text(f'{before}"steal"{after}')
+    with pytest.raises(ValueError, match="lacks: 'steal'"):
+        pa.replay(file)
