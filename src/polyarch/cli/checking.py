@@ -32,7 +32,7 @@ def check_(
     ] = None,
     seed: Annotated[int, Option(help="The first seed.")] = 0,
     duration: Annotated[
-        float, Option(help="Simulated seconds of the longest schedules, without lulls.")
+        float, Option(help="Simulated seconds of the longest schedules, without lulls and surges.")
     ] = 10.0,
     clients: Annotated[int, Option(help="Number of clients, each with one operation in flight.")] = 5,
     rate: Annotated[

@@ -98,11 +98,11 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield f"[yellow]Not promised[/]: {escape(promise)} (waived {often})"
         if how.first_seed is not None:
             yield f"  To see it, add: --no-waivers --seed {how.first_seed}"
+    yield from _never_ran(record)
     yield from _faults(record)
     yield from _lulls(record)
     if count := record.schedules_with_surges:
         yield f"{counted(count, 'schedule')} had surges, with up to {record.most_in_surges:,} operations."
-    yield from _never_ran(record)
     if failing:
         yield f"This was found in {tried}."
     elif record.seeds_tried and not record.operations:

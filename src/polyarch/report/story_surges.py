@@ -21,6 +21,7 @@ Period = tuple[float, float]
 
 
 def sentence(surge: Surge) -> str:
+    """For the lines above a diagram."""
     operations = counted(surge.operations, "operation")
     return f"surge at {surge.since:.4f} s: client {surge.client} makes {operations} in a row"
 
@@ -45,17 +46,19 @@ def middles(result: Result, conflict: Sequence[Done]) -> list[Period]:
 
 
 def shown(history: Sequence[Done], periods: Sequence[Period]) -> list[Done]:
+    """The operations that begin outside these periods."""
     return [done for done in history if not _within(done.start, periods)]
 
 
 def outside(messages: Sequence[Message], periods: Sequence[Period]) -> list[Message]:
-    """An answer goes with its call."""
+    """The messages outside these periods, and the rare ones in them.  An answer goes with its call."""
     inside = {m for m in messages if _within((m.request or m).time, periods)}
     counts = Counter(m.method for m in inside if m.asks)
     return [m for m in messages if m not in inside or counts[m.method] <= _RARE or m.faults]
 
 
 def lines(history: Sequence[Done], periods: Sequence[Period]) -> Iterator[Event]:
+    """One for each period, which counts its operations."""
     for since, until in periods:
         names = Counter(done.name for done in history if since <= done.start < until)
         counts = ", ".join(f"{count:,} {name}" for name, count in names.most_common())

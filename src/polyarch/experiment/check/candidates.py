@@ -19,7 +19,6 @@ from polyarch.experiment.check.schedule import Schedule
 from polyarch.experiment.workers.pool import Pipe, can_fork, forks, hear
 
 _ALONE = 0.1  # seconds after which forking workers pays
-_PER_RUN = 300  # visits of a surge that count as another run
 
 
 class Exhausted(Exception):
@@ -44,11 +43,12 @@ class Candidates(contextlib.ExitStack):
         budget: int,
         workers: int,
         counted: Callable[[int], None],
+        cost: Callable[[Schedule], int] = lambda schedule: 1,
     ) -> None:
         """``failing`` performs a schedule, and returns its result if it fails.  ``budget``: maximum number
-        of runs.  ``counted`` is called with their number so far."""
+        of runs.  ``counted`` is called with their number so far.  ``cost``: as how many a schedule counts."""
         super().__init__()
-        self.failing, self.budget, self.counted = failing, budget, counted
+        self.failing, self.budget, self.counted, self.cost = failing, budget, counted, cost
         self.runs = 0
         self.passed: set[bytes] = set()
         """Digests of the candidates that did not fail."""
@@ -103,7 +103,7 @@ class Candidates(contextlib.ExitStack):
             raise Exhausted
         told = candidate.told
         result = self.failing(candidate.schedule) if told is True else told or None
-        self.runs += 1 + sum(len(visit.surge) for visit in candidate.schedule.visits) // _PER_RUN
+        self.runs += self.cost(candidate.schedule)
         garbage.collect()
         self.counted(self.runs)
         if result is None:

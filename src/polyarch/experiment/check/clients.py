@@ -46,6 +46,7 @@ def subjects(visit: Visit) -> set[str]:
 
 
 def kind_of(visit: Visit) -> tuple[str, ...]:
+    """The names of its operations."""
     return tuple(operation.name for operation in visit)
 
 

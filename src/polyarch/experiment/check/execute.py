@@ -278,9 +278,10 @@ class Performance:
 
     def visit(self, client: int, operations: Visit, server: str = "", further: Iterable[Visit] = ()) -> None:
         """Let an idle client begin a visit now.  ``further``: its surge, which is noted as it is made."""
-        at = (self.session.kernel.now - self.begin) / 1e9
-        self.visits.append(visit := PlannedVisit(client, at, operations, server, [] if further else ()))
-        self._script(client, lambda script: script.improvise(visit, further))
+        visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations, server)
+        surge = self.plan.noted(len(self.visits), further) if further else ()
+        self.visits.append(visit)
+        self._script(client, lambda script: script.improvise(visit, surge))
 
     def strike(self, place: int, fault: Fault, arrivals: Arrivals, *, open_ended: bool = False) -> Arrivals:
         """The moment of a fault has come.  Returns when the message of that moment arrives.  ``open_ended``:
@@ -525,6 +526,8 @@ class Performance:
                 elif verdict.holds is False:
                     self._violated(verdict.name, verdict.detail)
         faults = tuple(fault for place, fault in enumerate(self.faults) if place not in self._missed)
+        for place, surge in plan.further.items():
+            self.visits[place] = msgspec.structs.replace(self.visits[place], surge=tuple(surge))
         schedule = msgspec.structs.replace(self.schedule, faults=faults, visits=tuple(self.visits))
         planned = self.schedule if self.adversary is None else schedule
         return Result(

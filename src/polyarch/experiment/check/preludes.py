@@ -33,7 +33,7 @@ def preludes(result: Result) -> Iterator[dict[str, Any]]:
         made = [(Operation(d.name, d.arguments),) for d in result.history if d.start < cut and not d.failed]
         # Whole seconds are added, so that timers keep their phases.
         later = max(0, math.ceil(1.5 * pace * len(made) + _READY - cut))
-        prelude = PlannedVisit(result.surges[0].client, _READY, made[0], surge=made[1:])
+        prelude = PlannedVisit(result.surges[0].client, _READY, made[0], surge=tuple(made[1:]))
         rest = (replace(v, at=round(v.at + later, 9)) for v in schedule.visits if v.at >= cut)
         yield {
             "duration": round(schedule.duration + later, 6),

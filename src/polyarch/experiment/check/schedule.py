@@ -35,7 +35,7 @@ class PlannedVisit(Record, array_like=True, omit_defaults=True):
     operations: tuple[Operation, ...]
     server: str = ""
     """Where they go, if the client would otherwise choose a server at random."""
-    surge: Sequence[Visit] = ()
+    surge: tuple[Visit, ...] = ()
     """Further visits, which follow at once until one fails or the load ends."""
 
 

@@ -50,8 +50,16 @@ class Plan:
         self.is_over: Callable[[], bool] = bool
         """Whether the load has ended."""
         self.surges: list[Surge] = []
+        self.further: dict[int, list[Visit]] = {}
+        """The surges that were not planned, as far as they have come, by the places of their visits."""
         self.stamp: Callable[[float], float] = float
         """The time for the history, given the seconds of the load."""
+
+    def noted(self, place: int, surge: Iterable[Visit]) -> Iterator[Visit]:
+        """The visits of a surge, each added to ``further`` as it is taken."""
+        for visit in surge:
+            self.further.setdefault(place, []).append(visit)
+            yield visit
 
     def operations_of(self, visit: PlannedVisit) -> Visit:
         """A visit begins."""
@@ -74,12 +82,14 @@ class Script(Node):
 
     async def improvise(self, visit: PlannedVisit, further: Iterable[Visit] = ()) -> None:
         self.plan.idle.remove(visit.client)
-        made = msgspec.structs.replace(visit, surge=_noted(further, visit.surge)) if further else visit
-        await self.follow(visit.client, (made,))
+        await self.follow(visit.client, (visit,), further)
         self.plan.idle.append(visit.client)
         self.plan.ended(visit.client, not visit.operations or self.plan.history[-1].outcome == "ok")
 
-    async def follow(self, number: int, visits: Sequence[PlannedVisit]) -> None:
+    async def follow(
+        self, number: int, visits: Sequence[PlannedVisit], further: Iterable[Visit] = ()
+    ) -> None:
+        """``further``: a surge that is not planned."""
         plan, task = self.plan, await running_task()
         client: Any = self.at(f"client-{number}", plan.port, timeout=plan.patience)
         for visit in visits:
@@ -92,7 +102,7 @@ class Script(Node):
                 if not await self.do(task, client, number, operation):
                     break
             else:
-                made = await self.surge(task, client, number, visit.surge)
+                made = await self.surge(task, client, number, visit.surge or further)
             if made:
                 plan.surges.append(Surge(number, since, self.now - plan.begin, len(visit.operations) + made))
             if visit.server:
@@ -129,9 +139,3 @@ class Script(Node):
             )
         )  # fmt: skip
         return outcome == "ok"
-
-
-def _noted(visits: Iterable[Visit], notes: Any) -> Iterator[Visit]:
-    for visit in visits:
-        notes.append(visit)
-        yield visit

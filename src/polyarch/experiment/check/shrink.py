@@ -60,6 +60,7 @@ _MUCH_LUCK = 8  # the same in a small schedule, whose needless visits may only u
 _SMALL = 8  # operations and faults of a small schedule
 _LEAST = 4  # of one that is small enough
 _CUTS = 12  # times that are tried as the beginning of the faults
+_PER_RUN = 300  # visits of a surge that count as another run
 _HASTY = 0.1  # of the time that a healed system has to recover
 
 Changes = dict[str, Any]
@@ -79,7 +80,7 @@ class _Shrinking:
 
         def reduce(most: int) -> int:
             self.candidates = Candidates(
-                self._failing, most, workers, lambda runs: progress(runs, self.best.schedule)
+                self._failing, most, workers, lambda runs: progress(runs, self.best.schedule), _cost
             )
             with contextlib.suppress(Exhausted), self.candidates:
                 self._reduce()
@@ -322,6 +323,10 @@ class _Shrinking:
             for fault in self.best.schedule.faults[place : place + 1]:
                 if moment_of(fault) and not is_of_one_message(fault):
                     self._change(place, text="")
+
+
+def _cost(schedule: Schedule) -> int:
+    return 1 + sum(len(visit.surge) for visit in schedule.visits) // _PER_RUN
 
 
 def _starts(schedule: Schedule) -> list[float]:
