@@ -1,11 +1,16 @@
 """Bugs behind sizes of hundreds and thousands are found, shrunk to those sizes, and told briefly."""
 
+import dataclasses
+import enum
+import itertools
 import sys
+import types
 from pathlib import Path
 
 import pytest
 
 import polyarch as pa
+from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.experiment.check import search, stage
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import perform
@@ -52,6 +57,65 @@ class Overflowing(pa.Architecture):
         system.clients(Client(servers=system.addresses("server", 1)))
 
 
+class Bits(enum.IntEnum):
+    SEQUENCE = 9
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Settings:
+    log: types.SimpleNamespace
+    windows: dict
+
+    @property
+    def unwanted(self):
+        raise SystemExit
+
+
+SETTINGS = Settings(types.SimpleNamespace(entries=700), {"ids": {"most": 300}})
+
+
+class Lagging(pa.Node):
+    """The second replica learns of 5 changes a second."""
+
+    async def start(self):
+        self.count = 0
+        if self.address != "replica-0":
+            self.every(1.0, self.pull)
+
+    async def pull(self):
+        self.count = min(self.count + 5, await self.at("replica-0", Lagging).read())
+
+    @pa.rpc
+    async def add(self, number: int) -> None:
+        self.count += self.address == "replica-0" and bool(SETTINGS) and number < 1 << Bits.SEQUENCE
+
+    @pa.rpc
+    async def read(self) -> int:
+        return self.count
+
+
+class Adding(pa.Job):
+    port = Lagging
+
+    def visits(self, random):
+        for number in itertools.count():
+            yield (pa.Operation("add", (-number,)),)
+
+    async def audit(self, client):
+        return await self.converged(Lagging.read)
+
+    def check(self, history, audit):
+        return []
+
+
+class Shipped(pa.Architecture):
+    jobs = (Adding,)
+
+    def build(self, system):
+        system.role("replica", replica := Lagging(), count=2)
+        system.clients(replica)
+
+
 def setting(architecture, **more):
     return Setting(architecture, Kv(**Kv.small), **more)
 
@@ -74,7 +138,9 @@ def always(monkeypatch):
         (Shipping, (255, 1000)),
         (Rollover, (16_384,)),
         (Bucketed, (65_536,)),
+        (Shipped, (300, 512, 700)),
         (Journal, ()),
+        (RaftStore, None),
     ],
 )
 def test_sizes_are_seen_however_they_are_written(kind, sizes):
@@ -89,6 +155,7 @@ def test_an_overflow_is_found_without_faults_and_shrinks_to_its_size(tmp_path):
     text = record.text()
     assert "operations in a row" in text
     assert "… the surge since" in text
+    assert "passed without" not in text
     assert "lull" not in text.partition("Found with")[0]
     assert len(text.splitlines()) < 150
     assert pa.replay(record.violation.file).exact
@@ -104,6 +171,8 @@ def test_an_all_clear_says_how_far_the_surges_went_and_what_was_beyond_them():
     record = pa.check(Overflowing, entries=10**7, random="none", seeds=20, workers=1)
     assert (record.exit_code, record.schedules_with_surges) == (0, 0)
     assert [part.function for part in record.never_ran if not part.whole][-1] == "Bounded.submit"
+    record = pa.check(Overflowing, entries=30_000, random="none", seeds=3, workers=1)
+    assert "count changes: 30,000" in " ".join(record.text().split())
     record = pa.check(Observers, seeds=40, workers=1)
     assert record.most_in_surges > 400
     assert f"had surges, with up to {record.most_in_surges:,} operations" in record.text()
@@ -133,3 +202,15 @@ def test_a_surge_in_a_file_is_checked_like_any_visit(tmp_path):
     file.write_text(f'{before}"steal"{after}')
     with pytest.raises(ValueError, match="lacks: 'steal'"):
         pa.replay(file)
+
+
+def test_a_backlog_from_a_surge_gets_time_to_drain(monkeypatch, tmp_path):
+    monkeypatch.setattr(stage, "size_of", lambda *_: 700)
+    record = pa.check(Shipped, random="none", seeds=6, workers=1, folder=tmp_path)
+    assert (record.violation, record.most_in_surges > 700) == (None, True)
+
+
+def test_a_surge_avoids_a_random_server_that_is_away(always):
+    made = Setting(Shipped(), Adding(), kinds=("partition",))
+    visits = [visit for seed in range(10) for visit in attempt(made, seed).schedule.visits]
+    assert max(len(visit.surge) for visit in visits if visit.server) > 60

@@ -13,6 +13,7 @@ from polyarch.experiment.check.own_code import functions_of
 from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.check.unreached import Watch
 from polyarch.jobs.kv import Kv
+from polyarch.runtimes.loading import load_file
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.raft import Raft
@@ -162,3 +163,55 @@ def test_a_tracer_agrees():
     named = {(part.file, line) for part in parts for line in range(part.first, part.last + 1)}
     assert len(named) > 5 < len(ran)
     assert not named & ran
+
+
+INDIRECT = """\
+import functools
+
+import polyarch as pa
+
+
+def bare(function):
+    return lambda self: function(self)
+
+
+def in_a_table():
+    return 1
+
+
+def in_part(number):
+    return number
+
+
+@functools.cache
+def remembered():
+    return 2
+
+
+class Policy:
+    def __init__(self):
+        self.size = remembered()
+
+    def evict(self):
+        return self.size
+
+
+TABLE, PART, POLICY = {"a": in_a_table}, functools.partial(in_part, 1), Policy()
+
+
+class Server(pa.Node):
+    async def start(self):
+        self.things = TABLE, PART, POLICY, remembered()
+
+    @bare
+    def decorated(self):
+        return 3
+"""
+
+
+def test_functions_behind_tables_and_objects_count_but_not_those_that_have_done_their_work(tmp_path):
+    (file := tmp_path / "unreached_indirect.py").write_text(INDIRECT)
+    system = pa.System()
+    system.role("server", load_file(file.stem, file).Server())
+    names = {function.__name__ for function in functions_of(system)}
+    assert names == {"<lambda>", "decorated", "evict", "in_a_table", "in_part", "start"}

@@ -309,7 +309,8 @@ class System:
         if isinstance(wire, Attachable) and not isinstance(wire, Node):
             return wire
         if not isinstance(wire, Node):
-            raise TypeError(f"{wire!r} is neither a node nor a component: it cannot be wired")
+            hint = "; a field with data must be a pa.Record" * dataclasses.is_dataclass(wire)
+            raise TypeError(f"{wire!r} is neither a node nor a component: it cannot be wired{hint}")
         if id(wire) not in self._of:
             raise ValueError(f"{type(wire).__name__} is the target of a wire, but belongs to no role")
         target, stem = self._of[id(wire)]

@@ -63,7 +63,8 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield from _told(story.tell(found.example, remake(found.example)), width)
         yield f"Found with seed {found.seed}, after {tried}."
         if found.shrunk_events < found.events:
-            yield f"Reduced from {found.events} operations and faults to {found.shrunk_events}."
+            surge = ", counting a surge as one" * any(visit.surge for visit in found.example.schedule.visits)
+            yield f"Reduced from {found.events} operations and faults to {found.shrunk_events}{surge}."
             if found.shrunk_events > _LONG and not record.interrupted:
                 yield f"Some may only set the timing. --seed {found.seed + 1} may find a shorter failure."
         if found.kind in STUCK:
@@ -101,8 +102,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     yield from _never_ran(record)
     yield from _faults(record)
     yield from _lulls(record)
-    if count := record.schedules_with_surges:
-        yield f"{counted(count, 'schedule')} had surges, with up to {record.most_in_surges:,} operations."
+    yield from _surges(record)
     if failing:
         yield f"This was found in {tried}."
     elif record.seeds_tried and not record.operations:
@@ -140,11 +140,18 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
         yield f"[yellow]Not waited for[/]: a timer of {_long(timer.seconds)} in {escape(timer.node)}"
 
 
+def _surges(record: CheckRecord) -> Iterator[str]:
+    if count := record.schedules_with_surges:
+        yield f"{counted(count, 'schedule')} had surges, with up to {record.most_in_surges:,} operations."
+    if sizes := "; ".join(f"{size:,}" for size in record.sizes_not_passed):
+        yield f"[yellow]Not passed[/] by a surge, if these numbers in your code count changes: {sizes}"
+
+
 def _never_ran(record: CheckRecord) -> Iterator[RenderableType]:
     """The longest parts, in the order of their lines."""
     if not record.never_ran:
         return
-    yield "[yellow]Never ran[/], so a bug there was not looked for:"
+    yield "[yellow]Never ran[/] in a schedule, so a bug there was not looked for:"
     longest = sorted(record.never_ran, key=lambda part: (not part.whole, part.first - part.last))[:_PARTS]
     for part in (part for part in record.never_ran if part in longest):
         lines = f"{part.first}-{part.last}" if part.last > part.first else part.first

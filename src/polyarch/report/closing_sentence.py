@@ -19,7 +19,7 @@ from polyarch.experiment.check.moments import LASTING, is_of_one_message
 from polyarch.experiment.recording.format import ANSWER, Run, in_words
 from polyarch.faults.spec import Fault
 from polyarch.report.fault_sentences import FaultSentences, sentences_for, slows_one_flush
-from polyarch.report.figures import several
+from polyarch.report.figures import counted, several
 from polyarch.report.view.misreads import claim
 from polyarch.report.view.telling import process_names
 
@@ -49,7 +49,9 @@ def headlined(example: search.Example, made: tuple[Architecture, Job]) -> Run:
     sentences = sentences_for(schedule, made[0])
     sentences = dataclasses.replace(sentences, names={**sentences.names, **process_names(run)})
     headline = error.told(history(faults, sentences) if faults else "")
-    for since, until in long_gaps(schedule)[:1]:
+    if surged := sum(surge.operations for surge in result.surges):
+        headline += f" The schedule has {counted(surged, 'operation')} in surges."
+    for since, until in long_gaps(schedule)[: not surged]:
         if until - since > LASTING and 0 < since < seen * 1e-6:
             headline += f" Before that, {until - since:,.0f} s passed without a new operation."
     return msgspec.structs.replace(run, violated=msgspec.structs.replace(run.violated, headline=headline))

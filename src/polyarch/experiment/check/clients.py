@@ -250,13 +250,16 @@ class Clients:
             some, key=lambda v: kinds.count(kind_of(v)), default=self.random.choice(self.distinct or [()])
         )
 
-    def surge(self, visits: Iterator[Visit]) -> Pending | None:
-        """Let an idle client make these visits in a row, until one fails."""
+    def surge(self, visits: Iterator[Visit], absent: str) -> Pending | None:
+        """Let an idle client make these visits in a row, until one fails.  If it would choose a random
+        server, it keeps to one outside the process that is ``absent``."""
         idle = [client for client in self.run.free_clients() if client not in self.witnesses]
         if not idle or not (first := next(visits, ())):
             return None
         self.pending[client := self.random.choice(idle)] = pending = Pending((), True, self.kernel.now)
-        self.run.visit(client, first, further=visits)
+        servers, directory = choices(self.run.session.system.client), self.kernel.directory
+        others = [server for server in servers if absent and directory[server].process.name != absent]
+        self.run.visit(client, first, self.random.choice(others or [""]), visits)
         return pending
 
     def keep(self, clients: Sequence[int], process: str) -> None:

@@ -68,6 +68,7 @@ _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
 )
 _LOSING = ("crash", "power")  # faults for which it matters how many processes they strike
+_DRAINING = 0.2  # further seconds for each operation of a surge, whose backlog may remain
 _STEP = 0.1  # seconds between two checks of the invariants
 _GLANCE = ns(0.002)  # between two checks of the condition that a fault waits for
 _WAIT = 1.0  # maximum seconds that a fault waits for its condition
@@ -216,6 +217,7 @@ class Performance:
             before_wait=finish_scripts, before_audit=self._close,
         )  # fmt: skip
         grace = 2 * sum(lasting(self.faults)) * (self.session.kernel.revision >= 13 and not schedule.order)
+        grace += _DRAINING * sum(surge.operations for surge in plan.surges)
         try:
             found = await with_grace(x, look, grace)
         except Failure as failure:

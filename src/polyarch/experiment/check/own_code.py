@@ -1,36 +1,54 @@
-"""The user's code that a system's nodes can reach: their methods, and what these refer to by name."""
+"""The user's code that a system's nodes can reach: their methods and fields, and what these refer to.
+
+Nothing of it is run for that, not even a property.
+"""
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Iterator
-from types import CodeType, FunctionType, ModuleType
+import functools
+import itertools
+import sys
+from collections.abc import Iterable, Iterator
+from types import (
+    CodeType,
+    FunctionType,
+    MappingProxyType,
+    MemberDescriptorType,
+    MethodType,
+    ModuleType,
+    SimpleNamespace,
+)
 from typing import Any
 
 from polyarch.core import Node, System
 from polyarch.runtimes.loading import is_users
 
+_TABLE = 50  # entries beyond which only the functions in a table count
+_MOST = 20_000  # values that are looked at
 
-def declared(system: System) -> list[Node]:
-    """One node of each kind, with the client."""
-    nodes = [node for role in system.roles.values() for node in role.nodes]
-    return [*nodes, *filter(None, [system.client])]
+
+def reached(system: System) -> list[Any]:
+    """Functions and other values.  A class of nodes that the system does not have is only the type of a
+    reference, and does not count."""
+    nodes = [node for role in system.roles.values() for node in role.nodes] + [*filter(None, [system.client])]
+    waiting = [v for node in nodes if _is_own(type(node)) for v in (*_members(type(node)), *_fields(node))]
+    found: dict[int, Any] = {}
+    for value in itertools.islice(waiting, _MOST):
+        if id(value) not in found:
+            found[id(value)] = value
+            waiting += _parts(value)
+    return list(found.values())
 
 
 def functions_of(system: System) -> list[FunctionType]:
-    """Those of modules and classes, in a fixed order.  A class of nodes that the system does not have is only
-    the type of a reference, and does not count."""
-    found: dict[FunctionType, None] = {}
-    waiting = [method for node in declared(system) for method in _methods(type(node))]
-    while waiting:
-        if (function := waiting.pop()) not in found and is_users(function.__code__.co_filename):
-            found[function] = None
-            for value in named_by(function):
-                if not isinstance(value, type):
-                    waiting += _functions(value)
-                elif not issubclass(value, Node):
-                    waiting += _methods(value)
-    return list(found)
+    """In the order of their files and lines."""
+    functions = filter(is_own_function, reached(system))
+    return sorted(functions, key=lambda one: (one.__code__.co_filename, one.__code__.co_firstlineno))
+
+
+def is_own_function(value: Any) -> bool:
+    """Whether it is a function of the user's."""
+    return isinstance(value, FunctionType) and is_users(value.__code__.co_filename)
 
 
 def codes_in(code: CodeType) -> Iterator[CodeType]:
@@ -41,35 +59,73 @@ def codes_in(code: CodeType) -> Iterator[CodeType]:
             yield from codes_in(constant)
 
 
-def named_by(function: FunctionType) -> list[Any]:
-    """The values that it may take from its module, or from another one of the user's."""
+def _parts(value: Any) -> Iterable[Any]:
+    match value:
+        case FunctionType():
+            wrapped = [vars(value).get(name) for name in ("__wrapped__", "registry")]
+            return [*wrapped, *_used_by(value)] if is_own_function(value) else wrapped
+        case staticmethod() | classmethod():
+            return [value.__func__]
+        case MethodType():
+            return [value.__func__, value.__self__]
+        case property():
+            return [value.fget, value.fset]
+        case functools.partial():
+            return [value.func, *value.args, *value.keywords.values()]
+        case functools.cached_property():
+            return [value.func]
+        case dict() | MappingProxyType() | list() | tuple():
+            entries = value if isinstance(value, list | tuple) else value.values()
+            return [
+                entry for entry in itertools.islice(entries, _MOST) if len(value) <= _TABLE or callable(entry)
+            ]
+        case type():
+            return _members(value) if not issubclass(value, Node) else ()
+    if isinstance(value, Node) or not (_is_own(type(value)) or type(value) is SimpleNamespace):
+        return ()
+    return [*_members(type(value), "__init__", "__post_init__"), *_fields(value)]  # it exists already
+
+
+def _used_by(function: FunctionType) -> Iterator[Any]:
+    """Its defaults and its closure, and what it may take from its module or another one of the user's."""
+    yield from (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+    for cell in function.__closure__ or ():
+        try:
+            yield cell.cell_contents
+        except ValueError:  # it is empty
+            continue
     names = [name for code in codes_in(function.__code__) for name in code.co_names]
-    spaces, values = [function.__globals__], []
+    spaces = [function.__globals__]
     for space in spaces:
         for value in [space[name] for name in names if name in space]:
             if not isinstance(value, ModuleType):
-                values.append(value)
+                yield value
             elif is_users(vars(value).get("__file__") or "") and all(vars(value) is not s for s in spaces):
                 spaces.append(vars(value))
-    return values
 
 
-def _methods(kind: type) -> Iterator[FunctionType]:
-    """Without those that are overridden, unless the override may call them."""
-    hidden: set[str] = set()
-    for base in kind.__mro__:
-        for name, value in vars(base).items():
-            if name not in hidden:
-                yield from (functions := _functions(value))
-                if not any(name in function.__code__.co_names for function in functions):
-                    hidden.add(name)
+def _members(kind: type, *hidden: str) -> Iterator[Any]:
+    """What the user's classes define, without what is overridden, unless the override may call it."""
+    for base in filter(_is_own, kind.__mro__):
+        for name, value in list(vars(base).items()):
+            if name not in hidden and (not name.startswith("__") or isinstance(value, FunctionType)):
+                yield value
+                inner = filter(is_own_function, (value, *_parts(value)) if _is_method(value) else ())
+                if not any(name in function.__code__.co_names for function in inner):
+                    hidden += (name,)
 
 
-def _functions(value: Any) -> list[FunctionType]:
-    """Those behind a property or a decorator."""
-    if isinstance(value, property):
-        return [function for part in (value.fget, value.fset) for function in _functions(part)]
-    if isinstance(value, staticmethod | classmethod):
-        return _functions(value.__func__)
-    inner = inspect.getattr_static(value, "__wrapped__", None) if callable(value) else None
-    return [value] * isinstance(value, FunctionType) + (_functions(inner) if inner else [])
+def _is_method(value: Any) -> bool:
+    return isinstance(value, FunctionType | property | staticmethod | classmethod)
+
+
+def _fields(value: Any) -> list[Any]:
+    members = [member for base in type(value).__mro__ for member in vars(base).items()]
+    slots = [name for name, member in members if type(member) is MemberDescriptorType]
+    return [*getattr(value, "__dict__", {}).values(), *(getattr(value, name, None) for name in slots)]
+
+
+def _is_own(kind: type) -> bool:
+    """A notebook's module has no file."""
+    module = sys.modules.get(kind.__module__)
+    return kind.__module__ == "__main__" or is_users(getattr(module, "__file__", None) or "")

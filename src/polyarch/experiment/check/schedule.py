@@ -115,7 +115,7 @@ class Routine(NamedTuple):
     """Whether any of its processes does."""
     effort: float = 0.0
     """Events per visit."""
-    sizes: tuple[int, ...] = ()
+    sizes: tuple[int, ...] | None = None
     """As from ``sizes_of``."""
 
 

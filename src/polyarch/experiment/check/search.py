@@ -24,6 +24,7 @@ from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perf
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting, not_tolerated, typed
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
+from polyarch.experiment.check.sizes import sizes_of
 from polyarch.experiment.check.tally import Tally, Timer, Tried, Waived, summary
 from polyarch.experiment.check.unreached import Unreached, Watch
 from polyarch.experiment.interrupts import Interrupted
@@ -104,6 +105,8 @@ class CheckRecord(ResultRecord):
     """Those with hundreds or thousands of changes in a row.  They too go on beyond ``duration_s``."""
     most_in_surges: int = 0
     """The most operations in the surges of one schedule."""
+    sizes_not_passed: tuple[int, ...] = ()
+    """The numbers in the user's code that may be sizes, and are larger."""
     never_ran: tuple[Unreached, ...] = ()
     """The parts of the user's nodes that no schedule reached, if none failed."""
 
@@ -192,7 +195,7 @@ def explore(
     seconds: float | None = None,
 ) -> Tally:
     """Perform the schedules of these seeds until one fails.  ``seconds``: start none after this time."""
-    tally, began, watch = Tally(), time.monotonic(), Watch(setting)
+    tally, began = Tally(watch=(watch := Watch(setting))), time.monotonic()
 
     def attempted(seed: int) -> Tried:
         garbage.collect()
@@ -314,6 +317,8 @@ def record_of(
 ) -> CheckRecord:
     """The record of a check that began at a time of ``time.monotonic``."""
     a, j, longest = setting.architecture, setting.job, max(setting.duration, tally.longest)
+    watch = tally.watch if found is None else None
+    sizes = sizes_of(a.system()) if watch else ()
     return CheckRecord(
         architecture=type(a).name or type(a).__name__,
         job=type(j).name or type(j).__name__,
@@ -341,7 +346,8 @@ def record_of(
         timer_not_awaited=tally.timer if tally.timer and tally.timer.seconds > longest else None,
         schedules_with_surges=tally.surges,
         most_in_surges=tally.surged,
-        never_ran=Watch(setting).unreached(tally.marks) if tally.marks and found is None else (),
+        never_ran=watch.unreached(tally.marks) if watch else (),
+        sizes_not_passed=tuple(size for size in sizes or () if size >= tally.surged),
     )
 
 

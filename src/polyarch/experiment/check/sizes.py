@@ -2,41 +2,34 @@
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Iterator
-from typing import Any
+import dis
+import itertools
+from types import CodeType
 
 from polyarch.core import System
-from polyarch.experiment.check.own_code import codes_in, declared, functions_of, named_by
-from polyarch.runtimes.loading import is_users
+from polyarch.experiment.check.own_code import codes_in, is_own_function, reached
 
 _LEAST, _MOST = 40, 1 << 20  # ordinary schedules pass smaller ones, and no surge a larger one
+_BITS = range(6, 21)
 
 
-def sizes_of(system: System) -> tuple[int, ...]:
-    """From the smallest.  Any of them may just as well be a time or a code."""
-    return tuple(
-        sorted({value for value in _values(system) if type(value) is int and _LEAST <= value <= _MOST})
+def sizes_of(system: System) -> tuple[int, ...] | None:
+    """From the smallest; None if the system has none of the user's code.  Any of them may just as well be a
+    time or a code."""
+    values = reached(system)
+    codes = [code for value in filter(is_own_function, values) for code in codes_in(value.__code__)]
+    numbers = {value for value in values if type(value) is int}
+    if numbers.intersection(_BITS) and any(map(_has_a_named_power, codes)):
+        numbers |= {1 << bits for bits in _BITS if bits in numbers}
+    numbers |= {constant for code in codes for constant in code.co_consts if type(constant) is int}
+    return tuple(sorted(number for number in numbers if _LEAST <= number <= _MOST)) if codes else None
+
+
+def _has_a_named_power(code: CodeType) -> bool:
+    """Such as ``1 << BITS`` or ``2**self.bits``."""
+    return any(
+        load.opname in ("LOAD_GLOBAL", "LOAD_ATTR")
+        and step.opname == "BINARY_OP"
+        and step.argrepr in ("<<", "**")
+        for load, step in itertools.pairwise(dis.get_instructions(code))
     )
-
-
-def _values(system: System) -> Iterator[Any]:
-    for function in (functions := functions_of(system)):
-        yield from (constant for code in codes_in(function.__code__) for constant in code.co_consts)
-        yield from (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-        for value in named_by(function):
-            yield from _settings(value)
-    names = {name for function in functions for code in codes_in(function.__code__) for name in code.co_names}
-    for node in declared(system):
-        for name in names:
-            yield from _settings(inspect.getattr_static(node, name, None))
-
-
-def _settings(value: Any) -> list[Any]:
-    """The value, and those in it if it is a table or a record of settings."""
-    if isinstance(value, dict | tuple):
-        return [*(value.values() if isinstance(value, dict) else value)]
-    kind = value if isinstance(value, type) else type(value)
-    if not is_users(getattr(inspect.getmodule(kind), "__file__", None) or ""):
-        return [value]
-    return [getattr(value, name, None) for name in (*vars(kind), *getattr(value, "__dict__", ()))]

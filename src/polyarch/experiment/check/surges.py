@@ -1,7 +1,7 @@
 """Surges: clients make hundreds or thousands of changes in a row, and then the rounds go on.
 
 Real logs are compacted, and real windows and backlogs are full, only after so many.  A surge costs as much as
-many other schedules, so there are none unless the user's code has a number that may be such a size.  Each
+many other schedules, so they are rare unless the user's code has a number that may be such a size.  Each
 further change would hide what has gone wrong, so most surges end just before that size, or at a *milestone*:
 a kind of flush or message that the last changes did not need, such as that of a snapshot.
 """
@@ -24,6 +24,7 @@ from polyarch.runtimes.sim.agenda import ns
 _WORTH = 45.0  # the mean number of changes in the first surge of a schedule
 _OFTEN = 0.1  # of the schedules at most
 _SMALL = 150  # below which a number is often a time
+_COMMON = 1000  # for code in which no size is seen
 _LONGEST = 20_000  # changes
 _MOST = 1_000_000  # events of a schedule's surges
 _CHEAP = 1500  # changes up to which another surge is likely
@@ -32,10 +33,10 @@ _RARE = 30  # changes without a kind of event, after which it is a milestone
 
 def size_of(random: Random, usual: Routine) -> int:
     """The number of changes that a schedule's surges go by; 0 if it has none."""
-    if not usual.sizes:
+    if usual.sizes is None or not (usual.sizes or random.chance(0.1)):
         return 0
-    size = random.choice(usual.sizes)
-    if size > _LONGEST or (size >= 4096 and size % 1024 == 0 and random.chance(0.8)):  # bytes
+    size = random.choice(usual.sizes or (_COMMON,))
+    if size > _LONGEST or (size >= 4096 and size % 1024 == 0 and random.chance(0.5)):  # bytes
         size = int(size / spread(random, 16, 100))
     fits = size <= _LONGEST and size * usual.effort < _MOST / 3
     return size if fits and random.chance(min(_OFTEN * min(1.0, size / _SMALL), _WORTH / size)) else 0
@@ -92,7 +93,7 @@ class Surges(Lulls):
             count = (self.milestone - self.count - random.below(12)) % (self.period or self.size)
         else:
             count = int(1.1 * self.size) + 2 * _RARE
-        yield from self.surge(count, aim == "milestone")
+        yield from self.surge(count, aim == "milestone", name * (absence.place is not None))
         if (absence.place is not None or absence.kept) and random.chance(0.5):
             yield from plots.consult(witnesses, absence.kind)
         yield from absence.end()
@@ -103,8 +104,9 @@ class Surges(Lulls):
         yield self.patience * spread(random, 0.01, 0.3) * random.chance(0.5)
         yield from self.perhaps_restart(0.0 if aim == "before" else 0.5)
 
-    def surge(self, count: int, to_milestone: bool) -> Steps:
-        """So many changes, unless they fail again and again or are far slower than before."""
+    def surge(self, count: int, to_milestone: bool, absent: str) -> Steps:
+        """So many changes, unless they fail again and again or are far slower than before.  ``absent``: a
+        process that they avoid."""
         clients, kernel, meddle = self.clients, self.kernel, self.kernel.meddle
         seconds = min(_MOST / (1 + self.usual.bustle), 30 * count * clients.pace + self.patience)
         self.goal, self.until = self.made + count, kernel.now + ns(seconds)
@@ -117,7 +119,7 @@ class Surges(Lulls):
             visits = []
             for model in models:
                 yield 0.0
-                visits.append(clients.surge(self.like(model, hot)))
+                visits.append(clients.surge(self.like(model, hot), absent))
             for visit in visits:
                 yield from clients.wait(visit, clients.left(self.until) + self.patience)
             if self.is_over() or not (yield from clients.insist(False, self.patience)):

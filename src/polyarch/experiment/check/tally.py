@@ -10,6 +10,7 @@ from polyarch.core import Record
 from polyarch.experiment.check.execute import Result
 from polyarch.experiment.check.moments import implied, lasting
 from polyarch.experiment.check.schedule import Schedule, Setting
+from polyarch.experiment.check.unreached import Watch
 from polyarch.experiment.results.run import Operations, by_kind
 
 
@@ -85,6 +86,8 @@ class Tally:
     """The most operations in the surges of one of them."""
     marks: bytes = b""
     """Which blocks of the user's code have run in any of the schedules."""
+    watch: Watch | None = None
+    """What has set these marks."""
 
     def count(self, told: Tried) -> None:
         self.seeds += 1

@@ -66,6 +66,11 @@ class Watch:
 
     def __init__(self, setting: Setting) -> None:
         self.architecture = setting.architecture
+        self.watched  # noqa: B018  (before any fork or schedule, so that all processes have the same)
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Another machine finds the functions itself."""
+        return {"architecture": self.architecture}
 
     @functools.cached_property
     def watched(self) -> list[_Watched]:
