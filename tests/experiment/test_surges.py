@@ -1,5 +1,6 @@
 """Bugs behind sizes of hundreds and thousands are found, shrunk to those sizes, and told briefly."""
 
+import contextlib
 import dataclasses
 import enum
 import itertools
@@ -11,7 +12,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.architectures.agreement.raft import RaftStore
-from polyarch.experiment.check import search, stage
+from polyarch.experiment.check import adversary, search, stage, stopwatch
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.moments import implied
@@ -116,6 +117,21 @@ class Shipped(pa.Architecture):
         system.clients(replica)
 
 
+class Bogged(Bounded):
+    @pa.rpc(timeout=0.3)
+    async def submit(self, command: Command) -> Result:
+        while self.changes > 200:
+            with contextlib.suppress(Exception):
+                sum(range(1000))
+        return await super().submit(command)
+
+
+class Bogging(Overflowing):
+    def build(self, system):
+        system.role("server", Bogged(limits=Limits(10**7)))
+        system.clients(Client(servers=system.addresses("server", 1)))
+
+
 def setting(architecture, **more):
     return Setting(architecture, Kv(**Kv.small), **more)
 
@@ -214,3 +230,14 @@ def test_a_surge_avoids_a_random_server_that_is_away(always):
     made = Setting(Shipped(), Adding(), kinds=("partition",))
     visits = [visit for seed in range(10) for visit in attempt(made, seed).schedule.visits]
     assert max(len(visit.surge) for visit in visits if visit.server) > 60
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_a_surge_that_never_ends_is_given_up_and_named(workers, monkeypatch):
+    monkeypatch.setattr(stopwatch, "_LEAST", 0.1)
+    monkeypatch.setattr(stopwatch, "_EACH", 0.0)
+    for module in stage, adversary:
+        monkeypatch.setattr(module, "surge_size", lambda _, seed: (400 * (seed == 1), pa.Random(seed)))
+    record = pa.check(Bogging, random="none", seeds=4, workers=workers)
+    assert (record.seeds_given_up, record.seeds_tried, record.violation) == ((1,), 3, None)
+    assert "To wait for one, add: --seed 1 --seeds 1" in record.text()

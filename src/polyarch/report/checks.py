@@ -143,6 +143,9 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
 def _surges(record: CheckRecord) -> Iterator[str]:
     if count := record.schedules_with_surges:
         yield f"{counted(count, 'schedule')} had surges, with up to {record.most_in_surges:,} operations."
+    if seeds := record.seeds_given_up:
+        yield f"[yellow]Given up[/]: {counted(len(seeds), 'schedule')} whose surges took too long to simulate"
+        yield f"  To wait for one, add: --seed {seeds[0]} --seeds 1"
     if sizes := "; ".join(f"{size:,}" for size in record.sizes_not_passed):
         yield f"[yellow]Not passed[/] by a surge, if these numbers in your code count changes: {sizes}"
 

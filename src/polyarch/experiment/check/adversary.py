@@ -40,7 +40,7 @@ from polyarch.experiment.check.rivals import Rivals
 from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.check.scouting import heartbeats
 from polyarch.experiment.check.shifts import shifts
-from polyarch.experiment.check.stage import Stage
+from polyarch.experiment.check.stage import Stage, surge_size
 from polyarch.experiment.check.stale import Stale
 from polyarch.experiment.check.takeover import Takeover
 from polyarch.experiment.check.themes import Theme, theme_of
@@ -72,6 +72,12 @@ def attempt(setting: Setting, seed: int, *, hashed: bool = False, of: int = 1) -
     result = perform(adversary.opening, made=made, hashed=hashed, adversary=begin)
     result.timer = max(adversary.timers or (), default=None)
     return result
+
+
+def size_for(setting: Setting, seed: int) -> int:
+    """The number of changes that the surges of a seed's schedule go by; 0 if it has none."""
+    drawn = seed % DRAWN_EVERY == DRAWN_EVERY - 1
+    return 0 if drawn else surge_size(setting, seed)[0]
 
 
 def adversary_of(setting: Setting, seed: int) -> Stage:

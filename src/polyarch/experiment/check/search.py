@@ -19,12 +19,13 @@ import msgspec
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment import catalogue
 from polyarch.experiment.check import garbage, saved
-from polyarch.experiment.check.adversary import attempt
+from polyarch.experiment.check.adversary import attempt, size_for
 from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perform
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting, not_tolerated, typed
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.check.sizes import sizes_of
+from polyarch.experiment.check.stopwatch import TooSlow, limited
 from polyarch.experiment.check.tally import Tally, Timer, Tried, Waived, summary
 from polyarch.experiment.check.unreached import Unreached, Watch
 from polyarch.experiment.interrupts import Interrupted
@@ -105,6 +106,8 @@ class CheckRecord(ResultRecord):
     """Those with hundreds or thousands of changes in a row.  They too go on beyond ``duration_s``."""
     most_in_surges: int = 0
     """The most operations in the surges of one schedule."""
+    seeds_given_up: tuple[int, ...] = ()
+    """Those whose surges took too much processor time.  They do not count as tried."""
     sizes_not_passed: tuple[int, ...] = ()
     """The numbers in the user's code that may be sizes, and are larger."""
     never_ran: tuple[Unreached, ...] = ()
@@ -199,8 +202,11 @@ def explore(
 
     def attempted(seed: int) -> Tried:
         garbage.collect()
-        with watch.marking():
-            result = attempt(setting, seed, of=len(seeds))
+        try:
+            with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
+                result = attempt(setting, seed, of=len(seeds))
+        except TooSlow:
+            return Tried(seed, None, {}, False, {}, {}, given_up=True)
         return summary(setting, seed, result, watch.marks())
 
     def begin(count: int) -> None:
@@ -344,6 +350,7 @@ def record_of(
         longest_s=round(tally.longest, 1),
         longest_fault_s=round(tally.lasting, 1),
         timer_not_awaited=tally.timer if tally.timer and tally.timer.seconds > longest else None,
+        seeds_given_up=tuple(tally.given_up),
         schedules_with_surges=tally.surges,
         most_in_surges=tally.surged,
         never_ran=watch.unreached(tally.marks) if watch else (),

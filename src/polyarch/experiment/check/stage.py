@@ -32,6 +32,12 @@ _EVENTS = (300, 2000)
 """The range of the number of messages and flushes after which no round begins, for up to five processes."""
 
 
+def surge_size(setting: Setting, seed: int) -> tuple[int, Random]:
+    """As from ``size_of``, and the random numbers for the surges.  The user's own faults have their times."""
+    luck = Random(seed).fork("surges")
+    return 0 if setting.faults else size_of(luck, routine(setting)), luck
+
+
 class Stage(abc.ABC):
     """The base of the adversary of one schedule."""
 
@@ -76,6 +82,7 @@ class Stage(abc.ABC):
         longest = min(longest, max(1.2 * self.scale, 0.35 * limit))
         self.plots = Scenarios(setting, random, self.clients, generator.clients, longest, theme.moves, kinds)
         self.plots.ages = min(0.7 * limit, 120 * beats[0]) if beats else 0.7 * limit
+        self.surging = surge_size(setting, seed)
         self.timers: list[LongTimer] | None = None
         """Those that run after the last round, unless a slow clock may have stretched them."""
 
@@ -99,8 +106,7 @@ class Stage(abc.ABC):
         self.budget = max(1.0, self.budget)
         if "operate" in self.plots.kinds and random.chance(0.4):
             clients.play(self.operator(self.scale * spread(random, 0.1, 0.8)))
-        luck = Random(self.opening.seed).fork("surges")
-        size, most = 0 if timed else size_of(luck, self.usual), clients.most
+        (size, luck), most = self.surging, clients.most
         if size:
             clients.most *= luck.choice((0.0, 0.0, 0.3))
         yield from self.series(timed)

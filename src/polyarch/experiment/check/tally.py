@@ -52,6 +52,7 @@ class Tried(Record, array_like=True):
     """The number of operations in its surges."""
     marks: bytes = b""
     """Which blocks of the user's code have run in its worker (``unreached.py``)."""
+    given_up: bool = False
 
 
 @dataclasses.dataclass
@@ -88,8 +89,13 @@ class Tally:
     """Which blocks of the user's code have run in any of the schedules."""
     watch: Watch | None = None
     """What has set these marks."""
+    given_up: list[int] = dataclasses.field(default_factory=list)
+    """The seeds that took too long (``stopwatch.py``)."""
 
     def count(self, told: Tried) -> None:
+        if told.given_up:
+            self.given_up.append(told.seed)
+            return
         self.seeds += 1
         for kind, done in told.operations.items():
             self.operations[kind] = done + self.operations[kind] if kind in self.operations else done
