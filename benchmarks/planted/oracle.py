@@ -8,7 +8,7 @@ the repeated ids of CUBA's issue 1156 and TiDB's issue 46444.
 from bisect import bisect_right
 
 import polyarch as pa
-from planted.parts import Client, Command, Lock, Planted, Result, Server, State
+from planted.parts import Client, Command, Planted, Result, Server, State
 
 
 class Catalog(pa.Node):
@@ -128,18 +128,6 @@ class Gateway(Server):
         raise pa.Timeout("newer writes keep coming first")
 
 
-class Session(Client):
-    """Sends one write at a time, so that their numbers arrive in order."""
-
-    async def start(self):
-        await super().start()
-        self.lock = Lock(self)
-
-    async def ask(self, command):
-        send = super().ask
-        return await (send(command) if command.name == "get" else self.lock.hold(lambda: send(command)))
-
-
 class Oracle(Planted):
     bugs = {
         "refill_saves_old_limit": "a refill saves where its window begins, so a restart repeats that window",
@@ -155,4 +143,4 @@ class Oracle(Planted):
         system.role("allocator", allocator)
         system.role("shard", Shard(), count=2)
         system.role("gateway", Gateway(allocator=allocator, shards=system.addresses("shard", 2)), count=2)
-        system.clients(Session(servers=system.addresses("gateway", 2)))
+        system.clients(Client(servers=system.addresses("gateway", 2)))

@@ -158,18 +158,6 @@ class Coordinator(Server):
         return await self.lock.hold(lambda: self.perform(command, deadline))
 
 
-class Session(Client):
-    """Sends one write at a time, so that their numbers arrive in order."""
-
-    async def start(self):
-        await super().start()
-        self.lock = Lock(self)
-
-    async def ask(self, command):
-        send = super().ask
-        return await (send(command) if command.name == "get" else self.lock.hold(lambda: send(command)))
-
-
 class Postponed(Planted):
     bugs = {
         "one_page_replayed": "the first page of hints is taken for all that were waiting",
@@ -181,4 +169,4 @@ class Postponed(Planted):
         replicas = system.addresses("replica", 3)
         system.role("replica", Replica(), count=3)
         system.role("coordinator", Coordinator(replicas=replicas, bug=self.bug))
-        system.clients(Session(servers=system.addresses("coordinator", 1)))
+        system.clients(Client(servers=system.addresses("coordinator", 1)))

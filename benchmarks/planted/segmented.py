@@ -5,7 +5,7 @@ the bugs follow Fluvio's issue 4472 and the order of file names in Audius's pull
 """
 
 import polyarch as pa
-from planted.parts import Client, Command, Lock, Planted, Result, Server, State
+from planted.parts import Client, Command, Planted, Result, Server, State
 
 KIB = 1024
 CONFIG = {"segment.bytes": 8 * KIB, "peer.max.bytes": 4 * KIB, "fetch.max.bytes": 10_000}
@@ -139,18 +139,6 @@ class Table(Server):
         return Result(self.state.sessions.get(command.client, (0, True))[1])
 
 
-class Session(Client):
-    """Sends one write at a time, so that their numbers arrive in order."""
-
-    async def start(self):
-        await super().start()
-        self.lock = Lock(self)
-
-    async def ask(self, command):
-        send = super().ask
-        return await (send(command) if command.name == "get" else self.lock.hold(lambda: send(command)))
-
-
 class Segmented(Planted):
     bugs = {
         "segments_sorted_as_text": "names without padding make an old segment the active one after a restart",
@@ -163,4 +151,4 @@ class Segmented(Planted):
         system.role("leader", leader)
         system.role("follower", Follower(), count=2)
         system.role("table", Table(leader=leader), count=2)
-        system.clients(Session(servers=system.addresses("table", 2)))
+        system.clients(Client(servers=system.addresses("table", 2)))

@@ -135,18 +135,6 @@ class Replica(Server):
         return self.state.apply(command)
 
 
-class Session(Client):
-    """Sends one write at a time, so that their numbers arrive in order."""
-
-    async def start(self):
-        await super().start()
-        self.lock = Lock(self)
-
-    async def ask(self, command):
-        send = super().ask
-        return await (send(command) if command.name == "get" else self.lock.hold(lambda: send(command)))
-
-
 class WalShipping(Planted):
     bugs = {
         "leftover_frames_replayed": "recovery ignores the salt, and replays frames from before a checkpoint",
@@ -158,4 +146,4 @@ class WalShipping(Planted):
         primary = Primary(bug=self.bug)
         system.role("primary", primary)
         system.role("replica", Replica(primary=primary), count=2)
-        system.clients(Session(servers=system.addresses("replica", 2)))
+        system.clients(Client(servers=system.addresses("replica", 2)))

@@ -6,7 +6,7 @@ the circle behind.
 """
 
 import polyarch as pa
-from planted.parts import Client, Command, Lock, Planted, Result, Server
+from planted.parts import Client, Command, Planted, Result, Server
 from polyarch.jobs.kv import Value
 
 XID_BITS = 12
@@ -157,18 +157,6 @@ class Application(Server):
             raise
 
 
-class Session(Client):
-    """Sends one write at a time, so that their numbers arrive in order."""
-
-    async def start(self):
-        await super().start()
-        self.lock = Lock(self)
-
-    async def ask(self, command):
-        send = super().ask
-        return await (send(command) if command.name == "get" else self.lock.hold(lambda: send(command)))
-
-
 class Wraparound(Planted):
     bugs = {
         "commit_log_page_not_zeroed": "an id that is used again counts as committed from the start",
@@ -180,4 +168,4 @@ class Wraparound(Planted):
         database = Database(bug=self.bug)
         system.role("database", database)
         system.role("application", Application(database=database), count=2)
-        system.clients(Session(servers=system.addresses("application", 2)))
+        system.clients(Client(servers=system.addresses("application", 2)))

@@ -51,7 +51,7 @@ def shown(history: Sequence[Done], periods: Sequence[Period]) -> list[Done]:
 
 
 def outside(messages: Sequence[Message], periods: Sequence[Period]) -> list[Message]:
-    """The messages outside these periods, and the rare ones in them.  An answer goes with its call."""
+    """Drop the frequent messages of these periods.  An answer is placed by the time of its call."""
     inside = {m for m in messages if _within((m.request or m).time, periods)}
     counts = Counter(m.method for m in inside if m.asks)
     return [m for m in messages if m not in inside or counts[m.method] <= _RARE or m.faults]

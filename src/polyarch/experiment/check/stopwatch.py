@@ -21,7 +21,8 @@ class TooSlow(BaseException):
 
 @contextlib.contextmanager
 def limited(size: int) -> Iterator[None]:
-    """``size``: as from ``size_of``.  There is no limit if it is 0, or where signals do not arrive."""
+    """Limit a schedule whose surges have this size.  Does nothing if the size is 0, on Windows, or outside
+    the main thread."""
     if (
         not size
         or not hasattr(signal, "setitimer")
