@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from polyarch.core import Node, rpc
-from polyarch.experiment.check import themes
+from polyarch.experiment.check import plots, suspension, themes
 from polyarch.experiment.check.adversary import DRAWN_EVERY, adversary_of, attempt
 from polyarch.experiment.check.execute import perform
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
@@ -109,3 +109,22 @@ def test_a_late_request_times_out_in_the_same_order_as_one_that_was_lost_at_firs
     lost, late = order_with(lambda *_: ()), order_with(lambda *told: (told[-1][0] + ns(0.2),))
     assert lost == ["timeout", "timer"]
     assert (late == lost) == same
+
+
+@pytest.mark.usefixtures("only_preemptions")
+def test_a_message_is_not_held_if_another_fault_at_its_moment_has_filled_the_schedule(monkeypatch):
+    hold, met = suspension.Suspension.hold, []
+
+    def without_room(self, event):
+        with monkeypatch.context() as patch:
+            patch.setattr(plots, "_MOST_FAULTS", len(self.plots.run.faults))
+            hold(self, event)
+        met.append(self.kept)
+
+    monkeypatch.setattr(suspension.Suspension, "hold", without_room)
+    made = setting(Viewstamped())
+    for seed in range(5):
+        result = attempt(made, seed)
+        assert replayed(made, result).history == result.history
+    assert met
+    assert not any(met)

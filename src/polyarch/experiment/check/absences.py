@@ -77,8 +77,8 @@ class Absence:
             if fits and arrivals and not spared and (self.kind != "crash" or source.name in plots.own):
                 event = Event(key, gap, source, target.process, 0.0, arrivals, kind == "answer", value)
                 if not skip and holds:
-                    self.kept = Kept(event, len(plots.run.faults), arrivals[-1])
-                if self.kept and key == self.kept.event.key and (again or not skip):
+                    (self.kept,) = plots.withhold(event)
+                elif self.kept and key == self.kept.event.key and again:
                     plots.tamper(event, "loss", 0.0)
                 elif not skip:
                     self.strike(event, source.name)

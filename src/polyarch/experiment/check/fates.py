@@ -29,10 +29,13 @@ class Fates:
     # -- of the message --------------------------------------------------------------------------------------
 
     def lose(self, event: Event) -> None:
+        self.plots.tamper(event, "loss", 0.0)
+        self._block(event)
+
+    def _block(self, event: Event) -> None:
         plots = self.plots
         if self.blocked.get(event.key, 0) <= plots.kernel.now and self.random.chance(self.climate.blocking):
             self.blocked[event.key] = plots.kernel.now + ns(plots.longest * spread(self.random, 0.05, 0.7))
-        plots.tamper(event, "loss", 0.0)
 
     def overtake(self, event: Event) -> None:
         """It is as late as some operations take."""
@@ -57,9 +60,10 @@ class Fates:
         if event.key[0] == "answer":  # the kernel would give up on it
             self.time_out(event)
             return
-        self.held.append(kept := Kept(event, len(self.plots.run.faults), event.arrivals[-1]))
-        self.clients.play(self._expire(kept))
-        self.lose(event)
+        for kept in self.plots.withhold(event):
+            self.held.append(kept)
+            self.clients.play(self._expire(kept))
+        self._block(event)
 
     def _expire(self, kept: Kept) -> Steps:
         yield self.plots.an_era()

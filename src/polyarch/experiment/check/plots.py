@@ -241,9 +241,9 @@ class Plots:
         if snare.asker in (None, asker):
             if asked not in snare.concerned:
                 snare.concerned[asked] = self.random.chance(snare.shares[bool(snare.concerned)])
-            if snare.concerned[asked]:
-                if snare.kept is not None and event.arrivals and not self.full:
-                    snare.kept.append(Kept(event, len(self.run.faults), event.arrivals[-1]))
+            if snare.concerned[asked] and snare.kept is not None:
+                snare.kept += self.withhold(event)
+            elif snare.concerned[asked]:
                 self.tamper(event, snare.kind, snare.late)
 
     def keep(self, event: Event, shares: tuple[float, float], kept: list[Kept]) -> None:
@@ -251,6 +251,13 @@ class Plots:
         until = self.kernel.now + ns(self.clients.pace / 2 * event.answers)
         self.snares[event.key[:2]] = snare = Snare("loss", 0.0, until, event.ends[0], shares, kept=kept)
         self.catch(event, snare)
+
+    def withhold(self, event: Event) -> list[Kept]:
+        """Lose a message, so that it can be delivered later.  Empty if it is already lost, or the schedule
+        has no room for another fault."""
+        place, arrivals = len(self.run.faults), event.arrivals
+        self.tamper(event, "loss", 0.0)
+        return [Kept(event, place, arrivals[-1])] if len(self.run.faults) > place else []
 
     def deliver(self, kept: Kept, at: float) -> None:
         """A lost message arrives at about this time after all.  Nothing has shown yet that it was lost."""

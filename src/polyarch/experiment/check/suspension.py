@@ -41,8 +41,7 @@ class Suspension:
     def hold(self, event: Event) -> None:
         plots, self.timeout = self.plots, event.timeout
         if self.way.asks:
-            self.kept.append(Kept(event, len(plots.run.faults), event.arrivals[-1]))
-            plots.tamper(event, "loss", 0.0)
+            self.kept += plots.withhold(event)
         else:
             self.due = self.due or plots.kernel.now + ns(event.timeout * self.random.between(0.5, 0.9))
             late = max(0.0, (self.due - event.arrivals[-1]) * 1e-9) + self.random.between(1e-5, 1e-4)
