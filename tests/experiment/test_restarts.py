@@ -176,3 +176,21 @@ def test_a_client_is_sent_to_a_rival_and_a_correct_rival_gives_no_alarm(monkeypa
     for fault, serving in met:
         assert (fault.kind, fault.targets) == ("partition", (serving,))
         assert fault.sources[0].startswith("client")
+
+
+def test_a_trial_whose_rival_has_given_up_does_not_heal_at_the_very_time_of_its_visit(monkeypatch):
+    cuts, trial = [], rivals.Rivals.trial
+
+    def in_vain(self, *arguments):
+        self.until, self.beats = dict.fromkeys(self.until, 0), lambda *_: None
+        faults, place = self.plots.run.faults, len(self.plots.run.faults)
+        yield from trial(self, *arguments)
+        cuts.extend((fault.end, self.plots.run.visits[-1].at) for fault in faults[place : place + 1])
+
+    monkeypatch.setattr(rivals.Rivals, "trial", in_vain)
+    monkeypatch.setattr(rivals, "_ORDERS", (("far r",),))
+    made = setting(Raft())
+    for seed in range(12):
+        attempt(made, seed)
+    assert cuts
+    assert all(healed > visited for healed, visited in cuts), "a replay would not know their order"

@@ -74,7 +74,7 @@ class Rivals:
                 yield from clients.wait(visit, 5 * clients.pace)
             if not self.leads(rival):
                 break
-        plots.run.lift(place)
+        yield from plots.lifted(place, 0.0)  # a replay would not know its order and that of a visit
         self.calm = plots.kernel.now + ns(self.patience / 2)
         yield 0.0
 
