@@ -1,9 +1,11 @@
 """Protocols written without knowledge of the search: tune it on ``SEEN``, and judge it on ``ASIDE``."""
 
 from planted.aries import Aries
+from planted.asynccommit import AsyncCommit
 from planted.backlog import Backlog
 from planted.barriers import Barriers
 from planted.bookies import Bookies
+from planted.bricks import Bricks
 from planted.bucketed import Bucketed
 from planted.calvin import Calvin
 from planted.capabilities import Capabilities
@@ -26,10 +28,13 @@ from planted.drives import Drives
 from planted.dynamic import DynamicVoting
 from planted.epaxos import EPaxos
 from planted.ephemeral import Ephemeral
+from planted.extents import Extents
 from planted.fastpaxos import FastPaxos
 from planted.fencing import Fencing
 from planted.flexible import Flexible
 from planted.founding import Founding
+from planted.frangipani import Frangipani
+from planted.ghost import Ghost
 from planted.grains import Grains
 from planted.groups import Groups
 from planted.halfround import HalfRound
@@ -40,10 +45,13 @@ from planted.hermes import Hermes
 from planted.informers import Informers
 from planted.insync import InSync
 from planted.intents import Intents
+from planted.joint import Joint
 from planted.kraft import Kraft
 from planted.lakehouse import Lakehouse
 from planted.lamport import PaxosCommit
+from planted.leaseholders import Leaseholders
 from planted.leases import Leases
+from planted.ledgered import Ledgered
 from planted.lightweight import Lightweight
 from planted.lookaside import Lookaside
 from planted.lsm import Lsm
@@ -56,7 +64,9 @@ from planted.mirrors import Mirrors
 from planted.monitors import Monitors
 from planted.multipaxos import MultiPaxos
 from planted.namenodes import QuorumJournal
+from planted.nopaxos import NoPaxos
 from planted.observers import Observers
+from planted.omid import Omid
 from planted.omnipaxos import OmniPaxos
 from planted.oplog import Oplog
 from planted.oracle import Oracle
@@ -66,10 +76,14 @@ from planted.pacifica import PacificA
 from planted.peering import Peering
 from planted.percolator import Percolator
 from planted.pipelined import Pipelined
+from planted.poolers import Poolers
 from planted.postponed import Postponed
 from planted.precopy import Precopy
 from planted.prevote import PreVote
 from planted.producers import Producers
+from planted.provisional import Provisional
+from planted.quorumleases import QuorumLeases
+from planted.rabia import Rabia
 from planted.rambo import Rambo
 from planted.reclaim import Reclaim
 from planted.redelivery import Redelivery
@@ -92,11 +106,14 @@ from planted.spread import Spread
 from planted.staging import Staging
 from planted.standbys import Standbys
 from planted.tablets import Tablets
+from planted.targets import Targets
 from planted.tiered import Tiered
 from planted.tokens import Tokens
+from planted.tracking import Tracking
 from planted.trailing import Trailing
 from planted.truetime import TrueTime
 from planted.unbundled import Unbundled
+from planted.vertical import Vertical
 from planted.viewservice import ViewService
 from planted.viewstamped import Viewstamped
 from planted.volumes import Volumes
@@ -105,12 +122,14 @@ from planted.walship import WalShipping
 from planted.watchdog import Watchdog
 from planted.workflows import Workflows
 from planted.wraparound import Wraparound
+from planted.writebehind import WriteBehind
 from planted.zab import Zab
 from planted.zen import Zen
 
 WITNESSED = (
     Kraft, Rotating, DiskPaxos, Flexible, Safekeepers, Delos, DynamicVoting, Precopy, Reservations, Chubby,
-    Maekawa, Circulating,
+    Maekawa, Circulating, Zen, Matchmakers, OmniPaxos, Monitors, HashSlots, Centrifuge, Harmonia, Coded,
+    Workflows, TrueTime, Changelogs, MicroBatches,
 )  # fmt: skip
 """Each of their bugs was shown with a hand-made schedule, so a miss is known to be the search's fault."""
 SEEN = (
@@ -126,8 +145,8 @@ _REASONED = (
     PaxosCommit,
 )  # fmt: skip
 _SHOWN = (
-    Zen, Matchmakers, OmniPaxos, Monitors, HashSlots, Centrifuge, Harmonia, Coded, Workflows, TrueTime,
-    Changelogs, MicroBatches,
+    Joint, NoPaxos, Rabia, Vertical, Frangipani, QuorumLeases, Leaseholders, Tracking, AsyncCommit, Omid,
+    Ledgered, Provisional, Extents, Bricks, Targets, Ghost, WriteBehind, Poolers,
 )  # fmt: skip
 KINDS = {
     "timing": _REASONED,
