@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import io
 import json
+import re
 
 import pytest
+from rich.console import Console
+
+from polyarch.cli.progress_line import progress_line
 
 
 @pytest.mark.parametrize(
@@ -40,3 +45,12 @@ def test_without_a_terminal_progress_is_printed_as_plain_lines(polyarch, store, 
 def test_a_wrong_interval_of_progress_is_one_line(polyarch, monkeypatch):
     monkeypatch.setenv("POLYARCH_PROGRESS", "often")
     assert "POLYARCH_PROGRESS takes" in polyarch.complaint("choose", "kv")
+
+
+def test_a_bar_goes_back_only_when_another_phase_begins():
+    screen = io.StringIO()
+    with progress_line(Console(file=screen, force_terminal=True, width=80), spins=False) as tell:
+        for phase, done, total in (("exploring", 1, 20), ("exploring 9/s", 2, 20), ("shrinking", 0, 5)):
+            tell(phase, done, total)
+    drawn = re.findall(r"\d+ of \d+", screen.getvalue())
+    assert [*dict.fromkeys(drawn)] == ["1 of 20", "2 of 20", "0 of 5"]

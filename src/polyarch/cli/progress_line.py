@@ -49,8 +49,9 @@ def progress_line(err: Console, *, spins: bool) -> Iterator[Callable[[str, float
         bar.start()
         said = escape(printable(redacted(phase)))
         # A total of None would keep the previous total, so reset the bar for the next phase.
-        bar.reset(line, description=said, total=total, completed=int(done) if total is None else 0)
-        bar.update(line, completed=done, refresh=True)
+        if total != (task := bar.tasks[0]).total or done < task.completed:
+            bar.reset(line, description=said, total=total, completed=int(done))
+        bar.update(line, description=said, completed=done, refresh=True)
 
     try:
         yield tell
