@@ -11,7 +11,7 @@ from polyarch.experiment.check import search, stage
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import STUCK, perform
 from polyarch.experiment.check.gaps import long_gaps
-from polyarch.experiment.check.moments import implied
+from polyarch.experiment.check.moments import implied, lasting, moment_of
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting
 from polyarch.faults.spec import Fault
@@ -188,3 +188,34 @@ def test_the_agenda_lists_its_later_events():
     kernel.proceed(2)
     assert sorted((time, event[1]) for time, event in kernel.after(6)) == [*zip(times, range(7))][2:]
     assert [time for time, _ in kernel.after(10**12)] == times[-1:]
+
+
+class Stepping(Forgetting):
+    @pa.rpc
+    def release(self) -> None:
+        """The last step of an operation."""
+
+
+class Dawdling(Client):
+    async def ask(self, command):
+        result = await super().ask(command)
+        await self.sleep(0.3)
+        await self.at(self.servers[0], Stepping).release()
+        return result
+
+
+class Stepwise(Expiring):
+    def build(self, system):
+        system.role("server", Stepping(after_s=1e9, timer=False))
+        system.clients(Dawdling(servers=system.addresses("server", 1)))
+
+
+def test_a_lasting_fault_also_begins_at_the_last_step_of_a_slow_operation(always):
+    made, steps = setting(Stepwise(), kinds=("pause", "lasting"), duration=30.0, rate=0.3), set()
+    for seed in range(100):
+        result = attempt(made, seed)
+        moments = [moment_of(fault) for fault in result.schedule.faults if lasting([fault])]
+        steps |= {moment.key[1] for moment in moments if moment}
+        if any(moments):
+            assert seen(perform(result.schedule, made=(made.architecture, made.job))) == seen(result)
+    assert steps == {"submit", "release"}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from typing import Any
 
 from polyarch.core import Random
@@ -10,6 +10,8 @@ from polyarch.experiment.check.clients import Doze, Steps
 from polyarch.experiment.check.moments import LASTING, Arrivals, Key, value_name
 from polyarch.experiment.check.outages import Outages
 from polyarch.experiment.check.plots import Event, Kept
+
+_VISIT = 2.0  # the most seconds that a change is watched
 
 
 class Absence:
@@ -65,16 +67,16 @@ class Absence:
         """Begin a change, and hold one of its requests, or stop the sender of one of its messages."""
         plots, kernel, clients, holds = self.plots, self.kernel, self.clients, self.kind == "loss"
         meddle: Any = kernel.meddle
-        since, last, skip = kernel.now, dict[Key, int](), int(self.random.exponential(2.0))
+        step = (yield from self.any_step()) if self.random.chance(0.5) else None
+        since, last, skip = kernel.now, dict[Key, int](), 0 if step else int(self.random.exponential(2.0))
         again = holds and self.random.chance(0.5)  # a repetition would mend it
 
         def watch(kind: str, sender: Any, target: Any, method: Any, value: Any, arrivals: Arrivals) -> Any:
             nonlocal skip
             key = (kind, value_name(value) if method is None else method.name, sender.address, target.address)
             gap, last[key], source = kernel.now - last.get(key, since), kernel.now, sender.process
-            fits = kind in ("call", "send") or (kind == "answer" and not holds)
-            spared = source.spec.beside or target.process.spec.beside or gap < 4 or plots.full
-            if fits and arrivals and not spared and (self.kind != "crash" or source.name in plots.own):
+            fits = step in (None, key[:2]) and self.fits(kind, source, target.process)
+            if fits and arrivals and gap >= 4 and not plots.full:
                 event = Event(key, gap, source, target.process, 0.0, arrivals, kind == "answer", value)
                 if not skip and holds:
                     (self.kept,) = plots.withhold(event)
@@ -82,11 +84,35 @@ class Absence:
                     plots.tamper(event, "loss", 0.0)
                 elif not skip:
                     self.strike(event, source.name)
+                if step and not skip and not again:
+                    clients.wake()
                 skip, arrivals = skip - 1, event.arrivals
             return meddle(kind, sender, target, method, value, arrivals)
 
         kernel.meddle = watch
         yield 0.0
         visit = clients.start(False, self.witnesses[:1])
-        yield from clients.wait(visit, 2.0) if again else [Doze(2 * clients.pace)]
+        yield from clients.wait(visit, _VISIT) if again else [Doze(_VISIT if step else 2 * clients.pace)]
         kernel.meddle = meddle
+
+    def any_step(self) -> Generator[float, None, tuple[str, str] | None]:
+        """Watch a change, and choose one of its kinds of messages.  The last is as likely as the first."""
+        meddle: Any = self.kernel.meddle
+        steps: dict[tuple[str, str], None] = {}
+
+        def note(kind: str, sender: Any, target: Any, method: Any, value: Any, arrivals: Arrivals) -> Any:
+            if self.fits(kind, sender.process, target.process):
+                steps[kind, method.name] = None
+            return meddle(kind, sender, target, method, value, arrivals)
+
+        self.kernel.meddle = note
+        yield 0.0
+        yield from self.clients.wait(self.clients.start(False, self.witnesses[:1]), _VISIT)
+        self.kernel.meddle = meddle
+        return self.random.choice([*steps]) if steps else None
+
+    def fits(self, kind: str, sender: Any, target: Any) -> bool:
+        """Whether it can begin at such an event between these processes."""
+        message = kind in ("call", "send") or (kind == "answer" and self.kind != "loss")
+        spared = sender.spec.beside or target.spec.beside
+        return message and not spared and (self.kind != "crash" or sender.name in self.plots.own)
