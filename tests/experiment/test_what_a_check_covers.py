@@ -1,5 +1,6 @@
 """An all-clear says which faults it rests on, and what was waived can be looked at."""
 
+import contextlib
 import sys
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.journal import Journal
+from planted.parts import Client, Command, Result, Server, State
 
 
 class Fragile(Journal):
@@ -72,7 +74,7 @@ def test_a_waived_violation_is_shown_and_replayed_on_request(tmp_path):
     given = {"bug": "read_unsynced", "random": "crash", "workers": 1, "folder": tmp_path}
     record = pa.check(Fragile, seeds=30, **given)
     promise, how = next(iter(record.waived.items()))
-    assert record.exit_code == 0
+    assert (record.violation, record.exit_code) == (None, 3), "its only rule is waived after any crash"
     assert f"--no-waivers --seed {how.first_seed}" in words(record)
     found = pa.check(Fragile, seeds=30, waivers=False, **given).violation
     assert (found.seed, found.kind) == (how.first_seed, promise)
@@ -98,7 +100,8 @@ def test_a_given_fault_keeps_out_all_clients_for_as_long_as_it_lasts(fault, rand
 
 
 def test_an_all_clear_beside_waived_violations_says_so():
-    record = pa.check(Fragile, bug="read_unsynced", random="crash", seeds=30, workers=1)
+    record = pa.check(Fragile, bug="read_unsynced", random="crash,duplicate", seeds=40, workers=1)
+    assert record.exit_code == 0
     assert "leaves out the violations above" in words(record)
     assert pa.check(Fragile, faults="crash:store@1-2", seeds=1, workers=1).faults_left_out == ("torn",)
 
@@ -106,3 +109,72 @@ def test_an_all_clear_beside_waived_violations_says_so():
 def test_an_exhaustive_check_names_the_kinds_that_it_lacks():
     told = words(pa.check(Fragile, exhaustive=True, deviations=1, workers=1))
     assert "Not injected: loss, torn, pause, partition, slow_core, operate, crash." in told
+
+
+@pytest.mark.parametrize("invariants", [False, True])
+def test_no_all_clear_if_every_rule_was_waived_under_the_faults(invariants, monkeypatch):
+    if invariants:
+        monkeypatch.setattr(Fragile, "invariants", lambda *_: ())
+    record = pa.check(Fragile, random="crash", seeds=4, workers=1)
+    assert (record.exit_code, record.no_promise_tested) == (3, True)
+    assert "Inconclusive: no promise was tested under faults" in words(record)
+    assert "No violation" not in words(record)
+    assert pa.check(Fragile, random="pause", seeds=4, workers=1).exit_code == 0
+
+
+def test_no_all_clear_if_no_rule_had_evidence(monkeypatch):
+    monkeypatch.setattr(Kv, "check", lambda *_: [pa.Verdict("nothing is lost", None, "")])
+    for options in ({"seeds": 2}, {"exhaustive": True, "deviations": 0}):
+        record = pa.check(Journal, workers=1, **options)
+        assert record.exit_code == 3
+        assert "Inconclusive: no promise was tested" in words(record)
+
+
+@pytest.mark.parametrize(
+    ("random", "named"), [("", "any fault"), ("none", "any fault"), ("all,-loss,-skew", "loss, skew")]
+)
+def test_the_kinds_that_were_not_wanted_are_named(random, named):
+    record = pa.check(Journal, random=random, seeds=1, workers=1)
+    assert f"Not injected (left out by --random): {named} " in words(record)
+    assert not pa.check(Journal, seeds=1, workers=1).faults_not_wanted
+
+
+class Forming(Server):
+    async def submit(self, command: Command) -> Result:
+        if self.now < 0.5:
+            raise pa.Refused("still forming")
+        return self.state.apply(command)
+
+    async def start(self):
+        self.state = State({}, {})
+
+
+class Hasty(Client):
+    async def ask(self, command):
+        for _ in range(2):
+            with contextlib.suppress(pa.Timeout):
+                return await self.at(self.servers[0], Server, timeout=0.6).submit(command)
+        raise pa.Timeout("no answer")
+
+
+class Late(pa.Architecture):
+    jobs = (Kv,)
+    faults_not_tolerated = ("crash",)
+
+    def build(self, system):
+        system.role("server", Forming())
+        system.clients(Hasty(servers=system.addresses("server", 1)))
+
+
+def test_an_exhaustive_check_is_no_all_clear_if_only_a_deviation_lets_operations_succeed():
+    record = pa.check(Late, exhaustive=True, workers=1)
+    assert all(done.ok for done in record.operations_by_kind.values())
+    assert record.exit_code == 3
+    assert set(record.failing_as_usual.values()) == {"still forming"}
+    assert "a ready hook. Inconclusive: some operation needs a deviation to succeed" in words(record)
+
+
+def test_an_operation_that_never_succeeds_comes_with_its_last_failure():
+    record = pa.check(Late, random="none", duration=0.2, rate=100, seeds=1, workers=1)
+    assert record.exit_code == 1
+    assert "attempts The last one: still forming This was found in 1 schedule" in words(record)

@@ -85,9 +85,6 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
             yield Text(headline, style="bold")
         yield Text(broken(found.kind, found.detail), style="bold red")
         return
-    for kind in (failing := never(record.operations_by_kind)):
-        attempted = record.operations_by_kind[kind].attempted
-        yield f"[bold red]FAILED[/]: {kind} never succeeded in {counted(attempted, 'attempt')}"
     if record.undecided:
         yield f"[yellow]Undecided[/]: {counted(record.undecided, 'schedule')} exceeded the checker's budget"
     if record.untested:
@@ -103,10 +100,19 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     yield from _faults(record)
     yield from _lulls(record)
     yield from _surges(record)
-    if failing:
+    if failing := never(record.operations_by_kind):
+        for kind in failing:
+            attempted = record.operations_by_kind[kind].attempted
+            yield f"[bold red]FAILED[/]: {kind} never succeeded in {counted(attempted, 'attempt')}"
+            if why := record.last_failures.get(kind):
+                yield Text(f"  The last one: {why}")
         yield f"This was found in {tried}."
+        yield "If the system must first form, give its architecture a ready hook."
     elif record.seeds_tried and not record.operations:
         yield f"[bold yellow]Inconclusive[/]: nothing was tested in {tried}."
+    elif record.no_promise_tested and record.schedules_as_wanted:
+        under = " under faults" * bool(record.faults_injected)
+        yield f"[bold yellow]Inconclusive[/]: no promise was tested{under} in {tried}."
     elif count := record.schedules_as_wanted:
         yield f"[bold green]No violation[/] in {tried}."
         yield f"With 95 % confidence, less than {failing_at_most(count)} of such schedules break a promise."
@@ -126,6 +132,9 @@ def _faults(record: CheckRecord) -> Iterator[str]:
     counts = record.faults_injected
     if some := [f"{kind} {count:,}" for kind, count in counts.items() if count]:
         yield f"Schedules with each fault: {escape(', '.join(some))}."
+    if record.faults_not_wanted:
+        kinds = ", ".join(record.faults_not_wanted) if counts else "any fault"
+        yield f"[yellow]Not injected[/] (left out by --random): {kinds}"
     if absent := [kind for kind, count in counts.items() if not count]:
         yield f"[yellow]Not injected[/] (in no schedule): {escape(', '.join(absent))}"
     if record.faults_left_out:

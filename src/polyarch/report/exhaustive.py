@@ -82,7 +82,18 @@ def coverage(record: ExhaustiveCheck) -> Iterator[Text]:
         if any(how.violated for how in record.waived.values()):
             yield Text("It leaves out the violations above, of what is not promised.", "yellow")
     else:
-        yield Text.assemble(
-            ("Inconclusive", "bold yellow"),
-            f": some operation never succeeded, or a checker gave up, in {tried(record)}.",
-        )
+        for kind, why in record.failing_as_usual.items():
+            yield Text(f"Even without a deviation, {kind} fails: {why}", "yellow")
+        if record.failing_as_usual:
+            yield Text("If the system must first form, give its architecture a ready hook.")
+        yield Text.assemble(("Inconclusive", "bold yellow"), f": {_doubt(record)}, in {tried(record)}.")
+
+
+def _doubt(record: ExhaustiveCheck) -> str:
+    if record.undecided:
+        return "a checker gave up"
+    if not all(done.ok for done in record.operations_by_kind.values()):
+        return "some operation never succeeded"
+    return (
+        "some operation needs a deviation to succeed" if record.failing_as_usual else "no promise was tested"
+    )

@@ -22,6 +22,7 @@ from polyarch.core import (
     Random,
     Record,
     Timeout,
+    Verdict,
     Visit,
     settle,
 )
@@ -162,6 +163,8 @@ class Performance:
         self.seen: dict[Any, Any] = {}
         self.violations: list[Violation] = []
         self.waived: dict[str, bool] = {}
+        self.telling: list[bool] = []
+        """For each verdict, whether it was promised and had evidence."""
         self.faults = list(schedule.faults)
         self.visits = list(schedule.visits)
         self.begin = self.end = 0
@@ -233,11 +236,13 @@ class Performance:
             return self._violated(_UNREADY, f"not ready {healing:g} s later")
         self.look()
         for verdict in found.verdicts:
-            if verdict.holds is False:
-                self._violated(verdict.name, verdict.detail)
-            else:
-                self._promises(verdict.name)
+            self._judged(verdict)
         return found.audit
+
+    def _judged(self, verdict: Verdict) -> None:
+        self.telling.append(self._promises(verdict.name) and (verdict.holds is not None or verdict.undecided))
+        if verdict.holds is False:
+            self._violated(verdict.name, verdict.detail)
 
     async def _scripts_end(self) -> None:
         for script in self._scripts:
@@ -512,12 +517,14 @@ class Performance:
 
     def _promises(self, kind: str) -> bool:
         """Whether a property is promised under the schedule's faults; if not, it is recorded as waived."""
-        faults = [*(fault.kind for fault in self.faults), *implied(self.faults)]
-        faults += [f"{f.kind}:{','.join(f.sources)}@{f.start}" for f in self.faults if f.kind in _LOSING]
-        promised = not self.schedule.waivers or self.architecture.promises(kind, faults)
-        if not promised:
+        if not (promised := self._would_promise(kind)):
             self.waived.setdefault(kind, False)
         return promised
+
+    def _would_promise(self, kind: str) -> bool:
+        faults = [*(fault.kind for fault in self.faults), *implied(self.faults)]
+        faults += [f"{f.kind}:{','.join(f.sources)}@{f.start}" for f in self.faults if f.kind in _LOSING]
+        return not self.schedule.waivers or self.architecture.promises(kind, faults)
 
     def result(self, audit: Any) -> Result:
         """Judge the history, if there was no violation before."""
@@ -539,10 +546,11 @@ class Performance:
         if not self.violations:
             for verdict in self.job.judge(history, audit):
                 tested[verdict.name] = verdict.holds is not None or verdict.undecided
-                if self._promises(verdict.name) and verdict.undecided:
+                self._judged(verdict)
+                if verdict.undecided and self._promises(verdict.name):
                     undecided.append(verdict.name)
-                elif verdict.holds is False:
-                    self._violated(verdict.name, verdict.detail)
+        if self.has_invariants:  # they have names only when they are violated
+            self.telling.append(self._would_promise("its invariants hold"))
         faults = tuple(fault for place, fault in enumerate(self.faults) if place not in self._missed)
         for place, surge in plan.further.items():
             self.visits[place] = msgspec.structs.replace(self.visits[place], surge=tuple(surge))
@@ -552,6 +560,7 @@ class Performance:
             schedule, history, self.violations, undecided, tested, audit, planned, plan.begin,
             kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)], self.waived,
             plan.chained, surges=plan.surges, new=self._new_subjects(),
+            moot=bool(self.telling) and not any(self.telling),
         )  # fmt: skip
 
 

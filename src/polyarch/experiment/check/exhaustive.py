@@ -32,6 +32,7 @@ from polyarch.experiment.check.stepper import MOST_STEPS, Stepper
 from polyarch.experiment.check.subjects import probes_of, subject, subjects
 from polyarch.experiment.check.tally import Tally, Tried, summary
 from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results.run import never
 from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.sim.agenda import no_collector
 
@@ -69,11 +70,14 @@ class ExhaustiveCheck(CheckRecord, kw_only=True):
     most_steps: int = MOST_STEPS
     untried: tuple[str, ...] = ()
     """The kinds of the job's operations that the workload lacks."""
+    failing_as_usual: dict[str, str] = {}
+    """The kinds that fail even in the usual order, at once and in turns, each with its last failure."""
 
     @property
     def exit_code(self) -> int:
-        """As for ``check``; 3 also if the time ran out before the bound was covered."""
-        return super().exit_code or (3 if self.covered < self.bound else 0)
+        """As for ``check``; 3 also if the time ran out before the bound was covered, or if a kind of
+        operation succeeds only after a deviation, which leaves few for anything else."""
+        return super().exit_code or (3 if self.covered < self.bound or self.failing_as_usual else 0)
 
 
 class _Equivalent(BaseException):
@@ -259,13 +263,15 @@ def exhaust(
     """Try all schedules with at most ``bound`` deviations, until one fails or ``seconds`` have passed."""
     began, tally, setting = time.monotonic(), Tally(), enumeration.setting
     equivalent = cut = 0
-    found, interrupted = None, False
+    found, interrupted, usual = None, False, Tally()
     try:
         with no_collector(), contextlib.closing(enumeration.runs(bound, workers, tally)) as runs:  # type: ignore[type-var]
             for run, left in runs:
                 equivalent, cut = equivalent + (run.tried is None), cut + run.cut
                 if run.tried is not None:
                     tally.count(run.tried)
+                    if not run.deviations:
+                        usual.count(run.tried)
                     if run.tried.kind is not None:
                         result = enumeration.shown(run, run.tried.kind)
                         found = search.violation(result, result, enumeration.schedule.seed, folder)
@@ -291,11 +297,13 @@ def exhaust(
         for client in range(schedule.clients)
     ]
     common = search.record_of(setting, tally, found, schedule.seed, began, interrupted)
+    instead = {"clients": schedule.clients, "faults_injected": {}, "faults_not_wanted": ()}
     record = ExhaustiveCheck(
-        **msgspec.structs.asdict(common) | {"clients": schedule.clients, "faults_injected": {}},
+        **msgspec.structs.asdict(common) | instead,
         bound=bound, covered=enumeration.covered, deviations=enumeration.kinds, fifo=enumeration.fifo,
         workload=tuple(filter(None, clients)), equivalent=equivalent, cut=cut,
         untried=_untried(setting, schedule),
+        failing_as_usual={kind: usual.why[kind] for kind in never(usual.operations)},
     )  # fmt: skip
     if interrupted:
         raise Interrupted(record)

@@ -57,6 +57,8 @@ class Result:
     """The longest that an adversary has seen running."""
     surges: Sequence[Surge] = ()
     new: NewSubjects = NewSubjects()  # noqa: RUF009
+    moot: bool = False
+    """Whether there are rules, but each was waived or had no evidence."""
 
     def spelled_out(self) -> Result:
         """The same, with a schedule that has the visits as they were made, whatever the job becomes."""

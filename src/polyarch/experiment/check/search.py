@@ -117,6 +117,12 @@ class CheckRecord(ResultRecord):
     """The numbers in the user's code that may be sizes, and are larger."""
     never_ran: tuple[Unreached, ...] = ()
     """The parts of the user's nodes that no schedule reached, if none failed."""
+    no_promise_tested: bool = False
+    """Whether each rule was waived or had no evidence, in all schedules, or in all that had faults."""
+    faults_not_wanted: tuple[str, ...] = ()
+    """The kinds that ``--random`` has left out, apart from those in ``faults_left_out``."""
+    last_failures: dict[str, str] = {}
+    """For each kind of operation that never succeeded, how its last attempt failed."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -126,13 +132,15 @@ class CheckRecord(ResultRecord):
     @property
     def exit_code(self) -> int:
         """0: no schedule broke a promise, each kind of operation succeeded in some schedule, and some
-        schedule had faults if any were wanted."""
+        schedule tested a promise, under faults if any were wanted."""
         if self.interrupted:
             return 130
         if self.violation is not None or never(self.operations_by_kind):
             return 1
         done = self.operations_by_kind and all(of.ok for of in self.operations_by_kind.values())
-        return 0 if done and self.schedules_as_wanted and not self.undecided else 3
+        return (
+            0 if done and self.schedules_as_wanted and not (self.undecided or self.no_promise_tested) else 3
+        )
 
 
 class Example(Record):
@@ -331,6 +339,8 @@ def record_of(
     watch = tally.watch if found is None else None
     sizes = sizes_of(a.system()) if watch else ()
     own = bool(watch and tally.seeds) and sizes is not None
+    known = {*setting.kinds, *tally.faults, *_left_out(setting)}
+    known |= {"operate"} if type(a).operate is Architecture.operate else set()
     return CheckRecord(
         architecture=type(a).name or type(a).__name__,
         job=type(j).name or type(j).__name__,
@@ -363,6 +373,9 @@ def record_of(
         faults_begin_s=round(tally.begin, 6) if own else 0.0,
         never_ran=watch.unreached(tally.marks) if watch else (),
         sizes_not_passed=tuple(size for size in sizes or () if size >= tally.surged),
+        no_promise_tested=found is None and tally.moot,
+        faults_not_wanted=tuple(kind for kind in RANDOM_FAULTS if kind not in known),
+        last_failures={kind: tally.why[kind] for kind in never(tally.operations)},
     )
 
 

@@ -12,7 +12,7 @@ from polyarch.experiment.check.execute import Result
 from polyarch.experiment.check.moments import implied, lasting
 from polyarch.experiment.check.schedule import Schedule, Setting
 from polyarch.experiment.check.unreached import Watch
-from polyarch.experiment.results.run import Operations, by_kind
+from polyarch.experiment.results.run import Operations, by_kind, never
 
 
 class Waived(Record):
@@ -58,6 +58,10 @@ class Tried(Record, array_like=True):
     """The number of new ones that its surges have changed and then read."""
     begin: float = 0.0
     """The seconds before its load."""
+    moot: bool = False
+    """As in ``Result``."""
+    why: dict[str, str] = {}
+    """For each kind of operation that never succeeded, its last failure."""
 
 
 @dataclasses.dataclass
@@ -100,6 +104,15 @@ class Tally:
     """The most new ones in the surges of one schedule."""
     begin: float = math.inf
     """The fewest seconds before a load."""
+    telling: set[bool] = dataclasses.field(default_factory=set)
+    """For the schedules that have tested a promise, whether they had faults."""
+    why: dict[str, str] = dataclasses.field(default_factory=dict)
+    """As in ``Tried``."""
+
+    @property
+    def moot(self) -> bool:
+        """Whether no promise was tested; if any schedule had faults, only those count."""
+        return bool(self.seeds) and bool(self.faults) not in self.telling
 
     def count(self, told: Tried) -> None:
         if told.given_up:
@@ -116,6 +129,9 @@ class Tally:
             self.waived[promise] = Waived(before.schedules + 1, before.violated + violated, first)
         self.faults.update(told.faults)
         self.faultless += not told.faults
+        if not told.moot:
+            self.telling.add(bool(told.faults))
+        self.why |= told.why
         self.lulls, self.longest = self.lulls + bool(told.lull), max(self.longest, told.lull)
         self.surges, self.surged = self.surges + bool(told.surged), max(self.surged, told.surged)
         self.subjects, self.begin = max(self.subjects, told.subjects), min(self.begin, told.begin)
@@ -132,10 +148,12 @@ class Tally:
 def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> Tried:
     """What a worker reports of a run."""
     lasts = result.schedule.duration > setting.duration
+    operations = by_kind(result.history, setting.job.expected_refusals)
+    failing = never(operations)
     return Tried(
         seed,
         result.violations[0].kind if result.violations else None,
-        by_kind(result.history, setting.job.expected_refusals),
+        operations,
         bool(result.undecided),
         result.tested,
         result.waived,
@@ -147,6 +165,8 @@ def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> 
         marks,
         subjects=result.new.read,
         begin=result.begin,
+        moot=result.moot,
+        why={done.name: done.detail or done.code for done in result.history if done.name in failing},
     )
 
 
