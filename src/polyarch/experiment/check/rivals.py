@@ -74,7 +74,9 @@ class Rivals:
                 yield from clients.wait(visit, 5 * clients.pace)
             if not self.leads(rival):
                 break
-        yield from plots.lifted(place, 0.0)  # a replay would not know its order and that of a visit
+        if clients.latest == plots.kernel.now:  # a replay would not know whether that visit came first
+            yield 0.0
+        plots.run.lift(place)
         self.calm = plots.kernel.now + ns(self.patience / 2)
         yield 0.0
 
