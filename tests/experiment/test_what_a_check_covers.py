@@ -74,7 +74,7 @@ def test_a_waived_violation_is_shown_and_replayed_on_request(tmp_path):
     given = {"bug": "read_unsynced", "random": "crash", "workers": 1, "folder": tmp_path}
     record = pa.check(Fragile, seeds=30, **given)
     promise, how = next(iter(record.waived.items()))
-    assert (record.violation, record.exit_code) == (None, 3), "its only rule is waived after any crash"
+    assert record.exit_code == 0
     assert f"--no-waivers --seed {how.first_seed}" in words(record)
     found = pa.check(Fragile, seeds=30, waivers=False, **given).violation
     assert (found.seed, found.kind) == (how.first_seed, promise)
@@ -100,8 +100,7 @@ def test_a_given_fault_keeps_out_all_clients_for_as_long_as_it_lasts(fault, rand
 
 
 def test_an_all_clear_beside_waived_violations_says_so():
-    record = pa.check(Fragile, bug="read_unsynced", random="crash,duplicate", seeds=40, workers=1)
-    assert record.exit_code == 0
+    record = pa.check(Fragile, bug="read_unsynced", random="crash", seeds=30, workers=1)
     assert "leaves out the violations above" in words(record)
     assert pa.check(Fragile, faults="crash:store@1-2", seeds=1, workers=1).faults_left_out == ("torn",)
 
@@ -112,14 +111,14 @@ def test_an_exhaustive_check_names_the_kinds_that_it_lacks():
 
 
 @pytest.mark.parametrize("invariants", [False, True])
-def test_no_all_clear_if_every_rule_was_waived_under_the_faults(invariants, monkeypatch):
+def test_no_confidence_is_claimed_if_every_rule_was_waived_under_the_faults(invariants, monkeypatch):
     if invariants:
         monkeypatch.setattr(Fragile, "invariants", lambda *_: ())
     record = pa.check(Fragile, random="crash", seeds=4, workers=1)
-    assert (record.exit_code, record.no_promise_tested) == (3, True)
-    assert "Inconclusive: no promise was tested under faults" in words(record)
-    assert "No violation" not in words(record)
-    assert pa.check(Fragile, random="pause", seeds=4, workers=1).exit_code == 0
+    assert (record.exit_code, record.no_promise_tested) == (0, True)
+    assert "But no rule was tested under faults" in words(record)
+    assert "confidence" not in words(record)
+    assert "confidence" in words(pa.check(Fragile, random="pause", seeds=4, workers=1))
 
 
 def test_no_all_clear_if_no_rule_had_evidence(monkeypatch):

@@ -30,7 +30,7 @@ from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.evidence import broken
 from polyarch.experiment.results.run import never
-from polyarch.report import exhaustive, story  # noqa: F401  (a subclass of the record has its own display)
+from polyarch.report import exhaustive, story
 from polyarch.report.closing_sentence import headlined
 from polyarch.report.fault_sentences import wrapped
 from polyarch.report.figures import counted, number, percent
@@ -110,14 +110,12 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield "If the system must first form, give its architecture a ready hook."
     elif record.seeds_tried and not record.operations:
         yield f"[bold yellow]Inconclusive[/]: nothing was tested in {tried}."
-    elif record.no_promise_tested and record.schedules_as_wanted:
+    elif record.no_promise_tested and record.schedules_as_wanted and not record.waived:
         under = " under faults" * bool(record.faults_injected)
         yield f"[bold yellow]Inconclusive[/]: no promise was tested{under} in {tried}."
     elif count := record.schedules_as_wanted:
         yield f"[bold green]No violation[/] in {tried}."
-        yield f"With 95 % confidence, less than {failing_at_most(count)} of such schedules break a promise."
-        if count < record.seeds_tried:
-            yield f"This counts only the {counted(count, 'schedule')} that had faults."
+        yield from [exhaustive.ALL_WAIVED] if record.no_promise_tested else _confidence(record, count)
         if any(how.violated for how in record.waived.values()):
             yield "[yellow]It leaves out the violations above, of what is not promised.[/]"
     elif record.seeds_tried:
@@ -126,6 +124,12 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         hours = 1e6 / record.seeds_per_s / 3600
         together = f" on these cores, which is {number(hours * record.cores)} core-hours"
         yield f"A million such schedules would take {number(hours)} h{together * (record.cores > 1)}."
+
+
+def _confidence(record: CheckRecord, count: int) -> Iterator[str]:
+    yield f"With 95 % confidence, less than {failing_at_most(count)} of such schedules break a promise."
+    if count < record.seeds_tried:
+        yield f"This counts only the {counted(count, 'schedule')} that had faults."
 
 
 def _faults(record: CheckRecord) -> Iterator[str]:

@@ -14,6 +14,9 @@ from polyarch.experiment.results.base import parts
 from polyarch.experiment.results.run import never
 from polyarch.report.figures import counted
 
+ALL_WAIVED = Text(
+    "But no rule was tested under faults: only that it recovers and does not raise.", "bold yellow"
+)
 _DEVIATIONS = {
     "late": "a message or flush is overtaken by all others",
     "overdue": f"a late message arrives after the timeouts that wait for it, up to {LONGEST_WAIT:g} s",
@@ -79,6 +82,8 @@ def coverage(record: ExhaustiveCheck) -> Iterator[Text]:
         )
     elif record.exit_code == 0:
         yield Text.assemble(("No violation within this bound", "bold green"), f": {tried(record)}.")
+        if record.no_promise_tested:
+            yield ALL_WAIVED
         if any(how.violated for how in record.waived.values()):
             yield Text("It leaves out the violations above, of what is not promised.", "yellow")
     else:

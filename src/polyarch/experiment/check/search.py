@@ -132,15 +132,14 @@ class CheckRecord(ResultRecord):
     @property
     def exit_code(self) -> int:
         """0: no schedule broke a promise, each kind of operation succeeded in some schedule, and some
-        schedule tested a promise, under faults if any were wanted."""
+        schedule had faults if any were wanted.  As for a run, 3 if no promised rule had any evidence."""
         if self.interrupted:
             return 130
         if self.violation is not None or never(self.operations_by_kind):
             return 1
         done = self.operations_by_kind and all(of.ok for of in self.operations_by_kind.values())
-        return (
-            0 if done and self.schedules_as_wanted and not (self.undecided or self.no_promise_tested) else 3
-        )
+        untested = self.no_promise_tested and not self.waived
+        return 0 if done and self.schedules_as_wanted and not (self.undecided or untested) else 3
 
 
 class Example(Record):
