@@ -176,4 +176,5 @@ def test_an_exhaustive_check_is_no_all_clear_if_only_a_deviation_lets_operations
 def test_an_operation_that_never_succeeds_comes_with_its_last_failure():
     record = pa.check(Late, random="none", duration=0.2, rate=100, seeds=1, workers=1)
     assert record.exit_code == 1
-    assert "attempts The last one: still forming This was found in 1 schedule" in words(record)
+    assert "attempts The last one: still forming If the system must first form" in words(record)
+    assert "a ready hook. This was found in 1 schedule" in words(record)

@@ -106,8 +106,8 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
             yield f"[bold red]FAILED[/]: {kind} never succeeded in {counted(attempted, 'attempt')}"
             if why := record.last_failures.get(kind):
                 yield Text(f"  The last one: {why}")
-        yield f"This was found in {tried}."
         yield "If the system must first form, give its architecture a ready hook."
+        yield f"This was found in {tried}."
     elif record.seeds_tried and not record.operations:
         yield f"[bold yellow]Inconclusive[/]: nothing was tested in {tried}."
     elif record.no_promise_tested and record.schedules_as_wanted and not record.waived:
