@@ -71,6 +71,8 @@ class _Shrinking:
     def __init__(self, found: Result, made: tuple[Architecture, Job]) -> None:
         self.kind = found.violations[0].kind
         self.made, self.patience, self.luck = made, 1.0, 1
+        self.bisected = False
+        """Whether the end of the load has been searched for."""
         self.best = self._exact(found, again=found.schedule.direct) or dataclasses.replace(
             found, schedule=found.given
         )
@@ -222,9 +224,13 @@ class _Shrinking:
         at = self.best.violations[0].at
         if at < self.best.schedule.duration:
             self._try(**self._until(at + 0.001))
-        ends = [0.0]
+        duration = self.best.schedule.duration
+        end = round(duration - _leeway(duration), 3)
+        if self.bisected and not (end > 0 and self._try(**self._until(end))):  # one run shows that it is short
+            return
+        self.bisected, ends = True, [0.0]
         while True:
-            while (high := self.best.schedule.duration) - ends[-1] > 0.1:
+            while (high := self.best.schedule.duration) - ends[-1] > _leeway(high):
                 ends.append(round((ends[-1] + high) / 2, 3))
             if (place := self._first_failing(map(self._until, ends[1:]))) is None:
                 return
@@ -264,7 +270,8 @@ class _Shrinking:
         if _size(schedule)[0] > _SMALL + _LEAST:
             times = sorted({v.at for v in schedule.visits}, reverse=True)
             cuts = times[:: 1 + len(times) // _CUTS]
-            self._first_failing({"faults": _without(schedule, 0.0, at)["faults"]} for at in cuts)
+            left = (_without(schedule, 0.0, at)["faults"] for at in cuts)
+            self._first_failing({"faults": faults} for faults in left if faults != schedule.faults)
 
     def _leave_out_periods(self) -> None:
         """Remove the faults and visits of a period together: a round rarely depends on the others."""
@@ -346,6 +353,11 @@ class _Shrinking:
 
 def _cost(schedule: Schedule) -> int:
     return 1 + sum(len(visit.surge) for visit in schedule.visits) // _PER_RUN
+
+
+def _leeway(duration: float) -> float:
+    """The seconds by which a load may stay too long."""
+    return max(0.1, duration / 100)
 
 
 def _starts(schedule: Schedule) -> list[float]:
