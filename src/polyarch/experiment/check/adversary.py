@@ -1,4 +1,4 @@
-"""The adversary that follows scripts, and the choice between it and a ``fog``.
+"""The adversary that follows scripts, and the choice between it, a ``fog`` and ``expiries``.
 
 Its rounds consist of a burst of visits, a plot (``scenarios.py``), and reads until the system works again, so
 that no later change hides what it has lost.  Each schedule has its own mix (``themes.py``) of three ways to
@@ -29,6 +29,7 @@ from polyarch.experiment.check.birth import Birth
 from polyarch.experiment.check.clients import Doze, Steps, spread
 from polyarch.experiment.check.custody import Custody
 from polyarch.experiment.check.execute import Performance, Result, perform
+from polyarch.experiment.check.expiries import Expiries, is_of_expiries
 from polyarch.experiment.check.fog import Fog
 from polyarch.experiment.check.moments import Arrivals, Key, value_name
 from polyarch.experiment.check.news import SILENCE, News
@@ -87,6 +88,8 @@ def adversary_of(setting: Setting, seed: int) -> Stage:
     """The adversary of a seed whose schedule is not drawn in advance."""
     holds = setting.may_be_late and {*setting.kinds} >= NEEDS
     theme = theme_of(seed - seed // DRAWN_EVERY, bool(heartbeats(setting)), holds)
+    if is_of_expiries(setting, seed) and not size_for(setting, seed):
+        return Expiries(setting, seed, theme._replace(only=""))
     if _SCRIPTED.isdisjoint(setting.kinds):
         theme = theme._replace(plots=())
     fog = Birth if Random(seed).fork("birth").chance(_BIRTHS) else Fog

@@ -5,8 +5,8 @@ from __future__ import annotations
 import dataclasses
 import itertools
 import math
-from collections.abc import Callable, Generator, Iterator, Sequence
-from typing import Any
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from typing import Any, TypeVar
 
 from polyarch.core import Random, Visit
 from polyarch.core.messages import FOREVER_NS
@@ -18,6 +18,7 @@ from polyarch.runtimes.sim.agenda import ns
 
 _SHARE = 0.7  # of the operations of a schedule of the full duration, which even the shortest one has
 
+T = TypeVar("T")
 Steps = Iterator[float]
 """Something that takes time: it yields the seconds that it waits."""
 
@@ -29,6 +30,12 @@ class Doze(float):
 def spread(random: Random, least: float, most: float) -> float:
     """A number in a range, with all orders of magnitude equally likely."""
     return least * math.exp(random.random() * math.log(most / least))
+
+
+def weighted(random: Random, weights: Mapping[T, float]) -> T:
+    """One of the keys, each as likely as its weight says."""
+    left = random.random() * sum(weights.values())
+    return next((key for key, weight in weights.items() if (left := left - weight) < 0), [*weights][-1])
 
 
 @dataclasses.dataclass(slots=True)

@@ -30,14 +30,28 @@ _MOST = 20_000  # values that are looked at
 def reached(system: System) -> list[Any]:
     """Functions and other values.  A class of nodes that the system does not have is only the type of a
     reference, and does not count."""
-    nodes = [node for role in system.roles.values() for node in role.nodes] + [*filter(None, [system.client])]
-    waiting = [v for node in nodes if _is_own(type(node)) for v in (*_members(type(node)), *_fields(node))]
+    waiting = [value for node in own_nodes(system) for value in (*_members(type(node)), *_fields(node))]
     found: dict[int, Any] = {}
     for value in itertools.islice(waiting, _MOST):
         if id(value) not in found:
             found[id(value)] = value
             waiting += _parts(value)
     return list(found.values())
+
+
+def own_nodes(system: System) -> list[Node]:
+    """Those whose classes are the user's."""
+    nodes = [node for role in system.roles.values() for node in role.nodes] + [*filter(None, [system.client])]
+    return [node for node in nodes if _is_own(type(node))]
+
+
+def attributes(value: Any) -> list[tuple[str, Any]]:
+    """The names and values that an object of the user's has, or its classes."""
+    if not (_is_own(type(value)) or type(value) is SimpleNamespace):
+        return []
+    own = dict(_named_fields(value))
+    inherited = [pair for base in filter(_is_own, type(value).__mro__[::-1]) for pair in vars(base).items()]
+    return [*(dict(inherited) | own).items()]
 
 
 def functions_of(system: System) -> list[FunctionType]:
@@ -120,9 +134,13 @@ def _is_method(value: Any) -> bool:
 
 
 def _fields(value: Any) -> list[Any]:
+    return [field for _, field in _named_fields(value)]
+
+
+def _named_fields(value: Any) -> list[tuple[str, Any]]:
     members = [member for base in type(value).__mro__ for member in vars(base).items()]
     slots = [name for name, member in members if type(member) is MemberDescriptorType]
-    return [*getattr(value, "__dict__", {}).values(), *(getattr(value, name, None) for name in slots)]
+    return [*getattr(value, "__dict__", {}).items(), *((name, getattr(value, name, None)) for name in slots)]
 
 
 def _is_own(kind: type) -> bool:

@@ -117,6 +117,8 @@ class Routine(NamedTuple):
     """Events per visit."""
     sizes: tuple[int, ...] | None = None
     """As from ``sizes_of``."""
+    periods: tuple[float, ...] = ()
+    """As from ``periods_of``."""
 
 
 @dataclasses.dataclass

@@ -226,7 +226,9 @@ class _Shrinking:
             self._try(**self._until(at + 0.001))
         duration = self.best.schedule.duration
         end = round(duration - _leeway(duration), 3)
-        if self.bisected and not (end > 0 and self._try(**self._until(end))):  # one run shows that it is short
+        if self.bisected and not (
+            end > 0 and self._try(**self._until(end))
+        ):  # one run shows that it is short
             return
         self.bisected, ends = True, [0.0]
         while True:
