@@ -62,6 +62,7 @@ _SMALL = 8  # operations and faults of a small schedule
 _LEAST = 4  # of one that is small enough
 _CUTS = 12  # times that are tried as the beginning of the faults
 _PER_RUN = 300  # visits of a surge that count as another run
+_LEEWAY = 0.1  # seconds by which a load may stay too long
 _HASTY = 0.1  # of the time that a healed system has to recover
 
 Changes = dict[str, Any]
@@ -224,15 +225,12 @@ class _Shrinking:
         at = self.best.violations[0].at
         if at < self.best.schedule.duration:
             self._try(**self._until(at + 0.001))
-        duration = self.best.schedule.duration
-        end = round(duration - _leeway(duration), 3)
-        if self.bisected and not (
-            end > 0 and self._try(**self._until(end))
-        ):  # one run shows that it is short
+        end = round(self.best.schedule.duration - _LEEWAY, 3)
+        if self.bisected and not (end > 0 and self._try(**self._until(end))):  # it is as short as before
             return
         self.bisected, ends = True, [0.0]
         while True:
-            while (high := self.best.schedule.duration) - ends[-1] > _leeway(high):
+            while (high := self.best.schedule.duration) - ends[-1] > _LEEWAY:
                 ends.append(round((ends[-1] + high) / 2, 3))
             if (place := self._first_failing(map(self._until, ends[1:]))) is None:
                 return
@@ -355,11 +353,6 @@ class _Shrinking:
 
 def _cost(schedule: Schedule) -> int:
     return 1 + sum(len(visit.surge) for visit in schedule.visits) // _PER_RUN
-
-
-def _leeway(duration: float) -> float:
-    """The seconds by which a load may stay too long."""
-    return max(0.1, duration / 100)
 
 
 def _starts(schedule: Schedule) -> list[float]:
