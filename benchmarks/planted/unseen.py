@@ -2,9 +2,12 @@
 
 from planted.aries import Aries
 from planted.asynccommit import AsyncCommit
+from planted.attachments import Attachments
 from planted.backlog import Backlog
 from planted.barriers import Barriers
+from planted.bloblease import BlobLease
 from planted.bookies import Bookies
+from planted.branches import Branches
 from planted.bricks import Bricks
 from planted.bucketed import Bucketed
 from planted.calvin import Calvin
@@ -17,6 +20,7 @@ from planted.chubby import Chubby
 from planted.chunks import Chunks
 from planted.circulating import Circulating
 from planted.coded import Coded
+from planted.consul import ConsulLock
 from planted.controllers import Controllers
 from planted.corfu import Corfu
 from planted.craq import Craq
@@ -26,11 +30,13 @@ from planted.derecho import Derecho
 from planted.diskpaxos import DiskPaxos
 from planted.drives import Drives
 from planted.dynamic import DynamicVoting
+from planted.entitycache import EntityCache
 from planted.epaxos import EPaxos
 from planted.ephemeral import Ephemeral
 from planted.extents import Extents
 from planted.fastpaxos import FastPaxos
 from planted.fencing import Fencing
+from planted.fifo import Fifo
 from planted.flexible import Flexible
 from planted.founding import Founding
 from planted.frangipani import Frangipani
@@ -49,10 +55,13 @@ from planted.joint import Joint
 from planted.kraft import Kraft
 from planted.lakehouse import Lakehouse
 from planted.lamport import PaxosCommit
+from planted.leaderelection import KubeElection
 from planted.leaseholders import Leaseholders
 from planted.leases import Leases
 from planted.ledgered import Ledgered
 from planted.lightweight import Lightweight
+from planted.lockclient import DynamoLock
+from planted.logstore import LogStore
 from planted.lookaside import Lookaside
 from planted.lsm import Lsm
 from planted.maekawa import Maekawa
@@ -88,6 +97,7 @@ from planted.rambo import Rambo
 from planted.reclaim import Reclaim
 from planted.redelivery import Redelivery
 from planted.regions import Regions
+from planted.registry import Registry
 from planted.remus import Remus
 from planted.reservations import Reservations
 from planted.rifl import Rifl
@@ -102,6 +112,7 @@ from planted.shards import Shards
 from planted.shipping import Shipping
 from planted.sinfonia import Sinfonia
 from planted.snapshots import Snapshots
+from planted.softlimit import SoftLimit
 from planted.spread import Spread
 from planted.staging import Staging
 from planted.standbys import Standbys
@@ -113,9 +124,11 @@ from planted.tracking import Tracking
 from planted.trailing import Trailing
 from planted.truetime import TrueTime
 from planted.unbundled import Unbundled
+from planted.undologs import UndoLogs
 from planted.vertical import Vertical
 from planted.viewservice import ViewService
 from planted.viewstamped import Viewstamped
+from planted.visibility import Visibility
 from planted.volumes import Volumes
 from planted.voters import Voters
 from planted.walship import WalShipping
@@ -129,7 +142,8 @@ from planted.zen import Zen
 WITNESSED = (
     Kraft, Rotating, DiskPaxos, Flexible, Safekeepers, Delos, DynamicVoting, Precopy, Reservations, Chubby,
     Maekawa, Circulating, Zen, Matchmakers, OmniPaxos, Monitors, HashSlots, Centrifuge, Harmonia, Coded,
-    Workflows, TrueTime, Changelogs, MicroBatches,
+    Workflows, TrueTime, Changelogs, MicroBatches, BlobLease, ConsulLock, DynamoLock, KubeElection,
+    EntityCache, Fifo, Registry, Branches,
 )  # fmt: skip
 """Each of their bugs was shown with a hand-made schedule, so a miss is known to be the search's fault."""
 SEEN = (
@@ -153,6 +167,7 @@ KINDS = {
     "timing, shown by hand": _SHOWN,
     "first start": (Founding, Drives),
     "long timers": (Informers, Controllers, Capabilities, Grains, Intents),
+    "long timers, shown by hand": (Attachments, LogStore, SoftLimit, UndoLogs, Visibility),
     "large sizes": (Oracle, Postponed, Segmented, WalShipping, Wraparound),
     "many keys": (Tablets, Tiered),
 }
