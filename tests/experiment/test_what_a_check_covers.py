@@ -178,3 +178,9 @@ def test_an_operation_that_never_succeeds_comes_with_its_last_failure():
     assert record.exit_code == 1
     assert "attempts The last one: still forming If the system must first form" in words(record)
     assert "a ready hook. This was found in 1 schedule" in words(record)
+
+
+@pytest.mark.parametrize("option", ["on", "adapter", "ask"])
+def test_an_option_for_real_systems_says_so(option):
+    with pytest.raises(pa.BadUse, match=f"--{option} is for a Compose file"):
+        pa.check("raft", "kv", **{option: "local"})
