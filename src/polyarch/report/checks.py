@@ -52,8 +52,9 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     cores = counted(record.cores, "core")
     speed = f" ({record.seeds_per_s:g} schedules/s on {cores})" if record.seeds_per_s else ""
     lulls = f", and lulls in {counted(n, 'schedule')}" if (n := record.schedules_with_lulls) else ""
+    length = "" if lulls else f" of up to {record.duration_s:g} s"
     tried = (
-        f"{counted(record.seeds_tried, 'schedule')} of up to {record.duration_s:g} s with "
+        f"{counted(record.seeds_tried, 'schedule')}{length} with "
         f"{counted(record.clients, 'client')} and {counted(record.operations, 'operation')} in all"
         f"{lulls}{speed}"
     )
@@ -149,8 +150,13 @@ def _faults(record: CheckRecord) -> Iterator[str]:
 
 def _lulls(record: CheckRecord) -> Iterator[str]:
     if record.schedules_with_lulls:
-        fault = f"a fault up to {_long(record.longest_fault_s)}" if record.longest_fault_s else ""
-        yield f"With its lulls, a schedule lasted up to {_long(record.longest_s)}{fault and ', and '}{fault}."
+        fault = f", and a fault up to {_long(record.longest_fault_s)}" if record.longest_fault_s else ""
+        longest = f"up to {_long(record.longest_s)} instead of {record.duration_s:g} s"
+        yield f"With lulls (long waits), a schedule lasted {longest}{fault}."
+    if record.periods_s:
+        yield f"Waits were aimed at these times in your code: {', '.join(map(_long, record.periods_s))}."
+        if record.faults_injected.get("skew"):
+            yield "[yellow]Not injected[/]: a clock jump as long as these (try --fault skew:…)"
     if timer := record.timer_not_awaited:
         yield f"[yellow]Not waited for[/]: a timer of {_long(timer.seconds)} in {escape(timer.node)}"
 

@@ -27,7 +27,8 @@ from polyarch.runtimes.sim.agenda import ns
 
 Kind = tuple[str, str]
 
-_SHARE = 0.7  # of the schedules, at most
+_SHARE = 0.6  # of the schedules, which is about half of the time
+_QUIET = 15.0  # events per second of an idle system, above which that share falls
 _MOVES = (20, 70)  # the range of their number in a schedule
 _COMMON = (5.0, 100.0)  # the range of the seconds of a time that the code does not show, as a count of ticks
 _CHEAP, _MOST = 300, 20_000  # events of a wait that costs little, and of the longest
@@ -35,13 +36,17 @@ _RARE = 3  # times that a kind of event may have come and still be news
 _NEWS: Kind = ("", "")  # in place of a kind of event: any such
 
 
+def may_expire(setting: Setting) -> bool:
+    """Whether it has such schedules.  The user's own faults have their times."""
+    return not setting.faults and "lasting" in setting.kinds and bool(routine(setting).periods)
+
+
 def is_of_expiries(setting: Setting, seed: int) -> bool:
     """Whether a seed has such a schedule.  They are rare if heartbeats make waiting costly."""
-    usual = routine(setting)
-    if not usual.periods or setting.faults or "lasting" not in setting.kinds:
+    if not may_expire(setting):
         return False
-    cost = usual.bustle * min(usual.periods[0], 30.0)
-    share = _SHARE * (1.0 if usual.periods[-1] > LASTING else 0.3) / max(1.0, cost / (2 * _CHEAP)) ** 2
+    usual = routine(setting)
+    share = _SHARE * (1.0 if usual.periods[-1] > LASTING else 0.3) / max(1.0, usual.bustle / _QUIET)
     return Random(seed).fork("expiries").chance(share)
 
 

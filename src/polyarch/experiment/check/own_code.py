@@ -46,12 +46,17 @@ def own_nodes(system: System) -> list[Node]:
 
 
 def attributes(value: Any) -> list[tuple[str, Any]]:
-    """The names and values that an object of the user's has, or its classes."""
-    if not (_is_own(type(value)) or type(value) is SimpleNamespace):
-        return []
-    own = dict(_named_fields(value))
-    inherited = [pair for base in filter(_is_own, type(value).__mro__[::-1]) for pair in vars(base).items()]
-    return [*(dict(inherited) | own).items()]
+    """The names and values in a small table, or in an object, a class or a module of the user's."""
+    found: dict[Any, Any] = {}
+    if isinstance(value, dict):
+        found = value if len(value) <= _TABLE else {}
+    elif isinstance(value, ModuleType):
+        found = vars(value) if is_users(vars(value).get("__file__") or "") else {}
+    elif _is_own(kind := value if isinstance(value, type) else type(value)) or kind is SimpleNamespace:
+        for base in filter(_is_own, reversed(kind.__mro__)):
+            found |= vars(base)
+        found |= _named_fields(value) if value is not kind else ()
+    return [(name, one) for name, one in found.items() if isinstance(name, str)]
 
 
 def functions_of(system: System) -> list[FunctionType]:

@@ -13,7 +13,6 @@ from polyarch.experiment.check.moments import Arrivals, value_name, without_digi
 from polyarch.experiment.check.periods import periods_of
 from polyarch.experiment.check.schedule import DISKS, LINKS, PlannedVisit, Routine, Schedule, Setting
 from polyarch.experiment.check.sizes import sizes_of
-from polyarch.experiment.check.timers import long_timers
 from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.events import on_wake
@@ -32,7 +31,6 @@ def routine(setting: Setting) -> Routine:
         flushes: set[str] = set()
         timeouts: set[float] = set()
         processes: list[Any] = []
-        timers: list[float] = []
         events, effort, readers = 0, 0, set[str]()
         own, idle = frozenset(setting.processes), min(_SECONDS, setting.duration)
 
@@ -61,12 +59,8 @@ def routine(setting: Setting) -> Routine:
                 readers.add(env.process.name)
                 return 0.0
 
-            def look(event: tuple[Any, ...]) -> None:
-                timers.extend(round(timer.seconds) for timer in long_timers(kernel, own))
-
             kernel, busy = run.session.kernel, run.begin + ns(idle)
             kernel.meddle, kernel.wrap, kernel.lead = note, count, read
-            kernel.schedule(run.end - 1, (look,))
             processes.extend(run.processes)
 
         skip = _unmarked(setting.job)
@@ -96,7 +90,7 @@ def routine(setting: Setting) -> Routine:
             not own.isdisjoint(readers),
             effort / _VISITS,
             sizes_of(system := setting.architecture.system()),
-            periods_of(system, timers),
+            periods_of(system),
         )
     return setting.routine
 

@@ -21,8 +21,10 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.check import garbage, saved
 from polyarch.experiment.check.adversary import attempt, size_for
 from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perform
+from polyarch.experiment.check.expiries import may_expire
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting, not_tolerated, typed
+from polyarch.experiment.check.scouting import routine
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.check.sizes import sizes_of
 from polyarch.experiment.check.stopwatch import TooSlow, limited
@@ -123,6 +125,8 @@ class CheckRecord(ResultRecord):
     """The kinds that ``--random`` has left out, apart from those in ``faults_left_out``."""
     last_failures: dict[str, str] = {}
     """For each kind of operation that never succeeded, how its last attempt failed."""
+    periods_s: tuple[float, ...] = ()
+    """The numbers in the user's code that were taken for long times, if schedules were aimed at them."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -374,6 +378,7 @@ def record_of(
         sizes_not_passed=tuple(size for size in sizes or () if size >= tally.surged),
         no_promise_tested=found is None and tally.moot,
         faults_not_wanted=tuple(kind for kind in RANDOM_FAULTS if kind not in known),
+        periods_s=routine(setting).periods if own and tally.lulls and may_expire(setting) else (),
         last_failures={kind: tally.why[kind] for kind in never(tally.operations)},
     )
 
