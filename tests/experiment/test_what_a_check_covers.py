@@ -182,5 +182,5 @@ def test_an_operation_that_never_succeeds_comes_with_its_last_failure():
 
 @pytest.mark.parametrize("option", ["on", "adapter", "ask"])
 def test_an_option_for_real_systems_says_so(option):
-    with pytest.raises(pa.BadUse, match=f"--{option} is for a Compose file"):
+    with pytest.raises(pa.BadUse, match=f"{option} is for a Compose file"):
         pa.check("raft", "kv", **{option: "local"})
