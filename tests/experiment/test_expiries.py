@@ -25,6 +25,7 @@ from planted.bloblease import BlobLease
 from planted.entitycache import EntityCache
 from planted.leaderelection import KubeElection
 from planted.lockclient import DynamoLock
+from planted.producers import Producers
 from planted.raft import Raft
 from planted.registry import Registry
 from planted.viewstamped import Viewstamped
@@ -228,3 +229,9 @@ def test_times_are_told_from_other_numbers(node, periods):
     system = pa.System()
     system.role("node", node)
     assert periods_of(system) == periods
+
+
+def test_a_seed_has_the_same_schedule_while_lines_are_watched():
+    searched, alone = setting(Producers()), setting(Producers())
+    search.explore(searched, [0], workers=1)
+    assert routine(searched) == routine(alone)

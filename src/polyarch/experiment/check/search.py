@@ -218,6 +218,7 @@ def explore(
 
     def attempted(seed: int) -> Tried:
         garbage.collect()
+        routine(setting)  # which reads the user's code, and must not see the marks in it
         try:
             with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
                 result = attempt(setting, seed, of=len(seeds))
