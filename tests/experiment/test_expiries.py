@@ -186,7 +186,7 @@ def test_they_are_rare_if_heartbeats_make_waiting_costly():
 def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried():
     record = pa.check(Registry, seeds=30, workers=1)
     assert (record.exit_code, record.periods_s) == (0, (7200.0, 86400.0))
-    assert "Waits were aimed at these times in your code: 2 hours, 24 hours." in record.text()
+    assert "Faults outlasted these times in your code: 2 hours, 1 day." in record.text()
     assert "Not injected: a clock jump as long as these" in record.text()
     assert "clock jump" not in pa.check(EntityCache, seeds=10, workers=1).text()
     assert pa.check(Registry, seeds=10, workers=1, random="all,-lasting").periods_s == ()

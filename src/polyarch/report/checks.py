@@ -153,10 +153,12 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
         fault = f", and a fault up to {_long(record.longest_fault_s)}" if record.longest_fault_s else ""
         longest = f"up to {_long(record.longest_s)} instead of {record.duration_s:g} s"
         yield f"With lulls (long waits), a schedule lasted {longest}{fault}."
-    if record.periods_s:
-        yield f"Waits were aimed at these times in your code: {', '.join(map(_long, record.periods_s))}."
-        if record.faults_injected.get("skew"):
-            yield "[yellow]Not injected[/]: a clock jump as long as these (try --fault skew:…)"
+    if passed := [_exactly(seconds) for seconds in record.periods_s if seconds < record.longest_fault_s]:
+        yield f"Faults outlasted these times in your code: {', '.join(passed)}."
+    if longer := [_exactly(seconds) for seconds in record.periods_s if seconds >= record.longest_fault_s]:
+        yield f"[yellow]Not outlasted[/] by a fault, if these are times in your code: {', '.join(longer)}"
+    if record.periods_s and record.faults_injected.get("skew"):
+        yield "[yellow]Not injected[/]: a clock jump as long as these times"
     if timer := record.timer_not_awaited:
         yield f"[yellow]Not waited for[/]: a timer of {_long(timer.seconds)} in {escape(timer.node)}"
 
@@ -192,6 +194,14 @@ def _long(seconds: float) -> str:
     """``45 s``, ``12 minutes``, ``28 hours``."""
     unit, name = (1, "s") if seconds < 120 else (60, "minutes") if seconds < 7200 else (3600, "hours")
     return f"{seconds / unit:,.0f} {name}"
+
+
+def _exactly(seconds: float) -> str:
+    """``137 s``, ``5 minutes``, ``1 hour``."""
+    for unit, name in ((86400, "day"), (3600, "hour"), (60, "minute")):
+        if seconds % unit == 0:
+            return counted(int(seconds // unit), name)
+    return f"{seconds:g} s"
 
 
 @parts.register

@@ -1,52 +1,146 @@
-"""The numbers in the user's code that are long times, such as a lease of 30 s or an hour of grace."""
+"""The numbers in the user's code that are long times, such as a lease of 30 s or an hour of grace.
+
+It is a guess from the source, of which nothing is run.  A wrong one costs only time.
+"""
 
 from __future__ import annotations
 
-import dis
-import itertools
+import ast
+import functools
+import linecache
 import re
-from collections.abc import Iterator
-from types import CodeType, ModuleType
+import warnings
+from collections.abc import Iterator, Mapping
+from datetime import timedelta
+from types import FunctionType, ModuleType
 from typing import Any
 
 from polyarch.core import System
 from polyarch.experiment.check.own_code import attributes, codes_in, is_own_function, own_nodes, reached
 
-_LEAST, _MOST = 5.0, 200_000.0  # seconds; ordinary rounds outlast less, and no schedule more
-_TIMING = frozenset({"now", "sleep", "after", "every", "within"})
-_UNITS = (10**3, 10**6, 10**9)
-_LOADS = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_GLOBAL", "LOAD_ATTR", "LOAD_METHOD")
-_OF_A_TIME = re.compile(r"(^|_)(ttl|lease|expiry|expiration|grace|retention)($|_)|_s$|(^|_)sec(ond)?s$", re.I)
+_LEAST, _MOST = 5.0, 1e8  # seconds; ordinary rounds outlast less, and more stands for never
+_TIMERS = ("sleep", "after", "every", "within")
+_UNITS = {
+    "ms": 1e-3, "millis": 1e-3, "milliseconds": 1e-3, "s": 1, "sec": 1, "secs": 1, "seconds": 1,
+    "minutes": 60, "hours": 3600, "days": 86400, "weeks": 7 * 86400,
+}  # fmt: skip
+_OF_A_TIME = re.compile(r"(^|_)(ttl|lease|expiry|expiration|grace|retention)($|_)|_timeout$", re.IGNORECASE)
+_OF_A_COUNT = re.compile(r"(^|_)(ticks|count|size|ids?|numbers?|retries)($|_)", re.IGNORECASE)
 
 
 def periods_of(system: System) -> tuple[float, ...]:
-    """From the shortest.  A number counts if it stands on a line with a clock or a timer, or if its name is
-    that of a time."""
+    """From the shortest.  A number counts if it sets a timer, stands in an expression with a clock, is a
+    ``timedelta``, or has the name of a time."""
     values = reached(system)
-    named = [pair for value in (*own_nodes(system), *values) for pair in attributes(value)]
-    units: dict[Any, float] = {}
+    fields = [pair for value in (*own_nodes(system), *values) for pair in attributes(value)]
+    times: list[float] = []
+    timed = False
     for function in filter(is_own_function, values):
-        for code in codes_in(function.__code__):
-            units.update(_beside_a_clock(code))
-            named += [(name, function.__globals__.get(name)) for name in code.co_names]
-    if not units:
-        return ()
-    named += [pair for _, value in named if isinstance(value, ModuleType) for pair in attributes(value)]
-    found = [*units.items()]
-    for name, value in named:
-        if name in units or _OF_A_TIME.search(name):
-            found.append((value, 1000 if name.lower().endswith("_ms") else units.get(name, 1)))
-    times = {value / unit for value, unit in found if type(value) in (int, float) and 0 < value < 1e20}
+        names = [name for code in codes_in(function.__code__) for name in code.co_names]
+        timed |= any(name in names for name in ("now", *_TIMERS))
+        used = [(name, function.__globals__[name]) for name in names if name in function.__globals__]
+        used += [pair for _, value in used if isinstance(value, ModuleType) for pair in attributes(value)]
+        numbers = {name: value for name, value in (*fields, *used) if type(value) in (int, float, timedelta)}
+        times += _Reader(numbers).times(_definition(function))
+        times += [_seconds(name, value) for name, value in numbers.items() if _is_a_time(name, value)]
     # People choose round numbers for times, unlike for masks.
-    return tuple(sorted(one for one in times if _LEAST <= one <= _MOST and float(f"{one:.3g}") == one))
+    rounded = {round(one, 6) for one in times if _LEAST <= one <= _MOST}
+    return tuple(sorted(float(one) for one in rounded if one < 1000 or one % 10 == 0)) if timed else ()
 
 
-def _beside_a_clock(code: CodeType) -> Iterator[tuple[str | float, float]]:
-    """The names and numbers of the lines that read a clock or set a timer, each with its units per second:
-    1000 on a line such as ``self.now * 1000 + LEASE``."""
-    if not _TIMING.isdisjoint(code.co_names):
-        loads = (one for one in dis.get_instructions(code) if one.opname in _LOADS)
-        for _, line in itertools.groupby(loads, lambda one: one.positions and one.positions.lineno):
-            words = [one.argval for one in line if type(one.argval) in (str, int, float)]
-            if not _TIMING.isdisjoint(words):
-                yield from zip(words, itertools.repeat(next((w for w in words if w in _UNITS), 1)))
+def _unit(name: str) -> float | None:
+    head, _, last = name.lower().rpartition("_")
+    return _UNITS.get(last) if head or len(last) > 3 else None
+
+
+def _is_a_time(name: str, value: Any) -> bool:
+    named = _unit(name) is not None or bool(_OF_A_TIME.search(name) and not _OF_A_COUNT.search(name))
+    return named or type(value) is timedelta
+
+
+def _seconds(name: str, value: Any) -> float:
+    if type(value) is timedelta:
+        return value.total_seconds()
+    return float(min(abs(value), 1e30) * (_unit(name) or 1))
+
+
+def _definition(function: FunctionType) -> ast.AST:
+    """Empty if its file is gone."""
+    code = function.__code__
+    source = "".join(linecache.getlines(code.co_filename, function.__globals__))
+    return _definitions(source).get(code.co_firstlineno, ast.Pass())
+
+
+@functools.lru_cache(maxsize=8)
+def _definitions(source: str) -> dict[int, ast.AST]:
+    """The bodies of a file's functions, by their first lines."""
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            tree = ast.parse(source)
+    except (SyntaxError, ValueError):  # a notebook's cell may have commands
+        return {}
+    functions = (node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+    return {min(n.lineno for n in (one, *one.decorator_list)): ast.Module(one.body, []) for one in functions}
+
+
+def _name(node: ast.AST) -> str:
+    """The last one of ``a``, ``a.b`` or ``a["b"]``."""
+    match node:
+        case ast.Name(name) | ast.Attribute(_, name) | ast.Subscript(_, ast.Constant(str(name))):
+            return name
+    return ""
+
+
+class _Reader:
+    """Finds the times in one function."""
+
+    def __init__(self, numbers: Mapping[str, Any]) -> None:
+        """``numbers``: what the names in it may stand for."""
+        self.numbers = numbers
+
+    def times(self, body: ast.AST) -> Iterator[float]:
+        for node in ast.walk(body):
+            match node:
+                case ast.Call(function, [first, *_]) if _name(function) in _TIMERS:
+                    yield from self.terms(first, 1.0)
+                case ast.Call(function) if _name(function) == "timedelta":
+                    yield self.value(node) or 0.0
+                case ast.Compare() | ast.BinOp(op=ast.Add() | ast.Sub()) if unit := self.clock(node):
+                    yield from self.terms(node, unit)
+
+    def clock(self, node: ast.AST) -> float:
+        """The units per second of the clock in an expression, as 1000 in ``now * 1000``; 0 if it has none."""
+        match node:
+            case ast.BinOp(left, ast.Mult(), right) if unit := self.clock(left) or self.clock(right):
+                return unit * (self.value(left) or self.value(right) or 1.0)
+            case ast.Call(function) if _name(function) not in ("int", "round", "min", "max", "abs"):
+                return 0.0
+        return 1.0 if _name(node) == "now" else max(map(self.clock, ast.iter_child_nodes(node)), default=0.0)
+
+    def terms(self, node: ast.AST, unit: float) -> Iterator[float]:
+        """The seconds of what an expression adds or compares."""
+        if (value := self.value(node)) is not None:
+            yield _seconds(name, value) if _unit(name := _name(node)) else value / unit
+        elif isinstance(node, ast.BinOp) and isinstance(node.op, ast.Mult) and not self.clock(node):
+            yield from (
+                value / unit
+                for side in (node.left, node.right)
+                if _name(side) and (value := self.value(side))
+            )
+        elif not isinstance(node, ast.BinOp) or isinstance(node.op, ast.Add | ast.Sub):
+            for part in ast.iter_child_nodes(node) if not _name(node) else ():
+                yield from self.terms(part, unit)
+
+    def value(self, node: ast.AST) -> float | None:
+        """Of an expression that has only known numbers."""
+        match node:
+            case ast.BinOp(left, ast.Mult() | ast.Div() | ast.FloorDiv() as operator, right):
+                if not (one := self.value(left)) or not (other := self.value(right)):
+                    return None
+                return one * other if isinstance(operator, ast.Mult) else one / other
+            case ast.Call(ast.Attribute(delta, "total_seconds")):
+                return self.value(delta)
+            case ast.Call(function, [], keywords) if _name(function) == "timedelta":
+                return sum((self.value(one.value) or 0) * _UNITS.get(one.arg or "", 0) for one in keywords)
+        number = node.value if isinstance(node, ast.Constant) else self.numbers.get(_name(node))
+        return _seconds("", number) if type(number) in (int, float, timedelta) else None

@@ -379,7 +379,7 @@ def record_of(
         sizes_not_passed=tuple(size for size in sizes or () if size >= tally.surged),
         no_promise_tested=found is None and tally.moot,
         faults_not_wanted=tuple(kind for kind in RANDOM_FAULTS if kind not in known),
-        periods_s=routine(setting).periods if own and tally.lulls and may_expire(setting) else (),
+        periods_s=routine(setting).periods if tally.lulls and may_expire(setting) else (),
         last_failures={kind: tally.why[kind] for kind in never(tally.operations)},
     )
 

@@ -68,14 +68,15 @@ class Stalls(list[Stall]):
     def catch(self, event: Event, briefly: bool) -> None:
         """Give an event a fate.  ``briefly``: it should only wait for a moment, and then go on."""
         random, plots = self.random, self.plots
-        name = event.ends[random.chance(0.2)].name
+        name = event.ends[not briefly and random.chance(0.2)].name
         fates = {fate: self.weights[fate] for fate in self._possible(event, name)}
         if event.key[0] == "flush" and "slow_disk" in plots.kinds and random.chance(0.5):
             plots.strike(
                 event, "slow_disk", [event.sender.name], length=1e-5, amount=spread(random, 0.1, 3.0)
             )
             return
-        match "hold" if briefly and "hold" in fates else weighted(random, fates) if fates else "":
+        gentle = [fate for fate in ("hold", "pause") if briefly and fate in fates]
+        match gentle[0] if gentle else weighted(random, fates) if fates else "":
             case "hold":
                 self.new().hold(event, 0.0 if briefly else 0.3)
             case "lose":
