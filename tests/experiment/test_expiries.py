@@ -1,6 +1,7 @@
 """Races around the end of a real lease are found, because schedules go by the times in the user's code."""
 
 import sys
+from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -28,7 +29,6 @@ from planted.lockclient import DynamoLock
 from planted.producers import Producers
 from planted.raft import Raft
 from planted.registry import Registry
-from planted.viewstamped import Viewstamped
 
 
 class Locks(pa.Node):
@@ -177,8 +177,20 @@ def test_other_checks_have_none(made):
     assert of_expiries(made(), 40) == []
 
 
+class Ticking(Locks):
+    async def start(self):
+        await super().start()
+        self.every(0.02, lambda: None)
+
+
+class Busy(Redlock):
+    def build(self, system):
+        system.role("locks", locks := Ticking())
+        system.clients(Locking(locks=locks, atomic=True))
+
+
 def test_they_are_rare_if_heartbeats_make_waiting_costly():
-    made = setting(Viewstamped())
+    made = setting(Busy())
     assert routine(made).periods
     assert len(of_expiries(made, 100)) < 25 < 50 < len(of_expiries(setting(Redlock()), 100))
 
@@ -192,8 +204,8 @@ def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried(
     assert pa.check(Registry, seeds=10, workers=1, random="all,-lasting").periods_s == ()
 
 
-WINDOW, LOCK_TTL, RETRY_MS, BATCH = 45, 600, 20_000, 500
-SETTINGS, OPTIONS = {"patience": 90}, SimpleNamespace(linger=35.0)
+WINDOW, LOCK_TTL, RETRY_MS, BATCH, IDLE_MINUTES, MICROS = 45, 600, 20_000, 500, 20, 7000
+SETTINGS, OPTIONS = {"patience": 90}, SimpleNamespace(linger=35.0, keep=timedelta(hours=3))
 
 
 class Limits:
@@ -206,11 +218,13 @@ class Timed(pa.Node):
 
     @pa.rpc
     async def work(self, since: float) -> int:
-        self.after(WINDOW, lambda: None)
-        await self.sleep(RETRY_MS / 1000)
-        stamp = int(self.now * 1000) & 0xFFFF
+        self.after(WINDOW, print, 12)
+        await self.sleep(RETRY_MS / 4000)
+        stamp = (int(self.now * 1000) & 0xFFFF) + int(self.now * 1e6 + MICROS)
         if self.now - since > self.session or self.now > since + Limits.STALE:
             await self.sleep(SETTINGS["patience"] + OPTIONS.linger)
+        if (self.now - since) * 1000 > 137_000 or self.now > since + IDLE_MINUTES * 60:
+            await self.sleep(timedelta(minutes=30).total_seconds())
         await self.sleep(0.5)
         await self.sleep(25)
         return stamp + LOCK_TTL + BATCH + self.size + 77
@@ -222,8 +236,21 @@ class Timeless(pa.Node):
         return LOCK_TTL
 
 
+class Forgetful(Locks):
+    @pa.rpc
+    def read(self, key: str) -> Value:
+        return self.data.get(key) if self.now < 7 * 86400 else None
+
+
+class Weekly(Redlock):
+    def build(self, system):
+        system.role("locks", locks := Forgetful())
+        system.clients(Locking(locks=locks, atomic=True))
+
+
 @pytest.mark.parametrize(
-    ("node", "periods"), [(Timed(session=15.0), (15, 20, 25, 35, 45, 90, 600, 7200)), (Timeless(), ())]
+    ("node", "periods"),
+    [(Timed(session=15.0), (5, 15, 20, 25, 35, 45, 90, 137, 600, 1200, 1800, 7200, 10800)), (Timeless(), ())],
 )
 def test_times_are_told_from_other_numbers(node, periods):
     system = pa.System()
@@ -235,3 +262,8 @@ def test_a_seed_has_the_same_schedule_while_lines_are_watched():
     searched, alone = setting(Producers()), setting(Producers())
     search.explore(searched, [0], workers=1)
     assert routine(searched) == routine(alone)
+
+
+def test_a_time_that_no_fault_has_outlasted_is_named():
+    record = pa.check(Weekly, seeds=10, workers=1)
+    assert "Not outlasted by a fault, if these are times in your code: 7 days" in record.text()

@@ -75,6 +75,8 @@ class Stalls(list[Stall]):
                 event, "slow_disk", [event.sender.name], length=1e-5, amount=spread(random, 0.1, 3.0)
             )
             return
+        if "pause" in fates and "hold" not in fates and event.key[0] in ("call", "send"):
+            fates["pause"] += self.weights["hold"]  # links that keep their order, as TCP does, hold nothing
         gentle = [fate for fate in ("hold", "pause") if briefly and fate in fates]
         match gentle[0] if gentle else weighted(random, fates) if fates else "":
             case "hold":
