@@ -1,5 +1,6 @@
 """Races around the end of a real lease are found, because schedules go by the times in the user's code."""
 
+import dataclasses
 import sys
 from datetime import timedelta
 from pathlib import Path
@@ -25,6 +26,7 @@ sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.bloblease import BlobLease
 from planted.entitycache import EntityCache
 from planted.leaderelection import KubeElection
+from planted.leases import Leases
 from planted.lockclient import DynamoLock
 from planted.producers import Producers
 from planted.raft import Raft
@@ -198,14 +200,22 @@ def test_they_are_rare_if_heartbeats_make_waiting_costly():
 def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried():
     record = pa.check(Registry, seeds=30, workers=1)
     assert (record.exit_code, record.periods_s) == (0, (7200.0, 86400.0))
-    assert "Faults outlasted these times in your code: 2 hours, 1 day." in record.text()
+    assert "Faults outlasted what seem to be times in your code: 2 hours, 1 day." in record.text()
     assert "Not injected: a clock jump as long as these" in record.text()
     assert "clock jump" not in pa.check(EntityCache, seeds=10, workers=1).text()
-    assert pa.check(Registry, seeds=10, workers=1, random="all,-lasting").periods_s == ()
+    assert pa.check(Registry, seeds=10, workers=1, random="all,-lasting").periods_s is None
 
 
 WINDOW, LOCK_TTL, RETRY_MS, BATCH, IDLE_MINUTES, MICROS = 45, 600, 20_000, 500, 20, 7000
 SETTINGS, OPTIONS = {"patience": 90}, SimpleNamespace(linger=35.0, keep=timedelta(hours=3))
+
+
+@dataclasses.dataclass
+class Held:
+    ttl: int = 47
+
+
+HELD = Held(ttl=48)
 
 
 class Limits:
@@ -215,6 +225,10 @@ class Limits:
 class Timed(pa.Node):
     session: float = 12.0
     size: int = 64
+
+    @property
+    def lease(self):
+        return 43
 
     @pa.rpc
     async def work(self, since: float) -> int:
@@ -227,6 +241,9 @@ class Timed(pa.Node):
             await self.sleep(timedelta(minutes=30).total_seconds())
         await self.sleep(0.5)
         await self.sleep(25)
+        age = self.now - since
+        if age > 60 or age > self.lease or age > HELD.ttl:
+            await self.sleep(timedelta(0, 70).seconds)
         return stamp + LOCK_TTL + BATCH + self.size + 77
 
 
@@ -250,7 +267,10 @@ class Weekly(Redlock):
 
 @pytest.mark.parametrize(
     ("node", "periods"),
-    [(Timed(session=15.0), (5, 15, 20, 25, 35, 45, 90, 137, 600, 1200, 1800, 7200, 10800)), (Timeless(), ())],
+    [
+        (Timed(session=15.0), (5, 15, 20, 25, 35, 43, 45, 48, 60, 70, 90, 137, 600, 1200, 1800, 7200, 10800)),
+        (Timeless(), ()),
+    ],
 )
 def test_times_are_told_from_other_numbers(node, periods):
     system = pa.System()
@@ -267,3 +287,23 @@ def test_a_seed_has_the_same_schedule_while_lines_are_watched():
 def test_a_time_that_no_fault_has_outlasted_is_named():
     record = pa.check(Weekly, seeds=10, workers=1)
     assert "Not outlasted by a fault, if these are times in your code: 7 days" in record.text()
+
+
+def test_an_all_clear_says_if_nodes_read_clocks_but_show_no_long_time():
+    record = pa.check(Leases, seeds=60, workers=1)
+    assert record.periods_s == ()
+    assert "No time of 5 s or more was seen in your code" in record.text()
+
+
+def test_a_very_long_expression_is_passed_over(tmp_path):
+    (file := tmp_path / "long_sum.py").write_text(
+        "import polyarch as pa\n"
+        "class Long(pa.Node):\n"
+        "    async def start(self):\n"
+        "        await self.sleep(30)\n"
+        "    def plan(self):\n"
+        f"        self.due = self.now{' + 1' * 600}\n"
+    )
+    system = pa.System()
+    system.role("node", catalogue.own_module(file, pa.Node).Long())
+    assert periods_of(system) == (30,)

@@ -153,14 +153,21 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
         fault = f", and a fault up to {_long(record.longest_fault_s)}" if record.longest_fault_s else ""
         longest = f"up to {_long(record.longest_s)} instead of {record.duration_s:g} s"
         yield f"With lulls (long waits), a schedule lasted {longest}{fault}."
-    if passed := [_exactly(seconds) for seconds in record.periods_s if seconds < record.longest_fault_s]:
-        yield f"Faults outlasted these times in your code: {', '.join(passed)}."
-    if longer := [_exactly(seconds) for seconds in record.periods_s if seconds >= record.longest_fault_s]:
-        yield f"[yellow]Not outlasted[/] by a fault, if these are times in your code: {', '.join(longer)}"
-    if record.periods_s and record.faults_injected.get("skew"):
-        yield "[yellow]Not injected[/]: a clock jump as long as these times"
+    yield from _periods(record)
     if timer := record.timer_not_awaited:
         yield f"[yellow]Not waited for[/]: a timer of {_long(timer.seconds)} in {escape(timer.node)}"
+
+
+def _periods(record: CheckRecord) -> Iterator[str]:
+    periods, longest = record.periods_s or (), record.longest_fault_s
+    if passed := ", ".join(_exactly(seconds) for seconds in periods if seconds < longest):
+        yield f"Faults outlasted what seem to be times in your code: {passed}."
+    if longer := ", ".join(_exactly(seconds) for seconds in periods if seconds >= longest):
+        yield f"[yellow]Not outlasted[/] by a fault, if these are times in your code: {longer}"
+    if periods and record.faults_injected.get("skew"):
+        yield "[yellow]Not injected[/]: a clock jump as long as these times"
+    if record.periods_s == ():
+        yield "No time of 5 s or more was seen in your code, so no wait was aimed at one."
 
 
 def _surges(record: CheckRecord) -> Iterator[str]:

@@ -36,14 +36,18 @@ _RARE = 3  # times that a kind of event may have come and still be news
 _NEWS: Kind = ("", "")  # in place of a kind of event: any such
 
 
-def may_expire(setting: Setting) -> bool:
-    """Whether it has such schedules.  The user's own faults have their times."""
-    return not setting.faults and "lasting" in setting.kinds and bool(routine(setting).periods)
+def periods_for(setting: Setting) -> tuple[float, ...] | None:
+    """Those that its schedules go by; None if there is no reason to look for any.  The user's own faults have
+    their times."""
+    if setting.faults or "lasting" not in setting.kinds:
+        return None
+    usual = routine(setting)
+    return usual.periods if usual.periods or (usual.reads_clocks and usual.sizes is not None) else None
 
 
 def is_of_expiries(setting: Setting, seed: int) -> bool:
     """Whether a seed has such a schedule.  They are rare if heartbeats make waiting costly."""
-    if not may_expire(setting):
+    if not periods_for(setting):
         return False
     usual = routine(setting)
     share = _SHARE * (1.0 if usual.periods[-1] > LASTING else 0.3) / max(1.0, usual.bustle / _QUIET)

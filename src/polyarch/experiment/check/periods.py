@@ -6,6 +6,7 @@ It is a guess from the source, of which nothing is run.  A wrong one costs only 
 from __future__ import annotations
 
 import ast
+import contextlib
 import functools
 import linecache
 import re
@@ -32,7 +33,8 @@ def periods_of(system: System) -> tuple[float, ...]:
     """From the shortest.  A number counts if it sets a timer, stands in an expression with a clock, is a
     ``timedelta``, or has the name of a time."""
     values = reached(system)
-    fields = [pair for value in (*own_nodes(system), *values) for pair in attributes(value)]
+    holders = sorted((*own_nodes(system), *values), key=lambda one: not isinstance(one, type))
+    fields = [pair for holder in holders for pair in attributes(holder)]  # an object overrides its class
     times: list[float] = []
     timed = False
     for function in filter(is_own_function, values):
@@ -41,7 +43,8 @@ def periods_of(system: System) -> tuple[float, ...]:
         used = [(name, function.__globals__[name]) for name in names if name in function.__globals__]
         used += [pair for _, value in used if isinstance(value, ModuleType) for pair in attributes(value)]
         numbers = {name: value for name, value in (*fields, *used) if type(value) in (int, float, timedelta)}
-        times += _Reader(numbers).times(_definition(function))
+        with contextlib.suppress(RecursionError):  # an expression of hundreds of terms
+            times += _Reader(numbers).times(_definition(function), function.__name__)
         times += [_seconds(name, value) for name, value in numbers.items() if _is_a_time(name, value)]
     # People choose round numbers for times, unlike for masks.
     rounded = {round(one, 6) for one in times if _LEAST <= one <= _MOST}
@@ -97,10 +100,16 @@ class _Reader:
     def __init__(self, numbers: Mapping[str, Any]) -> None:
         """``numbers``: what the names in it may stand for."""
         self.numbers = numbers
+        self.clocks = {"now": 1.0}
+        """The names of clocks and of ages, with their units per second."""
 
-    def times(self, body: ast.AST) -> Iterator[float]:
+    def times(self, body: ast.AST, called: str) -> Iterator[float]:
         for node in ast.walk(body):
             match node:
+                case ast.Assign([ast.Name(name)], value) if unit := self.clock(value):
+                    self.clocks[name] = unit
+                case ast.Return(ast.expr() as value) if _is_a_time(called, None):
+                    yield _seconds(called, self.value(value) or 0)
                 case ast.Call(function, [first, *_]) if _name(function) in _TIMERS:
                     yield from self.terms(first, 1.0)
                 case ast.Call(function) if _name(function) == "timedelta":
@@ -115,7 +124,8 @@ class _Reader:
                 return unit * (self.value(left) or self.value(right) or 1.0)
             case ast.Call(function) if _name(function) not in ("int", "round", "min", "max", "abs"):
                 return 0.0
-        return 1.0 if _name(node) == "now" else max(map(self.clock, ast.iter_child_nodes(node)), default=0.0)
+        parts = map(self.clock, ast.iter_child_nodes(node))
+        return self.clocks.get(_name(node)) or max(parts, default=0.0)
 
     def terms(self, node: ast.AST, unit: float) -> Iterator[float]:
         """The seconds of what an expression adds or compares."""
@@ -140,7 +150,8 @@ class _Reader:
                 return one * other if isinstance(operator, ast.Mult) else one / other
             case ast.Call(ast.Attribute(delta, "total_seconds")):
                 return self.value(delta)
-            case ast.Call(function, [], keywords) if _name(function) == "timedelta":
-                return sum((self.value(one.value) or 0) * _UNITS.get(one.arg or "", 0) for one in keywords)
+            case ast.Call(function, given, keywords) if _name(function) == "timedelta":
+                parts = [*zip(("days", "seconds"), given), *((one.arg or "", one.value) for one in keywords)]
+                return sum((self.value(part) or 0) * _UNITS.get(unit, 0) for unit, part in parts)
         number = node.value if isinstance(node, ast.Constant) else self.numbers.get(_name(node))
         return _seconds("", number) if type(number) in (int, float, timedelta) else None

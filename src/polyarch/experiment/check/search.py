@@ -21,7 +21,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.check import garbage, saved
 from polyarch.experiment.check.adversary import attempt, size_for
 from polyarch.experiment.check.execute import SIMULATOR, Result, Violation, perform
-from polyarch.experiment.check.expiries import may_expire
+from polyarch.experiment.check.expiries import periods_for
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Schedule, Setting, not_tolerated, typed
 from polyarch.experiment.check.scouting import routine
@@ -125,8 +125,9 @@ class CheckRecord(ResultRecord):
     """The kinds that ``--random`` has left out, apart from those in ``faults_left_out``."""
     last_failures: dict[str, str] = {}
     """For each kind of operation that never succeeded, how its last attempt failed."""
-    periods_s: tuple[float, ...] = ()
-    """The numbers in the user's code that were taken for long times, if schedules were aimed at them."""
+    periods_s: tuple[float, ...] | None = None
+    """The numbers in the user's code that were taken for long times, and that schedules were aimed at.  Empty
+    if its nodes read clocks, but it shows none."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -379,7 +380,7 @@ def record_of(
         sizes_not_passed=tuple(size for size in sizes or () if size >= tally.surged),
         no_promise_tested=found is None and tally.moot,
         faults_not_wanted=tuple(kind for kind in RANDOM_FAULTS if kind not in known),
-        periods_s=routine(setting).periods if tally.lulls and may_expire(setting) else (),
+        periods_s=periods_for(setting) if tally.lulls else None,
         last_failures={kind: tally.why[kind] for kind in never(tally.operations)},
     )
 
