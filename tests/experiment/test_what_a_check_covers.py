@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
+from polyarch.experiment import catalogue
 from polyarch.experiment.check import search
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import perform
@@ -184,3 +185,10 @@ def test_an_operation_that_never_succeeds_comes_with_its_last_failure():
 def test_an_option_for_real_systems_says_so(option):
     with pytest.raises(pa.BadUse, match=f"{option} is for a Compose file"):
         pa.check("raft", "kv", **{option: "local"})
+
+
+def test_a_protocol_may_have_a_parameter_with_such_a_name():
+    class Asking(catalogue.architecture("single_server")):
+        ask: int = pa.parameter(1, "a parameter of the user's")
+
+    assert pa.check(Asking, "kv", ask=2, seeds=1, workers=1, random="none").parameters["ask"] == 2

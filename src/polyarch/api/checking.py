@@ -75,8 +75,6 @@ def check(
         return stores.check_system(str(architecture), **given, **parameters)
     with one_line():
         conditions = Conditions.among(locals())
-        for name in filter(parameters.__contains__, ("on", "adapter", "ask")):
-            raise BadUse(f"--{name} is for a Compose file; a protocol is checked in the simulator")
         integer("seeds", seeds)
         check_time(time)
         computing = parse_workers(workers)

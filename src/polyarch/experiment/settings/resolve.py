@@ -376,6 +376,9 @@ def setting(
     c = conditions
     chosen = architecture(given, job)
     wanted = job_of(chosen.kind, job)
+    for name in ("on", "adapter", "ask"):
+        if name in parameters and not (chosen.has(name) or wanted.has(name)):
+            raise BadUse(f"--{name} is for a Compose file; a protocol is checked in the simulator")
     (values,), job_values = values_of(parameters, [chosen], wanted)
     built(system := chosen.make(values), chosen.name)
     kinds = simulated_kinds(random, system)
