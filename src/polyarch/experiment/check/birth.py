@@ -64,5 +64,5 @@ class Birth(Fog):
             fates = self.first_fates[flush := way.key[0] == "flush"]
             if fates and self.random.chance(min(0.6, self.risk * (1 + 2 * flush)) / times**2):
                 self.hits -= 1
-                return self.hit(way, now, fates, sum(fate.weight for fate in fates))
+                return self.hit(way, now, fates)
         return super().fate(way, now, arrivals)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from polyarch.experiment.check.clients import Doze, Steps
+from polyarch.experiment.check.clients import Doze, Steps, weighted
 from polyarch.experiment.check.climate import OF_THE_MESSAGE, Climate, Fate
 from polyarch.experiment.check.cuts import Cuts
 from polyarch.experiment.check.fates import Fates
@@ -108,12 +108,11 @@ class Fog(Stage):
         luck = self.random.random()
         if luck >= share * factor * climate.gusts[now < self.gust] or luck >= _MOST:
             return ""
-        return self.hit(way, now, climate.fates[events], share)
+        return self.hit(way, now, climate.fates[events])
 
-    def hit(self, way: Way, now: int, fates: list[Fate], share: float) -> str:
-        """Choose one of these fates, whose weights add up to ``share``."""
-        left, pace = share * self.random.random(), ns(self.clients.pace)
-        name = next((fate.name for fate in fates if (left := left - fate.weight) < 0), "")
+    def hit(self, way: Way, now: int, fates: list[Fate]) -> str:
+        """Choose one of these fates."""
+        name, pace = weighted(self.random, {fate.name: fate.weight for fate in fates}), ns(self.clients.pace)
         if now >= self.gust + pace:
             self.gust = now + 2 * pace
         if name in _SHARED and self.random.chance(self.climate.broadcasts):

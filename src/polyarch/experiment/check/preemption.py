@@ -10,7 +10,7 @@ paused, because its next attempt would mend the damage.
 
 from __future__ import annotations
 
-from polyarch.experiment.check.clients import Doze, Pending, Steps
+from polyarch.experiment.check.clients import Doze, Pending, Steps, weighted
 from polyarch.experiment.check.moments import Arrivals
 from polyarch.experiment.check.outages import Outages
 from polyarch.experiment.check.plots import Event
@@ -49,8 +49,7 @@ class Preemptions:
 
     def run(self) -> Steps:
         random, clients, self.over = self.random, self.clients, False
-        left = random.random() * sum(self.weights.values())
-        prey = next((name for name, weight in self.weights.items() if (left := left - weight) < 0), _RECOVERY)
+        prey = weighted(random, self.weights)
         yield from self.provoke() if prey == _RECOVERY else self.hunt(prey)
         self.prey, self.steps = None, 0
         if self.suspended:
