@@ -29,16 +29,16 @@ Kind = tuple[str, str]
 
 _SHARE = 0.6  # of the schedules, which is about half of the time
 _QUIET = 15.0  # events per second of an idle system, above which that share falls
-_MOVES = (20, 70)  # the range of their number in a schedule
-_COMMON = (5.0, 100.0)  # the range of the seconds of a time that the code does not show, as a count of ticks
+_MOVES = (20, 70)  # the fewest and the most moves in a schedule
+_COMMON = (5.0, 100.0)  # seconds of a random wait, for times that the source does not show
 _CHEAP, _MOST = 300, 20_000  # events of a wait that costs little, and of the longest
 _RARE = 3  # times that a kind of event may have come and still be news
-_NEWS: Kind = ("", "")  # in place of a kind of event: any such
+_NEWS: Kind = ("", "")  # stands for any rare kind of event
 
 
 def periods_for(setting: Setting) -> tuple[float, ...] | None:
-    """Those that its schedules go by; None if there is no reason to look for any.  The user's own faults have
-    their times."""
+    """The long times that schedules aim at.  None with ``--fault``, without ``lasting`` faults, or if the
+    user's nodes have no such times and read no clock."""
     if setting.faults or "lasting" not in setting.kinds:
         return None
     usual = routine(setting)
@@ -46,7 +46,7 @@ def periods_for(setting: Setting) -> tuple[float, ...] | None:
 
 
 def is_of_expiries(setting: Setting, seed: int) -> bool:
-    """Whether a seed has such a schedule.  They are rare if heartbeats make waiting costly."""
+    """Whether a seed's schedule is about expiries.  Few are if heartbeats make waiting costly."""
     if not periods_for(setting):
         return False
     usual = routine(setting)
@@ -76,11 +76,11 @@ class Expiries(Stage):
         self.moves = (self.visit, self.stall, self.wait, self.release, self.restart)
         self.biases = [self.random.choice(BIASES) for _ in self.moves]
         self.cause = "c"
-        """Of the present events, as in ``_Step``."""
+        """What causes the current events, as in ``_Step.causes``."""
         self.prey: Kind | None = None
         """The next event of this kind stalls."""
         self.briefly = False
-        """Whether only for a moment."""
+        """Whether the prey stalls only for a moment."""
         self.curious = False
         """Whether news ends the present wait."""
         self.marks = [0]
@@ -122,7 +122,7 @@ class Expiries(Stage):
     # -- moves -----------------------------------------------------------------------------------------------
 
     def visit(self, cause: str = "") -> Steps:
-        """Until it is over or stalls.  ``cause``: as in ``_Step``."""
+        """Start a visit, and wait until it ends or stalls.  ``cause``: as in ``_Step``."""
         random, clients = self.random, self.clients
         self.cause = cause or random.choice("rc")
         clients.witnesses = witnesses = [client for stall in self.stalls for client in stall.witnesses]
@@ -160,7 +160,7 @@ class Expiries(Stage):
             self.prey = None
 
     def wait(self) -> Steps:
-        """Until a period is over or a long timer has fired, or until just before that."""
+        """Wait until a period is over or a long timer has fired, or until just before that."""
         random, clients, period = self.random, self.clients, self.period()
         since = random.choice([*self.marks[-2:], *(stall.since for stall in self.stalls)])
         left = clients.left(since + ns(period)) or period
@@ -207,7 +207,7 @@ class Expiries(Stage):
     # -- time ------------------------------------------------------------------------------------------------
 
     def period(self) -> float:
-        """As a rule one of those of the code.  The more events it takes, the rarer it is."""
+        """Choose a waiting time, usually from the user's code.  Times that cost many events are rarer."""
         bustle = bustle_of(self.usual, long_timers(self.kernel, self.plots.own))
         longest = min(self.clients.left(self.run.end) / 3, _MOST / max(bustle, 1e-9))
         known = {one: 1 / (_CHEAP + bustle * one) for one in self.usual.periods if one < longest}

@@ -40,7 +40,7 @@ def reached(system: System) -> list[Any]:
 
 
 def own_nodes(system: System) -> list[Node]:
-    """Those whose classes are the user's."""
+    """The nodes whose classes the user has written."""
     nodes = [node for role in system.roles.values() for node in role.nodes] + [*filter(None, [system.client])]
     return [node for node in nodes if _is_own(type(node))]
 

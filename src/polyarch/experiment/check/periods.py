@@ -30,8 +30,8 @@ _OF_A_COUNT = re.compile(r"(^|_)(ticks|count|size|ids?|numbers?|retries)($|_)", 
 
 
 def periods_of(system: System) -> tuple[float, ...]:
-    """From the shortest.  A number counts if it sets a timer, stands in an expression with a clock, is a
-    ``timedelta``, or has the name of a time."""
+    """The long times in seconds, shortest first.  A number counts if it sets a timer, appears in an
+    expression with a clock, is a ``timedelta``, or has the name of a time."""
     values = reached(system)
     holders = sorted((*own_nodes(system), *values), key=lambda one: not isinstance(one, type))
     fields = [pair for holder in holders for pair in attributes(holder)]  # an object overrides its class
@@ -68,7 +68,7 @@ def _seconds(name: str, value: Any) -> float:
 
 
 def _definition(function: FunctionType) -> ast.AST:
-    """Empty if its file is gone."""
+    """A function's body, or an empty statement if its source is unavailable."""
     code = function.__code__
     source = "".join(linecache.getlines(code.co_filename, function.__globals__))
     return _definitions(source).get(code.co_firstlineno, ast.Pass())
@@ -87,7 +87,7 @@ def _definitions(source: str) -> dict[int, ast.AST]:
 
 
 def _name(node: ast.AST) -> str:
-    """The last one of ``a``, ``a.b`` or ``a["b"]``."""
+    """The last name in ``a``, ``a.b`` or ``a["b"]``."""
     match node:
         case ast.Name(name) | ast.Attribute(_, name) | ast.Subscript(_, ast.Constant(str(name))):
             return name
@@ -142,7 +142,7 @@ class _Reader:
                 yield from self.terms(part, unit)
 
     def value(self, node: ast.AST) -> float | None:
-        """Of an expression that has only known numbers."""
+        """An expression's value, or None unless all its numbers are known."""
         match node:
             case ast.BinOp(left, ast.Mult() | ast.Div() | ast.FloorDiv() as operator, right):
                 if not (one := self.value(left)) or not (other := self.value(right)):

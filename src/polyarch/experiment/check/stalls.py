@@ -16,7 +16,7 @@ _FATES = {"hold": 3.0, "lose": 0.5, "copy": 0.7, "restart": 1.0, "pause": 1.5, "
 
 
 class Stall(Absence):
-    """One of them.  A lost message is one too, because what it leaves behind must also expire."""
+    """A stalled step.  A lost message counts as a stall, because what it leaves behind must expire."""
 
     def __init__(self, plots: Outages) -> None:
         super().__init__(plots, plots.random, "", ())
@@ -53,7 +53,7 @@ class Stall(Absence):
 
 
 class Stalls(list[Stall]):
-    """Those of one schedule that are not released yet, from the oldest."""
+    """A schedule's unreleased stalls, oldest first."""
 
     def __init__(self, plots: Outages, period: Callable[[], float]) -> None:
         """``period`` chooses the seconds after which something may expire."""
