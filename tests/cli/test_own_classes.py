@@ -85,6 +85,41 @@ def test_a_file_imports_those_beside_it(polyarch, store, monkeypatch):
     assert json.loads(out or err)["parameters"]["cache_size"] == 7
 
 
+LATE_IMPORT = """
+import polyarch as pa
+from polyarch.jobs.kv import KeyValue, Kv
+
+class Store(KeyValue):
+    async def start(self):
+        self.data = {}
+    async def get(self, key: str) -> str | int | None:
+        from needed_only_now import read
+        return read(self.data, key)
+    async def put(self, key: str, value: str | int) -> None:
+        self.data[key] = value
+    async def compare_and_set(self, key: str, expected: str | int | None, value: str | int) -> bool:
+        return False
+
+class LateImport(pa.Architecture):
+    jobs = (Kv,)
+    def build(self, system):
+        system.role("server", store := Store())
+        system.clients(store)
+"""
+
+
+@pytest.mark.parametrize("command", ["check --random none --seeds 2", "run --on local --duration 0.3"])
+def test_a_method_imports_a_file_beside_its_own(polyarch, tmp_path, monkeypatch, command):
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.delitem(sys.modules, "needed_only_now", raising=False)
+    (folder := tmp_path / "protocol").mkdir()
+    (folder / "needed_only_now.py").write_text("read = dict.get\n")
+    (folder / "late_import.py").write_text(LATE_IMPORT)
+    first, *options = command.split()
+    code, out, err = polyarch(first, folder / "late_import.py", *options, "--swaps", 0)
+    assert code == 0, out + err
+
+
 def test_a_schedule_is_replayed_and_shown_with_a_corrected_copy(polyarch, store, tmp_path):
     saved = pa.check(store, forgets=True, random="none", workers=1, folder=tmp_path).violation.file
     copy = store.with_name("corrected.py")

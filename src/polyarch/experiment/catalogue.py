@@ -26,7 +26,7 @@ import polyarch.course
 import polyarch.jobs
 from polyarch.core import Architecture, Job
 from polyarch.experiment.entry_points import may_have_entry_points
-from polyarch.experiment.prescan import may_define
+from polyarch.experiment.prescan import imports_a_neighbour, may_define
 from polyarch.runtimes.loading import file_of, load_file
 
 if TYPE_CHECKING:
@@ -367,10 +367,11 @@ def own_module(path: Path, *bases: type) -> ModuleType:
 
 def _with_neighbours(name: str, file: Path) -> ModuleType:
     """Load a file, which may import those beside it.  Its folder gets on the path only if that is needed."""
+    if (folder := str(file.parent)) not in sys.path and imports_a_neighbour(file):
+        sys.path.append(folder)
     try:
         return load_file(name, file)
-    except ModuleNotFoundError as error:
-        folder = str(file.parent)
+    except ModuleNotFoundError as error:  # such as that of ``import_module``
         if folder in sys.path or not error.name or PathFinder.find_spec(error.name, [folder]) is None:
             raise
     sys.path.append(folder)

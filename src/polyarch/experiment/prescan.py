@@ -25,6 +25,15 @@ def may_define(file: Path, kinds: tuple[type, ...]) -> bool:
     return names is None or any(search.derives(file, name) for name in names.bases)
 
 
+def imports_a_neighbour(file: Path) -> bool:
+    """Whether a file imports a module from its own folder, even in a method or in a ``try``."""
+    nodes = [*ast.walk(ast.parse(file.read_bytes()))]
+    names = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    names |= {node.module or "" for node in nodes if isinstance(node, ast.ImportFrom) and not node.level}
+    tops = {name.partition(".")[0] for name in names} - sys.stdlib_module_names - sys.modules.keys()
+    return any(PathFinder.find_spec(top, [str(file.parent)]) for top in tops)
+
+
 class _Names:
     """The classes and imports of a module."""
 
