@@ -106,6 +106,8 @@ def perform(
         adversary = adversary or Stepper(schedule.order).begin
         schedule = msgspec.structs.replace(schedule, faults=())
     plan = Plan(schedule, job)
+    if simulator < 16:  # which ignored an operation's kind
+        plan.name_of = operator.attrgetter("name")
     latency = parse_latency(schedule.latency)
     at_once = type(architecture).ready is Architecture.ready and type(job).prepare is Job.prepare
     session = SimSession(
@@ -534,7 +536,7 @@ class Performance:
         history = [
             *plan.history,
             *(
-                Done(client, o.name, o.arguments, start, start, now, "info", None, "running")
+                Done(client, plan.name_of(o), o.arguments, start, start, now, "info", None, "running")
                 for client, o, start in plan.open.values()
             ),
         ]

@@ -29,7 +29,7 @@ from polyarch.experiment.check.execute import Result, perform
 from polyarch.experiment.check.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.search import CheckRecord
 from polyarch.experiment.check.stepper import MOST_STEPS, Stepper
-from polyarch.experiment.check.subjects import probes_of, subject, subjects
+from polyarch.experiment.check.subjects import name_of, probes_of, subject, subjects
 from polyarch.experiment.check.tally import Tally, Tried, summary
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import never
@@ -108,8 +108,8 @@ def workload(setting: Setting, seed: int, count: int) -> tuple[PlannedVisit, ...
     if probes and (focus := subject(random.choice(probes))):
         probes, visits = [p for p in probes if subject(p) in (focus, None)], about(focus, visits)
     drawn = list(itertools.islice(visits, 20 * count))
-    names = {visit[0].name for visit in probes}
-    changes = [visit for visit in drawn if visit and visit[0].name not in names]
+    names = {name_of(visit[0]) for visit in probes}
+    changes = [visit for visit in drawn if visit and name_of(visit[0]) not in names]
     chosen: list[Visit] = drawn[:count]
     if probes and len(changes) >= count:
         chosen = [random.choice(probes) if i % 4 > 1 else changes.pop(0) for i in range(count)]
@@ -134,14 +134,14 @@ def _without_effect(setting: Setting, visits: list[Visit]) -> list[Visit]:
         calm = Schedule(*setting.named, 0, 2 * _START, 1, "1ms", 0.001, (), planned, direct=True)
         return perform(calm, made=(setting.architecture, setting.job), hashed=False).audit
 
-    usual, kinds = audit(), {visit[0].name: visit for visit in visits}
+    usual, kinds = audit(), {name_of(visit[0]): visit for visit in visits}
     changes = {name for name, visit in kinds.items() if audit(visit) != usual}
-    return [visit for visit in visits if visit[0].name not in changes]
+    return [visit for visit in visits if name_of(visit[0]) not in changes]
 
 
 def _untried(setting: Setting, schedule: Schedule) -> tuple[str, ...]:
-    usual = {o.name for visit in itertools.islice(setting.job.visits(Random(0)), 120) for o in visit}
-    return tuple(sorted(usual - {o.name for visit in schedule.visits for o in visit.operations}))
+    usual = {name_of(o) for visit in itertools.islice(setting.job.visits(Random(0)), 120) for o in visit}
+    return tuple(sorted(usual - {name_of(o) for visit in schedule.visits for o in visit.operations}))
 
 
 class Enumeration:
@@ -289,7 +289,7 @@ def exhaust(
     schedule = enumeration.schedule
     clients = [
         ", ".join(
-            f"{o.name}({', '.join(map(repr, o.arguments))})"
+            f"{name_of(o)}({', '.join(map(repr, o.arguments))})"
             for visit in schedule.visits
             if visit.client == client
             for o in visit.operations

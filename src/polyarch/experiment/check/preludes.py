@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from polyarch.core import Operation
 from polyarch.experiment.check.result import Result
 from polyarch.experiment.check.schedule import PlannedVisit
+from polyarch.experiment.check.subjects import name_of
 
 _READY = 1.0  # seconds in which a system has formed
 _BACK = (1, 2, 4, 8, 16, 32, 64, 128, 256)  # the numbers of visits that are left as they are
@@ -29,8 +30,10 @@ def preludes(result: Result) -> Iterator[dict[str, Any]]:
         return
     pace = min((s.until - s.since) / s.operations for s in result.surges[: 1 if result.new.reads else None])
     times, first = sorted(visit.at for visit in schedule.visits), min(surge.until for surge in result.surges)
+    methods = {name_of(operation): operation for one in visits for operation in one}
     for cut in (times[-back] for back in _BACK if back + 1 < len(times) and times[-back] > first):
-        made = [(Operation(d.name, d.arguments),) for d in result.history if d.start < cut and not d.failed]
+        done = [d for d in result.history if d.start < cut and not d.failed]
+        made = [(replace(methods.get(d.name, Operation(d.name)), arguments=d.arguments),) for d in done]
         # Whole seconds are added, so that timers keep their phases.
         later = max(0, math.ceil(1.5 * pace * len(made) + _READY - cut))
         prelude = PlannedVisit(result.surges[0].client, _READY, made[0], surge=tuple(made[1:]))

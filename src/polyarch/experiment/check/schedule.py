@@ -249,7 +249,7 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         if o.name not in methods:
             raise ValueError(f"the schedule has an operation that {type(job).name} lacks: {o.name!r}")
         try:
-            return Operation(o.name, methods[o.name].check(tuple(o.arguments)))
+            return Operation(o.name, methods[o.name].check(tuple(o.arguments)), o.kind)
         except Refused as refused:
             raise ValueError(f"the schedule has an invalid operation: {refused.detail}") from None
 

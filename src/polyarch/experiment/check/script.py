@@ -12,6 +12,7 @@ from polyarch.core import Done, Failure, Job, Node, Operation, Visit, rpc
 from polyarch.core.tasks import Task, running_task
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.schedule import PlannedVisit, Schedule
+from polyarch.experiment.check.subjects import name_of
 
 
 class Surge(NamedTuple):
@@ -52,6 +53,8 @@ class Plan:
         self.surges: list[Surge] = []
         self.further: dict[int, list[Visit]] = {}
         """The surges that were not planned, as far as they have come, by the places of their visits."""
+        self.name_of: Callable[[Operation], str] = name_of
+        """The name for the history."""
         self.stamp: Callable[[float], float] = float
         """The time for the history, given the seconds of the load."""
 
@@ -147,8 +150,9 @@ class Script(Node):
         plan.numbered.append(BASE + place)
         plan.history.append(
             Done(
-                number, operation.name, operation.arguments, start, start, plan.stamp(self.now - plan.begin),
-                outcome, msgspec.to_builtins(value), code, detail,  # type: ignore[arg-type]
+                number, plan.name_of(operation), operation.arguments, start, start,
+                plan.stamp(self.now - plan.begin), outcome,  # type: ignore[arg-type]
+                msgspec.to_builtins(value), code, detail,
             )
         )  # fmt: skip
         return outcome == "ok"

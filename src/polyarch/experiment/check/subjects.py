@@ -25,9 +25,14 @@ def subjects(visit: Visit) -> set[str]:
     return {argument for operation in visit for argument in operation.arguments if type(argument) is str}
 
 
+def name_of(operation: Operation) -> str:
+    """Its name in a history."""
+    return operation.kind or operation.name
+
+
 def kind_of(visit: Visit) -> tuple[str, ...]:
     """The names of its operations."""
-    return tuple(operation.name for operation in visit)
+    return tuple(map(name_of, visit))
 
 
 def probes_of(job: Job) -> list[Visit]:
@@ -81,7 +86,7 @@ class NewSubjects(NamedTuple):
 def new_subjects_in(job: Job, history: Sequence[Done]) -> NewSubjects:
     """A change that was refused or has timed out may have left nothing to read."""
     reads = reads_elsewhere(job, {*map(subject_of, history)})
-    names = {operation.name for read in reads.values() for operation in read}
+    names = {name_of(operation) for read in reads.values() for operation in read}
     new = [(about, done) for done in history if (about := subject_of(done)) in reads]
     is_read: dict[str | None, bool] = {}
     for about, done in new:
