@@ -10,7 +10,9 @@ import msgspec
 import pytest
 
 import polyarch as pa
+from polyarch.core.convergence import _differences
 from polyarch.experiment.check import search
+from polyarch.experiment.results.evidence import comparable
 from polyarch.report.view.telling import tell
 
 ROOT = Path(__file__).parent.parent.parent
@@ -59,6 +61,30 @@ def test_replicas_that_never_agree_break_a_rule_that_the_job_need_not_state(chan
     assert verdict.broken
     assert re.fullmatch(r"read\(\) still differs after 30 s: \d+ on replica-0, \d+ on .*", verdict.detail)
     assert run.exit_code == 1
+
+
+class Cart(pa.Record):
+    items: list[str]
+
+
+MANY = {f"key-{number}": number for number in range(20)}
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "said"),
+    [
+        (MANY, MANY | {"key-17": 0}, " at ['key-17']: 17 against 0"),
+        (MANY, dict(reversed(MANY.items())) | {"new": None}, " at ['new']: nothing against None"),
+        ([1, Cart([*MANY])], [1, Cart([*MANY][:-1])], " at [1].items[19]: 'key-19' against nothing"),
+        ({*MANY}, {*MANY} - {"key-3"}, ": 'key-3' against nothing"),
+        ("a" * 70 + "b", "a" * 70 + "c", " at [70:]: 'b' against 'c'"),
+        ({"all": MANY, "x": [1]}, {"all": MANY, "x": None}, " at ['x']: [1] against None"),
+    ],
+)
+def test_long_values_that_do_not_converge_are_shown_where_they_differ(one, other, said):
+    text = _differences(["a", "b"], [one, other])
+    assert text.endswith(f" on b; the first two differ{said}")
+    assert comparable(text).endswith(" on b"), "as in schedules that earlier releases saved"
 
 
 def test_replicas_that_agree_but_keep_changing_have_not_converged(changed):

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import os
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
+
+import msgspec
 
 from polyarch.core.env import Env
 from polyarch.core.messages import schema_of
@@ -17,6 +20,8 @@ CONVERGE = "replicas converge"
 """The verdict that ``Job.converged`` adds."""
 _POLLS = 4  # reads of each replica in the time for which the values must be stable
 _SHOWN = 3  # different values in the verdict
+_LONG = 60  # characters of each
+_ABSENT = "nothing"
 
 
 @dataclasses.dataclass
@@ -98,9 +103,41 @@ def _differences(addresses: Sequence[str], values: Sequence[Any]) -> str:
     """``2 on replica-0, 1 on replica-2``: the first replica with each value."""
     firsts = [at for at, value in enumerate(values) if values.index(value) == at] or [0]
     shown = [f"{_short(values[at])} on {addresses[at]}" for at in firsts[:_SHOWN]]
-    return ", ".join([*shown, *["…"] * (len(firsts) > _SHOWN)])
+    text = ", ".join([*shown, *["…"] * (len(firsts) > _SHOWN)])
+    if len(firsts) > 1 and any(len(repr(values[at])) > _LONG for at in firsts[:2]):
+        where, one, other = _first_difference(values[firsts[0]], values[firsts[1]])
+        text += f"; the first two differ{where and f' at {where}'}: {one} against {other}"
+    return text
 
 
-def _short(value: Any, most: int = 60) -> str:
+def _first_difference(one: Any, other: Any) -> tuple[str, str, str]:
+    """A path such as ``['cart'][2]``, and what each of two unequal values has there."""
+    if isinstance(one, set | frozenset) and isinstance(other, set | frozenset):
+        first = min(one ^ other, key=repr)
+        return "", _short(first) if first in one else _ABSENT, _short(first) if first in other else _ABSENT
+    if isinstance(one, str) and isinstance(other, str):
+        at = len(os.path.commonprefix([one, other]))
+        return f"[{at}:]" * bool(at), _short(one[at:]), _short(other[at:])
+    ours, theirs = _parts(one), _parts(other)
+    for step in {**ours, **theirs} if type(one) is type(other) else ():
+        if step not in ours or step not in theirs:
+            left, right = (_short(parts[step]) if step in parts else _ABSENT for parts in (ours, theirs))
+            return step, left, right
+        if ours[step] != theirs[step]:
+            where, left, right = _first_difference(ours[step], theirs[step])
+            return step + where, left, right
+    return "", _short(one), _short(other)
+
+
+def _parts(value: Any) -> dict[str, Any]:
+    if isinstance(value, msgspec.Struct):
+        return {f".{name}": part for name, part in msgspec.structs.asdict(value).items()}
+    if isinstance(value, dict | list | tuple):
+        pairs = value.items() if isinstance(value, dict) else enumerate(value)
+        return {f"[{key!r}]": part for key, part in pairs}
+    return {}
+
+
+def _short(value: Any, most: int = _LONG) -> str:
     text = repr(value)
     return text if len(text) <= most else text[: most - 1] + "…"

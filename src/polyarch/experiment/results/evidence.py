@@ -13,6 +13,7 @@ _TIMED = re.compile(rf"(client \d+: .*?){_TIMES}")
 _OVERDRAWN = re.compile(r"( held -\d+) (?:at [\d.]+ s|in the end)$")
 _LATE = re.compile(r"`?(\w+)`?( was not answered in time)")
 _LIMITS = re.compile(r"[:;] retried for \S+ s(, and the last attempt waited \S+ s)?$")
+_DIFFERENCE = re.compile(r"; the first two differ.*", re.DOTALL)
 
 
 def with_limits(detail: str, limit: float, waited: float | None = None) -> str:
@@ -29,7 +30,7 @@ def without_made_up_times(detail: str) -> str:
 
 def comparable(detail: str) -> str:
     """The part of the evidence that all releases word alike."""
-    detail = _LATE.sub(r"\1\2", _LIMITS.sub("", detail))
+    detail = _LATE.sub(r"\1\2", _LIMITS.sub("", _DIFFERENCE.sub("", detail)))
     return _OVERDRAWN.sub(r"\1", without_made_up_times(detail))
 
 
