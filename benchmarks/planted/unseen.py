@@ -5,6 +5,7 @@ from planted.asynccommit import AsyncCommit
 from planted.attachments import Attachments
 from planted.backlog import Backlog
 from planted.barriers import Barriers
+from planted.batchjobs import BatchJobs
 from planted.bloblease import BlobLease
 from planted.bookies import Bookies
 from planted.branches import Branches
@@ -15,7 +16,9 @@ from planted.capabilities import Capabilities
 from planted.centrifuge import Centrifuge
 from planted.certifier import Certified
 from planted.changelogs import Changelogs
+from planted.checkout import Checkout
 from planted.cheriton import Cheriton
+from planted.chitchat import Chitchat
 from planted.chubby import Chubby
 from planted.chunks import Chunks
 from planted.circulating import Circulating
@@ -27,6 +30,7 @@ from planted.craq import Craq
 from planted.curp import Curp
 from planted.delos import Delos
 from planted.derecho import Derecho
+from planted.dirtree import DirTree
 from planted.diskpaxos import DiskPaxos
 from planted.drives import Drives
 from planted.dynamic import DynamicVoting
@@ -36,11 +40,15 @@ from planted.ephemeral import Ephemeral
 from planted.extents import Extents
 from planted.fastpaxos import FastPaxos
 from planted.fencing import Fencing
+from planted.fieldwork import Fieldwork
 from planted.fifo import Fifo
 from planted.flexible import Flexible
+from planted.flighttracker import FlightTracker
 from planted.founding import Founding
 from planted.frangipani import Frangipani
+from planted.gentlerain import GentleRain
 from planted.ghost import Ghost
+from planted.globalindex import GlobalIndex
 from planted.grains import Grains
 from planted.groups import Groups
 from planted.halfround import HalfRound
@@ -68,19 +76,24 @@ from planted.maekawa import Maekawa
 from planted.matchmakers import Matchmakers
 from planted.megastore import Megastore
 from planted.mencius import Mencius
+from planted.mergetrain import MergeTrain
 from planted.microbatches import MicroBatches
 from planted.mirrors import Mirrors
 from planted.monitors import Monitors
+from planted.movetree import MoveTree
 from planted.multipaxos import MultiPaxos
 from planted.namenodes import QuorumJournal
 from planted.nopaxos import NoPaxos
+from planted.notesync import NoteSync
 from planted.observers import Observers
 from planted.omid import Omid
 from planted.omnipaxos import OmniPaxos
 from planted.oplog import Oplog
 from planted.oracle import Oracle
 from planted.orphans import Orphans
+from planted.orswot import Orswot
 from planted.outbox import Outbox
+from planted.outliner import Outliner
 from planted.pacifica import PacificA
 from planted.peering import Peering
 from planted.percolator import Percolator
@@ -94,6 +107,8 @@ from planted.provisional import Provisional
 from planted.quorumleases import QuorumLeases
 from planted.rabia import Rabia
 from planted.rambo import Rambo
+from planted.ramp import Ramp
+from planted.readatomic import ReadAtomic
 from planted.reclaim import Reclaim
 from planted.redelivery import Redelivery
 from planted.regions import Regions
@@ -109,13 +124,19 @@ from planted.segmented import Segmented
 from planted.semisync import Semisync
 from planted.seqnos import SequenceNumbers
 from planted.shards import Shards
+from planted.sharedpad import SharedPad
+from planted.sharedtext import SharedText
+from planted.sharing import Sharing
 from planted.shipping import Shipping
+from planted.signins import SignIns
 from planted.sinfonia import Sinfonia
 from planted.snapshots import Snapshots
 from planted.softlimit import SoftLimit
 from planted.spread import Spread
 from planted.staging import Staging
 from planted.standbys import Standbys
+from planted.sticking import Sticking
+from planted.synctokens import SyncTokens
 from planted.tablets import Tablets
 from planted.targets import Targets
 from planted.tiered import Tiered
@@ -125,6 +146,8 @@ from planted.trailing import Trailing
 from planted.truetime import TrueTime
 from planted.unbundled import Unbundled
 from planted.undologs import UndoLogs
+from planted.uploadparts import Multipart
+from planted.usernames import UserNames
 from planted.vertical import Vertical
 from planted.viewservice import ViewService
 from planted.viewstamped import Viewstamped
@@ -143,7 +166,8 @@ WITNESSED = (
     Kraft, Rotating, DiskPaxos, Flexible, Safekeepers, Delos, DynamicVoting, Precopy, Reservations, Chubby,
     Maekawa, Circulating, Zen, Matchmakers, OmniPaxos, Monitors, HashSlots, Centrifuge, Harmonia, Coded,
     Workflows, TrueTime, Changelogs, MicroBatches, BlobLease, ConsulLock, DynamoLock, KubeElection,
-    EntityCache, Fifo, Registry, Branches,
+    EntityCache, Fifo, Registry, Branches, Orswot, Chitchat, SharedText, MoveTree, NoteSync, GentleRain, Ramp,
+    SyncTokens, GlobalIndex, Sticking, Checkout, UserNames, DirTree, Sharing, BatchJobs,
 )  # fmt: skip
 """Each of their bugs was shown with a hand-made schedule, so a miss is known to be the search's fault."""
 SEEN = (
@@ -165,6 +189,7 @@ _SHOWN = (
 KINDS = {
     "timing": _REASONED,
     "timing, shown by hand": _SHOWN,
+    "own jobs": (Outliner, Fieldwork, SharedPad, ReadAtomic, FlightTracker, Multipart, MergeTrain, SignIns),
     "first start": (Founding, Drives),
     "long timers": (Informers, Controllers, Capabilities, Grains, Intents),
     "long timers, shown by hand": (Attachments, LogStore, SoftLimit, UndoLogs, Visibility),
