@@ -267,8 +267,8 @@ def test_only_what_ordinary_work_does_not_need_is_rare_news():
         (Raft(bug="longest_log_wins"), Kv, "_SHIFTS"),
         (Fencing(bug="reads_unfenced"), BankJob, "_STORMS"),
         (Viewstamped(bug="status_forgotten"), Kv, "_LAGGARDS"),
-        (Fencing(bug="target_unfenced"), BankJob, "_FOG"),
-        (Commit(bug="abort_presumed_early"), BankJob, "_FOG"),
+        (Fencing(bug="target_unfenced"), BankJob, "FOG"),
+        (Commit(bug="abort_presumed_early"), BankJob, "FOG"),
         (Leases(bug="lease_from_answer"), Kv, "_OVERDUE"),
         (MultiPaxos(bug="stale_promise"), Kv, "_OVERDUE"),
         (Snapshots(bug="read_joins_round"), Kv, "_TAKEOVERS"),
@@ -276,7 +276,7 @@ def test_only_what_ordinary_work_does_not_need_is_rare_news():
         (Leases(bug="lease_from_answer"), Kv, "_TAKEOVERS"),
         (MultiPaxos(bug="own_vote_preferred"), Kv, "_RELAYS"),
         (Synod(bug="newest_by_round"), Kv, "_RELAYS"),
-        (ViewService(bug="repeat_before_view_check"), Kv, "_FOG"),
+        (ViewService(bug="repeat_before_view_check"), Kv, "FOG"),
     ],
 )
 def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, monkeypatch):
@@ -289,7 +289,7 @@ def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, 
 
 @pytest.mark.parametrize("kind", [Register, Failover, Fencing])
 def test_a_fog_pauses_clients_ends_its_outages_and_replays(kind, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._FOG)
+    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes.FOG)
     job = kind.jobs[0]
     made, paused = Setting(kind(), job(**job.small | kind.load)), set()
     for seed in range(DRAWN_EVERY - 1):
@@ -310,7 +310,7 @@ def test_a_fog_pauses_clients_ends_its_outages_and_replays(kind, monkeypatch):
     ],
 )
 def test_a_fog_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, expected, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._FOG)
+    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes.FOG)
     made, faults = setting(kind(), kinds=wanted), []
     for seed in range(6):
         first = attempt(made, seed)

@@ -1,4 +1,4 @@
-"""The adversary that follows scripts, and the choice between it, a ``fog`` and ``expiries``.
+"""The adversary that follows scripts, and the choice between it, a ``fog``, a ``rush`` and ``expiries``.
 
 Its rounds consist of a burst of visits, a plot (``scenarios.py``), and reads until the system works again, so
 that no later change hides what it has lost.  Each schedule has its own mix (``themes.py``) of three ways to
@@ -40,13 +40,14 @@ from polyarch.experiment.check.quorums import Quorums
 from polyarch.experiment.check.relay import Relay
 from polyarch.experiment.check.replies import Replies
 from polyarch.experiment.check.rivals import Rivals
+from polyarch.experiment.check.rush import Rush, is_a_rush
 from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.check.scouting import heartbeats
 from polyarch.experiment.check.shifts import shifts
 from polyarch.experiment.check.stage import Stage, surge_size
 from polyarch.experiment.check.stale import Stale
 from polyarch.experiment.check.takeover import Takeover
-from polyarch.experiment.check.themes import Theme, theme_of
+from polyarch.experiment.check.themes import FOG, Theme, theme_of
 from polyarch.experiment.check.ways import NEVER, Way
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns
@@ -88,8 +89,11 @@ def adversary_of(setting: Setting, seed: int) -> Stage:
     """The adversary of a seed whose schedule is not drawn in advance."""
     holds = setting.may_be_late and {*setting.kinds} >= NEEDS
     theme = theme_of(seed - seed // DRAWN_EVERY, bool(heartbeats(setting)), holds)
-    if is_of_expiries(setting, seed) and not size_for(setting, seed):
-        return Expiries(setting, seed, theme._replace(only=""))
+    if not size_for(setting, seed):
+        if is_of_expiries(setting, seed):
+            return Expiries(setting, seed, theme._replace(only=""))
+        if is_a_rush(setting, seed):
+            return Rush(setting, seed, FOG)
     if _SCRIPTED.isdisjoint(setting.kinds):
         theme = theme._replace(plots=())
     fog = Birth if Random(seed).fork("birth").chance(_BIRTHS) else Fog

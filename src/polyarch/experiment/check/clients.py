@@ -204,15 +204,19 @@ class Clients:
             if within is not None and not within:
                 within |= subjects(visit)
             self.changed.append(subject(visit))
-        self.made, self.latest = self.made + 1, self.kernel.now
         self.reads = self.reads + 1 if probe else 0
         if random.chance(self.roaming):
             idle = [c for c in idle if self.homes.get(c) != self.serving] or idle
         client = random.choice(idle)
+        return self.send(client, visit, probe, self.kept.get(client, "") if among else "")
+
+    def send(self, client: int, visit: Visit, probe: bool = False, server: str = "") -> Pending:
+        """Let this client, which is idle, begin this visit."""
+        self.made, self.latest = self.made + 1, self.kernel.now
         self.pending[client] = pending = Pending(visit, probe, self.kernel.now)
         if not probe:
             self.changes(pending)
-        self.run.visit(client, visit, self.kept.get(client, "") if among else "")
+        self.run.visit(client, visit, server)
         return pending
 
     def a_change(self) -> Visit:

@@ -119,6 +119,8 @@ class Routine(NamedTuple):
     """As from ``sizes_of``."""
     periods: tuple[float, ...] = ()
     """As from ``periods_of``."""
+    casts: tuple[frozenset[str | int], ...] = ()
+    """As from ``casts_of``."""
 
 
 @dataclasses.dataclass

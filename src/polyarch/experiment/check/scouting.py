@@ -7,6 +7,7 @@ import itertools
 from typing import Any
 
 from polyarch.core import Job, Random
+from polyarch.experiment.check.casts import casts_of
 from polyarch.experiment.check.copies import Marks, holders
 from polyarch.experiment.check.execute import Performance, perform
 from polyarch.experiment.check.moments import Arrivals, value_name, without_digits
@@ -91,6 +92,7 @@ def routine(setting: Setting) -> Routine:
             effort / _VISITS,
             sizes_of(system := setting.architecture.system()),
             periods_of(system),
+            casts_of(setting.job),
         )
     return setting.routine
 

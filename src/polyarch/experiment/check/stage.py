@@ -75,8 +75,9 @@ class Stage(abc.ABC):
         self.clients = Clients(setting, random.fork("clients"), duration, pace, self.usual.skip)
         self.patience = (limit if random.fork("patience").chance(0.3) else duration) / 4
         """The longest timeout that is waited for."""
-        size = max(1.0, len(names) / 5) ** 2 * max(1.0, self.clients.most / 70)
-        self.budget = spread(random, *_EVENTS) * size
+        self.size = max(1.0, len(names) / 5) ** 2 * max(1.0, self.clients.most / 70)
+        """A factor for the events of a larger system or load."""
+        self.budget = spread(random, *_EVENTS) * self.size
         """How many more messages and flushes there may be when a round begins."""
         longest = self.scale * (random.choice((1.2, 1.2, 2.2, 3.5)) if theme.long else 0.7)
         longest = min(longest, max(1.2 * self.scale, 0.35 * limit))

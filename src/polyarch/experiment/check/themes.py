@@ -54,7 +54,7 @@ _OVERDUE = Theme(Moves(0.3, 0.1, 0.9), (*["overdue"] * 3, "unseat"), noise=(0.0,
 _RELAYS = Theme(Moves(0.3, 0.1, 0.9), ("relay",), noise=(0.0,), bare=0.0, plain=True)
 _TAKEOVERS = _RELAYS._replace(plots=("takeover",))
 _PREEMPTIONS = _RELAYS._replace(plots=("preempt",))
-_FOG = _RELAYS._replace(plots=())
+FOG = _RELAYS._replace(plots=())
 # No operation fails, so nothing is hidden by the room that a rule leaves for those with an unknown outcome.
 _COPIES = Theme(Moves(1.0, 0.0, 0.0), ("any", "any", "overtake"), noise=(0.8,), bare=0.0, only="duplicate")
 
@@ -74,6 +74,6 @@ def theme_of(seed: int, heartbeats: bool, holds: bool) -> Theme:
     """Of five schedules, one is a fog, and two are preemptions if the faults can hold a message.  A system
     with heartbeats detects failures and changes roles, so most of its other themes are about that."""
     themes = _WITH_HEARTBEATS if heartbeats else _WITHOUT_HEARTBEATS
-    turns = (None, _FOG, _PREEMPTIONS, None, _PREEMPTIONS) if holds else (None, _FOG, None)
+    turns = (None, FOG, _PREEMPTIONS, None, _PREEMPTIONS) if holds else (None, FOG, None)
     cycle, turn = divmod(seed, len(turns))
     return turns[turn] or themes[(2 * cycle + bool(turn)) % len(themes)]
