@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import os
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -116,7 +115,7 @@ def _first_difference(one: Any, other: Any) -> tuple[str, str, str]:
         first = min(one ^ other, key=repr)
         return "", _short(first) if first in one else _ABSENT, _short(first) if first in other else _ABSENT
     if isinstance(one, str) and isinstance(other, str):
-        at = len(os.path.commonprefix([one, other]))
+        at = next((at for at, (a, b) in enumerate(zip(one, other)) if a != b), min(len(one), len(other)))
         return f"[{at}:]" * bool(at), _short(one[at:]), _short(other[at:])
     ours, theirs = _parts(one), _parts(other)
     for step in {**ours, **theirs} if type(one) is type(other) else ():

@@ -69,7 +69,8 @@ class Done(Record):
     """One operation as its client saw it: a line of the history."""
 
     client: int
-    """The visit's number; operations of one visit never overlap."""
+    """Operations with the same number never overlap.  In a run each visit has its own number; in a check it
+    is the client's, which makes many visits."""
     name: str
     arguments: tuple[Any, ...]
     intended: float

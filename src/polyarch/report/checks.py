@@ -167,7 +167,10 @@ def _periods(record: CheckRecord) -> Iterator[str]:
     if periods and record.faults_injected.get("skew"):
         yield "[yellow]Not injected[/]: a clock jump as long as these times"
     if record.periods_s == ():
-        yield "No time of 5 s or more was seen in your code, so no wait was aimed at one."
+        yield (
+            "No time of 5 s or more was seen in your code, so no wait was aimed at one. "
+            "The timeouts of calls do not count."
+        )
 
 
 def _surges(record: CheckRecord) -> Iterator[str]:
@@ -178,7 +181,7 @@ def _surges(record: CheckRecord) -> Iterator[str]:
     elif record.most_subjects == 0:
         yield "[yellow]Not tried[/]: any keys beyond the job's own"
     if seeds := record.seeds_given_up:
-        yield f"[yellow]Given up[/]: {counted(len(seeds), 'schedule')} whose surges took too long to simulate"
+        yield f"[yellow]Given up[/]: {counted(len(seeds), 'schedule')} whose surges took too long"
         yield f"  To wait for one, add: --seed {seeds[0]} --seeds 1"
     if sizes := "; ".join(f"{size:,}" for size in record.sizes_not_passed):
         yield f"[yellow]Not passed[/] by a surge, if these numbers in your code count changes: {sizes}"

@@ -99,7 +99,9 @@ class Disturbances:
         yield seconds
 
     def _of_a_link(self, kind: str, seconds: float, amount: float, both_ways: bool) -> Steps:
-        if links := [link for link, inner in self.links.items() if inner] or [*self.links]:
+        """As a rule between the system's processes, because a client that waits makes no visits."""
+        any_link = self.random.chance(0.2)
+        if links := [link for link, inner in self.links.items() if inner or any_link] or [*self.links]:
             one, other = self.random.choice(links)
             yield from self._lasting(kind, [one], [other], seconds, amount, both_ways)
 
