@@ -77,13 +77,14 @@ MANY = {f"key-{number}": number for number in range(20)}
         (MANY, dict(reversed(MANY.items())) | {"new": None}, " at ['new']: nothing against None"),
         ([1, Cart([*MANY])], [1, Cart([*MANY][:-1])], " at [1].items[19]: 'key-19' against nothing"),
         ({*MANY}, {*MANY} - {"key-3"}, ": 'key-3' against nothing"),
+        (MANY | {"x": "v339"}, MANY | {"x": "v313"}, " at ['x']: 'v339' against 'v313'"),
         ("a" * 70 + "b", "a" * 70 + "c", " at [70:]: 'b' against 'c'"),
         ({"all": MANY, "x": [1]}, {"all": MANY, "x": None}, " at ['x']: [1] against None"),
     ],
 )
 def test_long_values_that_do_not_converge_are_shown_where_they_differ(one, other, said):
     text = _differences(["a", "b"], [one, other])
-    assert text.endswith(f" on b; the first two differ{said}")
+    assert text.endswith(f" on b; a difference{said}")
     assert comparable(text).endswith(" on b"), "as in schedules that earlier releases saved"
 
 

@@ -105,7 +105,7 @@ def _differences(addresses: Sequence[str], values: Sequence[Any]) -> str:
     text = ", ".join([*shown, *["…"] * (len(firsts) > _SHOWN)])
     if len(firsts) > 1 and any(len(repr(values[at])) > _LONG for at in firsts[:2]):
         where, one, other = _first_difference(values[firsts[0]], values[firsts[1]])
-        text += f"; the first two differ{where and f' at {where}'}: {one} against {other}"
+        text += f"; a difference{where and f' at {where}'}: {one} against {other}"
     return text
 
 
@@ -114,7 +114,7 @@ def _first_difference(one: Any, other: Any) -> tuple[str, str, str]:
     if isinstance(one, set | frozenset) and isinstance(other, set | frozenset):
         first = min(one ^ other, key=repr)
         return "", _short(first) if first in one else _ABSENT, _short(first) if first in other else _ABSENT
-    if isinstance(one, str) and isinstance(other, str):
+    if isinstance(one, str) and isinstance(other, str) and max(len(one), len(other)) > _LONG - 2:
         at = next((at for at, (a, b) in enumerate(zip(one, other)) if a != b), min(len(one), len(other)))
         return f"[{at}:]" * bool(at), _short(one[at:]), _short(other[at:])
     ours, theirs = _parts(one), _parts(other)

@@ -13,7 +13,7 @@ _TIMED = re.compile(rf"(client \d+: .*?){_TIMES}")
 _OVERDRAWN = re.compile(r"( held -\d+) (?:at [\d.]+ s|in the end)$")
 _LATE = re.compile(r"`?(\w+)`?( was not answered in time)")
 _LIMITS = re.compile(r"[:;] retried for \S+ s(, and the last attempt waited \S+ s)?$")
-_DIFFERENCE = re.compile(r"; the first two differ.*", re.DOTALL)
+_DIFFERENCE = re.compile(r"; a difference( at |: ).*", re.DOTALL)
 
 
 def with_limits(detail: str, limit: float, waited: float | None = None) -> str:
