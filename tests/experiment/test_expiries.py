@@ -307,3 +307,29 @@ def test_a_very_long_expression_is_passed_over(tmp_path):
     system = pa.System()
     system.role("node", catalogue.own_module(file, pa.Node).Long())
     assert periods_of(system) == (30,)
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ("import {0}", "return {0}.expired(self.now, 0)"),
+        ("from {0} import expired", "return expired(self.now, 0)"),
+        ("from {0} import PATIENT", "return self.now > PATIENT"),
+    ],
+)
+def test_a_time_is_seen_in_a_file_that_a_method_imports(tmp_path, monkeypatch, lines):
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    name = f"logic_of_{tmp_path.name}"
+    (tmp_path / f"{name}.py").write_text(
+        "PATIENT = 45\ndef expired(now, since):\n    return now - since > PATIENT\n"
+    )
+    (file := tmp_path / "imports_late.py").write_text(
+        "import polyarch as pa\n"
+        "class Late(pa.Node):\n"
+        "    def is_over(self):\n"
+        "        import is_not_installed, json\n"
+        + "".join(f"        {line.format(name)}\n" for line in lines)
+    )
+    system = pa.System()
+    system.role("node", catalogue.own_module(file, pa.Node).Late())
+    assert periods_of(system) == (45,)

@@ -1,11 +1,14 @@
 """The user's code that a system's nodes can reach: their methods and fields, and what these refer to.
 
-Nothing of it is run for that, not even a property.
+Nothing of it is run for that, not even a property; but the user's modules that a method imports are loaded.
 """
 
 from __future__ import annotations
 
+import contextlib
+import dis
 import functools
+import importlib.util
 import itertools
 import sys
 from collections.abc import Iterable, Iterator
@@ -78,6 +81,29 @@ def codes_in(code: CodeType) -> Iterator[CodeType]:
             yield from codes_in(constant)
 
 
+def globals_of(function: FunctionType) -> dict[str, Any]:
+    """Those of its module, and of the user's modules that it imports itself."""
+    found: dict[str, Any] = {}
+    for name in _imports(function.__code__):
+        with contextlib.suppress(Exception):  # which the node meets too, if it gets there
+            whole = importlib.util.resolve_name(name, function.__globals__.get("__package__"))
+            spec = importlib.util.find_spec(whole.partition(".")[0])
+            if spec and spec.has_location and is_users(spec.origin or ""):
+                found |= vars(importlib.import_module(whole))
+    return function.__globals__ | found if found else function.__globals__
+
+
+def _imports(code: CodeType) -> Iterator[str]:
+    """The names of the modules that this code imports, with leading dots if they are relative."""
+    for inner in codes_in(code):
+        if dis.opmap["IMPORT_NAME"] in inner.co_code[::2]:
+            steps = [step for step in dis.get_instructions(inner) if step.opname != "EXTENDED_ARG"]
+            pairs = zip(steps, steps[2:])
+            yield from (
+                "." * level.argval + one.argval for level, one in pairs if one.opname == "IMPORT_NAME"
+            )
+
+
 def _parts(value: Any) -> Iterable[Any]:
     match value:
         case FunctionType():
@@ -114,7 +140,7 @@ def _used_by(function: FunctionType) -> Iterator[Any]:
         except ValueError:  # it is empty
             continue
     names = [name for code in codes_in(function.__code__) for name in code.co_names]
-    spaces = [function.__globals__]
+    spaces = [globals_of(function)]
     for space in spaces:
         for value in [space[name] for name in names if name in space]:
             if not isinstance(value, ModuleType):

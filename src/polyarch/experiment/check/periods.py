@@ -17,7 +17,14 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from polyarch.core import System
-from polyarch.experiment.check.own_code import attributes, codes_in, is_own_function, own_nodes, reached
+from polyarch.experiment.check.own_code import (
+    attributes,
+    codes_in,
+    globals_of,
+    is_own_function,
+    own_nodes,
+    reached,
+)
 
 _LEAST, _MOST = 5.0, 1e8  # seconds; ordinary rounds outlast less, and more stands for never
 _TIMERS = ("sleep", "after", "every", "within")
@@ -40,7 +47,8 @@ def periods_of(system: System) -> tuple[float, ...]:
     for function in filter(is_own_function, values):
         names = [name for code in codes_in(function.__code__) for name in code.co_names]
         timed |= any(name in names for name in ("now", *_TIMERS))
-        used = [(name, function.__globals__[name]) for name in names if name in function.__globals__]
+        known = globals_of(function)
+        used = [(name, known[name]) for name in names if name in known]
         used += [pair for _, value in used if isinstance(value, ModuleType) for pair in attributes(value)]
         numbers = {name: value for name, value in (*fields, *used) if type(value) in (int, float, timedelta)}
         with contextlib.suppress(RecursionError):  # an expression of hundreds of terms
