@@ -76,8 +76,8 @@ def test_copies_of_old_messages_arrive_beside_new_ones_and_replay(monkeypatch):
     assert twice, "a second copy is late after the first, not after the message"
 
 
-def test_a_process_that_is_cut_off_gets_a_series_of_old_messages_in_their_order(monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._TAKEOVERS)
+def test_a_process_that_is_cut_off_gets_a_series_of_old_messages_in_their_order(monkeypatch, only_theme):
+    only_theme(themes._TAKEOVERS)
     found, series = [], stale.Stale.series
 
     def watched(self, *more):
@@ -279,8 +279,8 @@ def test_only_what_ordinary_work_does_not_need_is_rare_news():
         (ViewService(bug="repeat_before_view_check"), Kv, "FOG"),
     ],
 )
-def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: getattr(themes, theme))
+def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, only_theme):
+    only_theme(getattr(themes, theme))
     made = Setting(architecture, job(**job.small))
     seeds = [seed for seed in range(60) if seed % DRAWN_EVERY != DRAWN_EVERY - 1]
     failing = next(result for seed in seeds if (result := attempt(made, seed)).violations)
@@ -288,8 +288,8 @@ def test_a_theme_finds_the_kind_of_bug_that_it_is_for(architecture, job, theme, 
 
 
 @pytest.mark.parametrize("kind", [Register, Failover, Fencing])
-def test_a_fog_pauses_clients_ends_its_outages_and_replays(kind, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes.FOG)
+def test_a_fog_pauses_clients_ends_its_outages_and_replays(kind, only_theme):
+    only_theme(themes.FOG)
     job = kind.jobs[0]
     made, paused = Setting(kind(), job(**job.small | kind.load)), set()
     for seed in range(DRAWN_EVERY - 1):
@@ -309,8 +309,8 @@ def test_a_fog_pauses_clients_ends_its_outages_and_replays(kind, monkeypatch):
         (Register, ("reorder",), {"reorder"}),
     ],
 )
-def test_a_fog_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, expected, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes.FOG)
+def test_a_fog_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, expected, only_theme):
+    only_theme(themes.FOG)
     made, faults = setting(kind(), kinds=wanted), []
     for seed in range(6):
         first = attempt(made, seed)
@@ -323,11 +323,11 @@ def test_a_fog_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, exp
 
 
 @pytest.mark.parametrize("unwanted", ["loss", "crash", "partition", "pause", "duplicate", "reorder"])
-def test_no_plot_uses_a_fault_that_is_left_out(unwanted, monkeypatch):
+def test_no_plot_uses_a_fault_that_is_left_out(unwanted, only_theme):
     every = themes._ALL._replace(
         plots=tuple(sorted({plot for theme in themes._WITH_HEARTBEATS for plot in theme.plots}))
     )
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: every)
+    only_theme(every)
     made = setting(Raft(), kinds=[kind for kind in RANDOM_FAULTS if kind != unwanted])
     kinds = {fault.kind for seed in range(DRAWN_EVERY) for fault in attempt(made, seed).schedule.faults}
     assert unwanted not in kinds
@@ -336,8 +336,8 @@ def test_no_plot_uses_a_fault_that_is_left_out(unwanted, monkeypatch):
 
 @pytest.mark.parametrize("theme", ["_OVERDUE", "_RELAYS", "_TAKEOVERS"])
 @pytest.mark.parametrize("kind", [Raft, MultiPaxos, Register])
-def test_what_is_decided_after_a_message_has_left_replays(kind, theme, monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: getattr(themes, theme))
+def test_what_is_decided_after_a_message_has_left_replays(kind, theme, only_theme):
+    only_theme(getattr(themes, theme))
     made, kinds = setting(kind()), set()
     for seed in range(8):
         first = attempt(made, seed)
@@ -443,8 +443,8 @@ def test_no_clock_shows_a_time_before_zero():
     assert all(begin + fault.start + fault.amount >= 0 for begin, fault in faults)
 
 
-def test_some_schedules_only_copy_messages_so_that_no_outcome_is_unknown(monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._COPIES)
+def test_some_schedules_only_copy_messages_so_that_no_outcome_is_unknown(only_theme):
+    only_theme(themes._COPIES)
     runs = [attempt(setting(Journal()), seed) for seed in range(6)]
     assert {fault.kind for run in runs for fault in run.schedule.faults} == {"duplicate"}
     assert {done.outcome for run in runs for done in run.history} == {"ok"}

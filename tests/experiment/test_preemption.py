@@ -34,8 +34,8 @@ def replayed(made, result):
 
 
 @pytest.fixture
-def only_preemptions(monkeypatch):
-    monkeypatch.setattr("polyarch.experiment.check.adversary.theme_of", lambda *_: themes._PREEMPTIONS)
+def only_preemptions(only_theme):
+    only_theme(themes._PREEMPTIONS)
 
 
 @pytest.mark.parametrize(

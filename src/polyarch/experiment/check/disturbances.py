@@ -14,6 +14,11 @@ from polyarch.experiment.check.ways import Way
 
 Kind = tuple[str, str]
 
+KINDS = frozenset(
+    {"partition", "delay", "reorder", "loss", "duplicate", "pause", "crash", "slow_disk", "skew"}
+)
+"""The kinds of faults that they use."""
+
 
 class Trap(NamedTuple):
     """It waits for the events of one kind."""

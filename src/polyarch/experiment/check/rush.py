@@ -12,7 +12,7 @@ from typing import Any
 from polyarch.core import Random
 from polyarch.experiment.check.casts import narrowed
 from polyarch.experiment.check.clients import Doze, Steps, spread
-from polyarch.experiment.check.disturbances import Disturbances
+from polyarch.experiment.check.disturbances import KINDS, Disturbances
 from polyarch.experiment.check.moments import Arrivals, Key
 from polyarch.experiment.check.plots import Event
 from polyarch.experiment.check.schedule import Setting
@@ -31,9 +31,11 @@ _LAST = 0.03  # of the load, in which no visit begins
 
 def is_a_rush(setting: Setting, seed: int) -> bool:
     """Whether a seed's schedule is one.  Scripts do best with Polyarch's own jobs, and with leaders."""
+    if setting.faults or (setting.kinds and KINDS.isdisjoint(setting.kinds)):
+        return False
     own = not type(setting.job).__module__.startswith("polyarch.")
     share = _OF_AN_OWN_JOB if own else _WITH_A_LEADER if routine(setting).leaders else _SHARE
-    return not setting.faults and Random(seed).fork("rush").chance(share)
+    return Random(seed).fork("rush").chance(share)
 
 
 class Rush(Stage):
