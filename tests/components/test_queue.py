@@ -203,6 +203,7 @@ def test_a_server_that_does_not_answer_a_publish_is_a_timeout(
     async def test() -> None:
         await queue.publish(topic, Job("a"), id="1")
         await in_task(server.kill(signal.SIGSTOP))
+        await in_task(asyncio.sleep(0.2))  # on a busy machine, its threads do not all stop at once
         try:
             with pytest.raises(Timeout):
                 await queue.publish(topic, Job("b"), id="2")
