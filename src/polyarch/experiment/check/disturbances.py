@@ -14,9 +14,13 @@ from polyarch.experiment.check.ways import Way
 
 Kind = tuple[str, str]
 
-KINDS = frozenset(
-    {"partition", "delay", "reorder", "loss", "duplicate", "pause", "crash", "slow_disk", "skew"}
-)
+_NEEDS = {
+    "cut": "partition", "isolate": "partition processes", "slow_link": "delay", "jitter": "reorder",
+    "hold": "reorder late", "lose": "loss", "copy": "duplicate", "pause": "pause processes", "stall": "pause",
+    "restart": "crash processes", "slow_disk": "slow_disk processes", "skew": "skew processes",
+}  # fmt: skip
+"""For each method of ``Disturbances``, its kind of fault, and what else it needs."""
+KINDS = frozenset(needed.split()[0] for needed in _NEEDS.values())
 """The kinds of faults that they use."""
 
 
@@ -41,13 +45,7 @@ class Disturbances:
         self.places: list[int] = []
         """Of the faults that ``end`` lifts."""
         kinds = {*plots.kinds, *["processes"] * bool(plots.names), *["late"] * plots.may_be_late}
-        needs = {
-            self.cut: "partition", self.isolate: "partition processes", self.slow_link: "delay",
-            self.jitter: "reorder", self.hold: "late", self.lose: "loss", self.copy: "duplicate",
-            self.pause: "pause processes", self.stall: "pause", self.restart: "crash processes",
-            self.slow_disk: "slow_disk processes", self.skew: "skew processes",
-        }  # fmt: skip
-        possible = [one for one, needed in needs.items() if kinds.issuperset(needed.split())]
+        possible = [getattr(self, name) for name, needs in _NEEDS.items() if kinds.issuperset(needs.split())]
         self.chosen = [one for one in possible if self.random.chance(0.5)] or possible
 
     def sees(self, way: Way) -> None:
