@@ -131,3 +131,33 @@ def test_a_long_failure_names_the_seed_from_which_to_search_on():
     long = replace(record, violation=replace(record.violation, events=40, shrunk_events=17))
     assert "set recovers_within" in record.text()
     assert ("--seed 6 may" in record.text(), "--seed 6 may" in long.text()) == (False, True)
+
+
+class Counting(Adding):
+    """The third answer is wrong, which shows only when the whole history is judged."""
+
+    def check(self, history, total):
+        return [pa.Verdict("at most two", len(history) < 3)]
+
+    def conflict(self, history, total):
+        return history[:3]
+
+
+class Misleading(Counting):
+    def conflict(self, history, total):
+        return history[:1]
+
+
+@pytest.mark.parametrize(("job", "left"), [(Counting, 3), (Misleading, 30)])
+def test_the_first_candidate_ends_with_the_conflict_and_counts_only_if_it_fails(job, left):
+    made = Sulking(each=0.0), job()
+    visits = tuple(PlannedVisit(0, 0.1 * n, (Operation("add"),)) for n in range(30))
+    found = perform(Schedule(*Setting(*made).named, 0, 4.0, 1, "1ms", 0.001, (), visits, True), made=made)
+    assert len(shrink(found, made, budget=1).schedule.visits) == left
+    assert len(shrink(found, made).schedule.visits) == 3
+
+
+@pytest.mark.parametrize(("rate", "time"), [(350.0, "48 minutes"), (30.0, "9 hours")])
+def test_the_time_for_a_million_schedules_has_a_fitting_unit(rate, time):
+    record = check(Setting(Sulking(each=0.0), Adding(), kinds=()), 1, workers=1, folder=None)[0]
+    assert f"would take {time} on 1 core." in msgspec.structs.replace(record, seeds_per_s=rate).text()

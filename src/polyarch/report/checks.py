@@ -33,7 +33,7 @@ from polyarch.experiment.results.run import never
 from polyarch.report import exhaustive, story
 from polyarch.report.closing_sentence import headlined
 from polyarch.report.fault_sentences import wrapped
-from polyarch.report.figures import counted, number, percent
+from polyarch.report.figures import counted, percent
 from polyarch.report.table import Command
 from polyarch.report.view.telling import tell
 
@@ -126,9 +126,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     elif record.seeds_tried:
         yield f"[bold yellow]Inconclusive[/]: no fault was injected in {tried}."
     if record.seeds_per_s and record.exit_code == 0:
-        hours = 1e6 / record.seeds_per_s / 3600
-        together = f" on these cores, which is {number(hours * record.cores)} core-hours"
-        yield f"A million such schedules would take {number(hours)} h{together * (record.cores > 1)}."
+        yield f"A million such schedules would take {_long(1e6 / record.seeds_per_s)} on {cores}."
 
 
 def _confidence(record: CheckRecord, count: int) -> Iterator[str]:

@@ -101,6 +101,7 @@ class _Shrinking:
 
     def _reduce(self) -> None:
         self.luck = 1
+        self._end_at_conflict()
         if self.best.surges:
             self._narrow()
         while self._round():
@@ -219,6 +220,13 @@ class _Shrinking:
                 else:
                     least = length
                 length = (least + most) // 2
+
+    def _end_at_conflict(self) -> None:
+        """Remove what follows the operations that contradict each other, if the job can name them."""
+        best = self.best
+        ends = [done.end for done in self.made[1].conflict(best.history, best.audit)]
+        if ends and (end := round(max(ends) + 0.001, 3)) < best.schedule.duration:
+            self.bisected = self._try(**self._until(end))
 
     def _end_early(self) -> None:
         """Remove everything after the violation, and find a shorter load that still shows it by bisection."""
