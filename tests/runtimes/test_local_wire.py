@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import hmac
 import resource
+import select
 import socket
 import sys
 import time
@@ -136,6 +137,9 @@ def test_silent_connections_make_room_for_others(session: LocalSession) -> None:
         while len(hub.handshakes) < 3:
             await x.sleep(0.001)
         assert await x.client.add(1) == 2
+        until = x.now + 10  # ``ended`` would block the loop that has to accept the last ones
+        while len(select.select(silent[:2], [], [], 0)[0]) < 2 and x.now < until:
+            await x.sleep(0.001)
         assert all(ended(stream) for stream in silent[:2]), "the oldest ones were cut"
         for stream in silent:
             stream.close()
