@@ -17,6 +17,7 @@ cores; simulations do not charge for it).  And an authority must decide which pe
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from polyarch.architectures.peer_to_peer.chord import ChordClient, ChordPeer, ChordRing, Neighbours, one_ring
@@ -73,7 +74,8 @@ class EncryptedChord(ChordRing):
     async def ready(self, x: Any) -> None:
         if self.authority is None:
             self.authority = Authority(x.secret(32))
-        while not await admit_all(x, self.authority, self.everybody):
+        further = [name for name in await x.control.used() if re.fullmatch(r"client-\d+", name)]
+        while not await admit_all(x, self.authority, (*self.everybody, *further)):
             await x.sleep(0.25)
         await super().ready(x)
 
