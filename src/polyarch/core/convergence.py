@@ -92,6 +92,8 @@ def _replicas(architecture: Architecture, read: Callable[..., Any]) -> dict[str,
     methods = [schema_of(kind).methods.get(name) for kind in dict.fromkeys(found.values())]
     if not methods or any(method is None or method.is_oneway for method in methods):
         given = getattr(read, "__qualname__", repr(read))
+        if any(vars(base).get(name) is read for base in type(system.client).__mro__) and not methods:
+            raise TypeError(f"converged() asks the nodes of roles, but {given} belongs to the clients")
         raise TypeError(
             f"converged() takes an @rpc method of the replicas' class, such as Replica.read, not {given}"
         )

@@ -131,7 +131,10 @@ class Job(Parameterised, abc.ABC):
     """The class whose ``@rpc`` methods are the operations."""
     expected_refusals: ClassVar[frozenset[str]] = frozenset()
     """Codes of refusals that are correct results, such as ``out-of-stock``, not failures of the system: they
-    do not count as failed operations."""
+    do not count as failed operations.  If a job sets this, even to an empty set, no other refusal may last
+    for ever in ``polyarch check``."""
+    may_block: ClassVar[frozenset[str]] = frozenset()
+    """Names of operations that may rightly go unanswered for ever, although other clients go on working."""
     runtime: ClassVar[str] = "sim"
     """The default runtime, unless ``--on`` is given."""
     figures_include_kills: ClassVar[bool] = True

@@ -51,6 +51,7 @@ class Kv(Job):
     """
 
     port = KeyValue
+    expected_refusals = frozenset()
     measures = (
         Measure("lost_keys", "{} keys lost an acknowledged write", better="low"),
         Measure("stale_reads", "{} reads were stale", better="low"),

@@ -14,6 +14,7 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
+from polyarch.experiment.check.aftermath import HANGS, REFUSED
 from polyarch.experiment.check.execute import STUCK
 from polyarch.experiment.check.moments import lasting
 from polyarch.experiment.check.search import (
@@ -70,6 +71,10 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
                 yield f"Some may only set the timing. --seed {found.seed + 1} may find a shorter failure."
         if found.kind in STUCK:
             yield "If it only needs longer to recover, set recovers_within in its architecture."
+        if found.kind == HANGS:
+            yield "If the operation may rightly wait for ever, name it in the job's may_block."
+        elif found.kind == REFUSED:
+            yield "If the refusal is right, name its code in the job's expected_refusals."
         if (record.schedules_with_lulls or record.schedules_with_surges) and lasting(
             found.example.schedule.faults
         ):
@@ -91,6 +96,12 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     if record.untested:
         yield f"[yellow]Not tested[/]: {escape('; '.join(record.untested))}"
     for promise, how in record.waived.items():
+        if promise in (HANGS, REFUSED):  # which are noted only when they are violated
+            stuck = "was refused" if promise == REFUSED else "got no answer"
+            where = f"in {counted(how.violated, 'schedule')}"
+            yield f"[yellow]Perhaps stuck[/]: {where}, an operation {stuck} long after all was healed"
+            yield f"  To see it, add: --no-waivers --seed {how.first_seed}"
+            continue
         often = (
             f"in {how.schedules:,} of {counted(record.seeds_tried, 'schedule')}, violated in {how.violated:,}"
         )
@@ -146,6 +157,10 @@ def _faults(record: CheckRecord) -> Iterator[str]:
         yield f"[yellow]Not injected[/] (in no schedule): {escape(', '.join(absent))}"
     if record.faults_left_out:
         yield f"[yellow]Not injected[/] (not tolerated): {', '.join(record.faults_left_out)}"
+    if counts.get("crash") and record.clients_have_disks:
+        yield "[yellow]Not injected[/]: a crash of a client, which uses a disk; make it a role"
+    if count := record.schedules_with_sieges:
+        yield f"{counted(count, 'schedule')} repeated one fault, up to {record.most_repetitions} times."
     if counts and record.faults_begin_s:
         yield "[yellow]Not injected[/] during the first start: faults wait for ready and prepare"
 

@@ -195,7 +195,7 @@ def sentences_for(schedule: Schedule, architecture: Architecture) -> FaultSenten
     """The sentences for the faults of a schedule."""
     roles = {role.name: role.process_names() for role in architecture.system().roles.values()}
     clients = [f"client-{number}" if number else "client" for number in range(schedule.clients)]
-    names = {"client": "client-0"}
+    names = {"client": "client-0", "experimenter": "operator"}
     return FaultSentences(schedule.duration, {**roles, "client": clients}, names, schedule.faults)
 
 

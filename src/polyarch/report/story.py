@@ -39,7 +39,7 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     """Perform a schedule again and collect what happened; ``made`` as for ``replay``."""
     watcher = Watcher()
     result = replay(example, made, watch=watcher)
-    conflict = list(made[1].conflict(result.history, result.audit)) if result.violations else []
+    conflict = list(result.conflict(made[1]))
     sentences = sentences_for(result.schedule, made[0])
     drifted = example.simulator >= 7 and any(fault.kind == "drift" for fault in result.schedule.faults)
     events = _events(watcher, result, made[1], conflict, sentences, drifted and result.schedule.clocks_jump)
@@ -67,7 +67,7 @@ def _events(
     over = result.schedule.duration
     last = max([over, *(m.time - result.begin for m in watcher.messages[-1:])])
     end = round(result.violations[0].at if result.violations else last, 9)
-    audit = max([over, *(done.end for done in result.history)])
+    audit = max([over, *(done.end for done in result.history[: result.judged])])
     digits = 9 if result.schedule.order is None else 6  # its history is some nanoseconds behind its messages
 
     def in_order(*events: Event) -> list[Event]:

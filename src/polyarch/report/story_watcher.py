@@ -143,10 +143,15 @@ class Watcher:
         pauses = [(name, since(a), since(b), crashed) for name, a, b, crashed in self._pauses + unended]
         unconnected = {since(at / 1e9) for at in self._unconnected or ()}
         aims = {(f.kind, aim.key, round(f.start, 9)) for f in faults if (aim := moment_of(f))}
+        operated = min((f.start for f in faults if f.kind == "operate"), default=math.inf)
         found: dict[Message | None, Message] = {}
         for m in self.messages:
             time, source, goal = since(m.time), self._home(m.source), self._home(m.goal)
-            if not 0 <= time <= end or "experimenter" in (source, goal):
+            if "experimenter" in (source, goal):
+                source, goal = (known_as(name) if name == "experimenter" else name for name in (source, goal))
+                if not operated <= since((m.request or m).time) < result.schedule.duration:
+                    continue
+            if not 0 <= time <= end:
                 continue
             times, loss, connected = [], "", since((m.request or m).time)
             held: dict[float, float] = {}
@@ -186,7 +191,7 @@ def _note_ignored(messages: Iterable[Message]) -> None:
 
 def known_as(process: str) -> str:
     """The name of a process as the diagram's columns show it."""
-    return "client-0" if process == "client" else process
+    return {"client": "client-0", "experimenter": "operator"}.get(process, process)
 
 
 def _loss(receiver: str, sent: float, crash: float, restart: float) -> str:

@@ -20,6 +20,7 @@ copies of old ones with them (``stale.py``).
 from __future__ import annotations
 
 import dataclasses
+import functools
 from collections.abc import Sequence
 from typing import Any
 
@@ -46,8 +47,10 @@ from polyarch.experiment.check.rush import Rush, is_a_rush
 from polyarch.experiment.check.schedule import Setting, draw
 from polyarch.experiment.check.scouting import heartbeats
 from polyarch.experiment.check.shifts import shifts
+from polyarch.experiment.check.siege import Siege, is_a_siege
 from polyarch.experiment.check.stage import Stage, surge_size
 from polyarch.experiment.check.stale import Stale
+from polyarch.experiment.check.suspects import aftermath_of
 from polyarch.experiment.check.takeover import Takeover
 from polyarch.experiment.check.themes import FOG, Theme, theme_of
 from polyarch.experiment.check.ways import NEVER, Way
@@ -76,8 +79,9 @@ def attempt(setting: Setting, seed: int, *, hashed: bool = False, of: int = 1) -
         expect(total, lambda: (run.session.kernel.now - run.begin) * 1e-9)
         adversary.begin(run)
 
-    result = perform(adversary.opening, made=made, hashed=hashed, adversary=begin)
-    result.timer = max(adversary.timers or (), default=None)
+    aftermath = functools.partial(aftermath_of, setting, adversary.clients.source)
+    result = perform(adversary.opening, made=made, hashed=hashed, adversary=begin, aftermath=aftermath)
+    result.timer, result.blows = max(adversary.timers or (), default=None), adversary.blows
     return result
 
 
@@ -92,6 +96,8 @@ def adversary_of(setting: Setting, seed: int) -> Stage:
     holds = setting.may_be_late and {*setting.kinds} >= NEEDS
     theme = theme_of(seed - seed // DRAWN_EVERY, bool(heartbeats(setting)), holds)
     if not size_for(setting, seed):
+        if is_a_siege(setting, seed):
+            return Siege(setting, seed, FOG)
         if is_of_expiries(setting, seed):
             return Expiries(setting, seed, theme._replace(only=""))
         if is_a_contest(setting, seed):

@@ -32,6 +32,7 @@ from polyarch.core.relay import choices
 from polyarch.core.system import NO_EXCEPTION, RECOVERY
 from polyarch.core.tasks import Future, Task
 from polyarch.core.wire import BASE
+from polyarch.experiment.check.aftermath import HANGS, REFUSED, Aftermath, Tries
 from polyarch.experiment.check.given import giving_way, is_given
 from polyarch.experiment.check.moments import (
     OF_ONE_MESSAGE,
@@ -66,7 +67,8 @@ from polyarch.runtimes.sim.session import SimSession
 
 SIMULATOR = REVISION
 _HEALING = 60.0  # seconds within which a healed system must be ready again
-_UNREADY, _UNANSWERED = STUCK = ("works again when all is healed", "can be looked at when all is healed")
+_UNREADY, _UNANSWERED = "works again when all is healed", "can be looked at when all is healed"
+STUCK = (_UNREADY, _UNANSWERED, HANGS, REFUSED)
 """The properties that a system violates by not recovering."""
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
@@ -94,6 +96,7 @@ def perform(
     simulator: int = SIMULATOR,
     adversary: Callable[[Performance], None] | None = None,
     patience: float = 1.0,
+    aftermath: Callable[[Performance], Tries | None] | None = None,
 ) -> Result:
     """Perform a schedule on the simulator, and check the result.
 
@@ -101,7 +104,7 @@ def perform(
     before it runs.  ``hashed``: whether the result has a trace hash, which a search does not need.
     ``simulator``: the revision of the simulator to behave as.  ``adversary`` is called when the load begins,
     and may add faults and visits from then on; the result's schedule contains them.  ``patience``: a factor
-    for the time that a healed system has to recover."""
+    for the time that a healed system has to recover.  ``aftermath`` chooses what is tried after the audit."""
     architecture, job = made or schedule.make()
     if schedule.order is not None:  # its faults only describe its deviations
         adversary = adversary or Stepper(schedule.order).begin
@@ -137,11 +140,15 @@ def perform(
         if schedule.vigilant and run.has_invariants:
             session.kernel.between = Vigil(run, _STEP).look
         try:
-            audit = session.perform(run.experiment)
+            result = run.result(session.perform(run.experiment))
         except _EndlessError:
-            audit = None
             run.endless()
-        return run.result(audit)
+            return run.result(None)
+        if not result.violations and (aftermath or schedule.aftermath):
+            tries = aftermath(run) if aftermath else Tries(schedule.aftermath, schedule.excused)
+            with contextlib.suppress(_EndlessError):
+                return Aftermath(run, tries).added_to(result) if tries else result
+        return result
     finally:
         session.kernel.between = None
         session.close()
@@ -216,7 +223,7 @@ class Performance:
 
         async def finish_scripts() -> None:
             if schedule.direct:
-                await self._scripts_end()
+                await self.scripts_end()
             else:
                 await settle(*self._scripts)
             if self.session.kernel.revision < 6:  # which did not wait for delayed messages
@@ -250,7 +257,7 @@ class Performance:
         if verdict.holds is False:
             self._violated(verdict.name, verdict.detail)
 
-    async def _scripts_end(self) -> None:
+    async def scripts_end(self) -> None:
         for script in self._scripts:
             if not script.done:  # a task of another node cannot be awaited
                 script.watch((over := self.x.future()).set)
@@ -260,14 +267,14 @@ class Performance:
         """Read what wide surges have changed, and make the schedule's closing visits."""
         if unread := self._new_subjects().unread:
             within = allowed(self.x, self.architecture, RECOVERY)
-            self._script(0, lambda script: script.reread(0, unread, within))
-            await self._scripts_end()
+            self.script(0, lambda script: script.reread(0, unread, within))
+            await self.scripts_end()
             if (last := self.plan.history[-1]).outcome != "ok":
                 why = f"{subject_of(last)!r} was written, but cannot be read for {within:g} s: {last.detail}"
                 raise failure_from_wire(last.code, why, last.failed)
         for visit in self.schedule.closing:
-            self._script(visit.client, lambda script: script.follow(visit.client, (visit,)))  # noqa: B023
-            await self._scripts_end()
+            self.script(visit.client, lambda script: script.follow(visit.client, (visit,)))  # noqa: B023
+            await self.scripts_end()
 
     def _new_subjects(self) -> NewSubjects:
         return new_subjects_in(self.job, self.plan.history) if self.plan.surges else NewSubjects()
@@ -286,13 +293,13 @@ class Performance:
             kernel.meddle = Ambush(kernel, schedule.faults, self.begin, self.end, self.strike).meddle
         for client in sorted(self.plan.visits):
             if schedule.direct:
-                self._script(client, lambda script: script.perform(client))  # noqa: B023
+                self.script(client, lambda script: script.perform(client))  # noqa: B023
             else:
                 self._scripts.append(x.spawn(_ask(x, _script_of(client), client)))
         if self.adversary is not None:
             self.adversary(self)
 
-    def _script(self, client: int, work: Callable[[Any], Coroutine[Any, Any, None]]) -> None:
+    def script(self, client: int, work: Callable[[Any], Coroutine[Any, Any, None]]) -> None:
         env = self.session.kernel.directory[_script_of(client)]
         self._scripts.append(task := Task(env, work(env.node)))
         task.resume()
@@ -310,7 +317,7 @@ class Performance:
         visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations, server)
         surge = self.plan.noted(len(self.visits), further) if further else ()
         self.visits.append(visit)
-        self._script(client, lambda script: script.improvise(visit, surge))
+        self.script(client, lambda script: script.improvise(visit, surge))
 
     def strike(self, place: int, fault: Fault, arrivals: Arrivals, *, open_ended: bool = False) -> Arrivals:
         """The moment of a fault has come.  Returns when the message of that moment arrives.  ``open_ended``:
@@ -523,11 +530,11 @@ class Performance:
 
     def _promises(self, kind: str) -> bool:
         """Whether a property is promised under the schedule's faults; if not, it is recorded as waived."""
-        if not (promised := self._would_promise(kind)):
+        if not (promised := self.would_promise(kind)):
             self.waived.setdefault(kind, False)
         return promised
 
-    def _would_promise(self, kind: str) -> bool:
+    def would_promise(self, kind: str) -> bool:
         faults = [*(fault.kind for fault in self.faults), *implied(self.faults)]
         faults += [f"{f.kind}:{','.join(f.sources)}@{f.start}" for f in self.faults if f.kind in _LOSING]
         return not self.schedule.waivers or self.architecture.promises(kind, faults)
@@ -556,7 +563,7 @@ class Performance:
                 if verdict.undecided and self._promises(verdict.name):
                     undecided.append(verdict.name)
         if self.has_invariants:  # they have names only when they are violated
-            self.telling.append(self._would_promise("its invariants hold"))
+            self.telling.append(self.would_promise("its invariants hold"))
         faults = tuple(fault for place, fault in enumerate(self.faults) if place not in self._missed)
         for place, surge in plan.further.items():
             self.visits[place] = msgspec.structs.replace(self.visits[place], surge=tuple(surge))
@@ -565,7 +572,7 @@ class Performance:
         return Result(
             schedule, history, self.violations, undecided, tested, audit, planned, plan.begin,
             kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)], self.waived,
-            plan.chained, surges=plan.surges, new=self._new_subjects(),
+            plan.chained, surges=plan.surges, judged=len(history), new=self._new_subjects(),
             moot=bool(self.telling) and not any(self.telling),
         )  # fmt: skip
 

@@ -24,12 +24,14 @@ import msgspec
 from polyarch.core import Random, Visit
 from polyarch.core.relay import choices
 from polyarch.experiment.check import garbage, search
+from polyarch.experiment.check.aftermath import Tries
 from polyarch.experiment.check.clients import about
-from polyarch.experiment.check.execute import Result, perform
+from polyarch.experiment.check.execute import Performance, Result, perform
 from polyarch.experiment.check.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.search import CheckRecord
 from polyarch.experiment.check.stepper import MOST_STEPS, Stepper
 from polyarch.experiment.check.subjects import name_of, probes_of, subject, subjects
+from polyarch.experiment.check.suspects import aftermath_of
 from polyarch.experiment.check.tally import Tally, Tried, summary
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import never
@@ -39,6 +41,8 @@ from polyarch.runtimes.sim.agenda import no_collector
 Deviations = tuple[tuple[int, str], ...]
 
 _START = 0.05  # seconds in which the job's preparation can settle
+_DRAWN = 500  # visits that ``workload`` may look at for each operation
+_UNUSED = 6000  # visits for an aftermath
 _NEEDS: dict[str, set[str]] = {
     "crash": {"crash"},
     "late": set(),
@@ -180,11 +184,20 @@ class Enumeration:
         self.in_turns = msgspec.structs.replace(self.schedule, visits=turns)
         self.known: dict[int, frozenset[str]] = {}
         self.covered = -1
+        source = setting.job.visits(Random(seed).fork("job"))
+        self.unused = [*itertools.islice(source, _DRAWN * operations, _DRAWN * operations + _UNUSED)]
+        """Visits of the job that come after those of the workload."""
 
     def perform(self, stepper: Stepper, *, hashed: bool = False, turns: bool = False) -> Result:
         schedule = msgspec.structs.replace(self.in_turns if turns else self.schedule, order=stepper.order)
         made = self.setting.architecture, self.setting.job
-        return perform(schedule, made=made, hashed=hashed, adversary=stepper.begin)
+        return perform(schedule, made=made, hashed=hashed, adversary=stepper.begin, aftermath=self.aftermath)
+
+    def aftermath(self, run: Performance) -> Tries | None:
+        """Only a run in which an operation has failed gets one."""
+        if all(done.ok for done in run.plan.history):
+            return None
+        return aftermath_of(self.setting, iter(self.unused), run, always=True)
 
     def run(self, turns: bool, deviations: Deviations, nearby: dict[int, frozenset[str]], last: bool) -> _Run:
         """``nearby``: the states of the runs that differ only in their last deviation."""

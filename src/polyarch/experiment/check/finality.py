@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from polyarch.core import Random, Visit
+from polyarch.core import Done, Random, Visit
 from polyarch.experiment.check.execute import Performance, perform
 from polyarch.experiment.check.moments import Arrivals
 from polyarch.experiment.check.schedule import Finality, PlannedVisit, Setting
@@ -31,13 +31,15 @@ class _Calm(NamedTuple):
     audit: str
     kinds: list[tuple[str, str]]
     """Those of the messages that are no operations, in the order in which they first came."""
+    history: list[Done]
 
 
-def finality_of(setting: Setting) -> Finality | None:
-    """None if it does not seem to."""
+def finality_of(setting: Setting, history: list[Done]) -> Finality | None:
+    """None if it does not seem to.  The operations of its first run are added to ``history``."""
     visits = list(itertools.islice(setting.job.visits(Random(0)), _EARLY + _LATE))
     early, late = visits[:_EARLY], visits[_EARLY:]
     first = _calm(setting, early, late)
+    history += first.history
     answers = dict(first.late)
     if not all(answers[asked] == answer and answer in first.early for asked, answer in first.late):
         return None
@@ -76,4 +78,5 @@ def _calm(setting: Setting, early: Sequence[Visit], late: Sequence[Visit]) -> _C
     told = [(repr((d.name, d.arguments)), repr((d.outcome, d.code, d.value))) for d in result.history]
     cut = max(0, len(told) - sum(map(len, late)))
     tells = any(done.value is not None for done in result.history[-1:])
-    return _Calm([answer for _, answer in told[:cut]], told[cut:], tells, repr(result.audit), [*kinds])
+    answers = [answer for _, answer in told[:cut]]
+    return _Calm(answers, told[cut:], tells, repr(result.audit), [*kinds], result.history)

@@ -30,7 +30,7 @@ def fewer_reads(result: Result, job: Job) -> Iterator[dict[str, Any]]:
     schedule, reading = result.schedule, {*map(kind_of, probes_of(job))}
     if any(kind_of(one) in reading for visit in schedule.visits for one in visit.surge):
         yield _kept(schedule, lambda visit: kind_of(visit) not in reading)
-        suspects = {*map(subject_of, job.conflict(result.history, result.audit))}
+        suspects = {*map(subject_of, result.conflict(job))}
         yield _kept(schedule, lambda visit: kind_of(visit) not in reading or subject(visit) in suspects)
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Done, Record, Visit
+from polyarch.core import Done, Job, Record, Visit
 from polyarch.experiment.check.schedule import Schedule
 from polyarch.experiment.check.script import Surge
 from polyarch.experiment.check.subjects import NewSubjects
@@ -55,10 +55,20 @@ class Result:
     """What has become of each visit of a chained schedule, by its client and its time."""
     timer: LongTimer | None = None
     """The longest that an adversary has seen running."""
+    blows: int | None = None
+    """How often its fault has come, if it was a siege."""
     surges: Sequence[Surge] = ()
     new: NewSubjects = NewSubjects()  # noqa: RUF009
     moot: bool = False
     """Whether there are rules, but each was waived or had no evidence."""
+    judged: int | None = None
+    """How much of the history came before the aftermath."""
+
+    def conflict(self, job: Job) -> Sequence[Done]:
+        """The operations that the violation rests on, as far as they are known."""
+        if later := self.history[self.judged :] if self.judged is not None else ():
+            return later[-1:]
+        return job.conflict(self.history, self.audit) if self.violations else ()
 
     def spelled_out(self) -> Result:
         """The same, with a schedule that has the visits as they were made, whatever the job becomes."""

@@ -13,11 +13,13 @@ from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
-from polyarch.core import Architecture, Job, Operation, Random, Record, Refused, System, Visit
+from polyarch.core import Architecture, Done, Job, Operation, Random, Record, Refused, System, Visit
 from polyarch.core.messages import schema_of
 from polyarch.core.relay import choices
+from polyarch.experiment.check.moments import is_of_one_message
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS, UNSYNCED, FaultGenerator
 from polyarch.faults.spec import KINDS, LEADER, OTHERS, Fault
+from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.loading import ImportPath
 
@@ -84,6 +86,11 @@ class Schedule(Record):
     """Whether clocks that have drifted are set right after the load.  To a node, that is a ``skew``."""
     vigilant: bool = False
     """Whether the invariants are also checked after each event (``vigil.py``)."""
+    aftermath: tuple[PlannedVisit, ...] = ()
+    """Tries of one operation after the audit, until one is answered (``aftermath.py``).  ``at`` is the pause
+    before each, and ``surge`` what other clients do meanwhile."""
+    excused: tuple[str, ...] = ()
+    """The reasons of the failures that count as answers there."""
 
     @property
     def operations(self) -> int:
@@ -134,6 +141,12 @@ class Routine(NamedTuple):
     """As from ``casts_of``."""
     finality: Finality | None = None
     """As from ``finality_of``."""
+    history: tuple[Done, ...] = ()
+    """The operations by which all this was learnt."""
+    ended: frozenset[str] = frozenset()
+    """The kinds of operations that work only until the audit, which may seal or close something."""
+    clients_write: bool = False
+    """Whether clients write to their disks."""
 
 
 @dataclasses.dataclass
@@ -255,12 +268,15 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
     for fault in schedule.faults:
         if fault.kind not in (*KINDS, *RANDOM_FAULTS):
             raise ValueError(f"the schedule has a fault of an unknown kind: {fault.kind!r}")
-        if unknown := {*fault.sources, *fault.targets} - known:
+        operator = [EXPERIMENTER] * is_of_one_message(fault)
+        if unknown := {*fault.sources, *fault.targets}.difference(known, operator):
             raise ValueError(f"the schedule has a fault for the unknown process {min(unknown)!r}")
         least = {"skew": -math.inf, "drift": _SLOWEST_CLOCK}.get(fault.kind, 0.0)
         if fault.amount < least or (fault.kind == "drift" and fault.amount > 1 / least):
             raise ValueError(f"the schedule has a {fault.kind} fault of an impossible size: {fault.amount:g}")
-    planned = (*schedule.visits, *schedule.closing)
+    planned = (*schedule.visits, *schedule.closing, *schedule.aftermath)
+    if not all(one.operations and 0 <= one.at < 1e7 for one in schedule.aftermath):
+        raise ValueError("the schedule has an invalid try after its audit")
     if not 0 < schedule.duration < 1e6 or not all(0 <= v.client < len(clients) for v in planned):
         raise ValueError("the schedule lasts too long, or has operations of clients that do not exist")
     if unknown := {v.server for v in planned} - {"", *choices(architecture.system().client)}:
@@ -281,6 +297,5 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         first, *surge = (tuple(map(operation, one)) for one in (v.operations, *v.surge))
         return msgspec.structs.replace(v, operations=first, surge=tuple(surge))
 
-    visits = tuple(map(visit, planned))
-    count = len(schedule.visits)
-    return msgspec.structs.replace(schedule, visits=visits[:count], closing=visits[count:])
+    fields = {name: tuple(map(visit, getattr(schedule, name))) for name in ("visits", "closing", "aftermath")}
+    return msgspec.structs.replace(schedule, **fields)

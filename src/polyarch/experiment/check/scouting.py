@@ -4,9 +4,11 @@ and any message that its ordinary work does not need belongs to a recovery or a 
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 from typing import Any
 
-from polyarch.core import Job, Random
+from polyarch.core import Done, Job, Random
+from polyarch.experiment.check.aftermath import Tries
 from polyarch.experiment.check.casts import casts_of
 from polyarch.experiment.check.copies import Marks, holders
 from polyarch.experiment.check.execute import Performance, perform
@@ -33,6 +35,7 @@ def routine(setting: Setting) -> Routine:
         flushes: set[str] = set()
         timeouts: set[float] = set()
         processes: list[Any] = []
+        clients: list[Any] = []
         events, effort, readers = 0, 0, set[str]()
         own, idle = frozenset(setting.processes), min(_SECONDS, setting.duration)
 
@@ -64,12 +67,14 @@ def routine(setting: Setting) -> Routine:
             kernel, busy = run.session.kernel, run.begin + ns(idle)
             kernel.meddle, kernel.wrap, kernel.lead = note, count, read
             processes.extend(run.processes)
+            clients.append(kernel.directory["client-0"])
 
         skip = _unmarked(setting.job)
         some = list(itertools.islice(setting.job.visits(Random(0)), skip or 0, (skip or 0) + _VISITS))
         visits = tuple(PlannedVisit(0, idle + _APART * n, visit) for n, visit in enumerate(some))
         calm = setting.calm(idle + _APART * _VISITS, visits)
-        perform(calm, made=(setting.architecture, setting.job), hashed=False, adversary=begin)
+        made = setting.architecture, setting.job
+        history = perform(calm, made=made, hashed=False, adversary=begin).history
         periods: dict[str, float] = {}
         senders: dict[str, set[str]] = {}
         for (name, sender, _), times in sent.items():
@@ -94,9 +99,29 @@ def routine(setting: Setting) -> Routine:
             sizes_of(system := setting.architecture.system()),
             periods_of(system),
             casts_of(setting.job),
-            finality_of(setting) if setting.has_own_job else None,
+            finality_of(setting, history) if setting.has_own_job else None,
+            tuple(history),
+            _ended(setting, history) if setting.has_own_job else frozenset(),
+            any(env._disk is not None for env in clients),
         )
     return setting.routine
+
+
+def _ended(setting: Setting, history: Sequence[Done]) -> frozenset[str]:
+    """The kinds of operations that fail after the audit, but never in this history, which precedes one."""
+    visits = [*filter(None, itertools.islice(setting.job.visits(Random(0)), 2 * _VISITS))]
+    before = tuple(PlannedVisit(0, _APART * n, visit) for n, visit in enumerate(visits[:_VISITS], 1))
+    tries = [PlannedVisit(0, 0.0, one, surge=tuple(visits[_VISITS + 1 :])) for one in visits[_VISITS:][:1]]
+    complete: list[list[Done]] = [[]]
+
+    def aftermath(run: Performance) -> Tries:
+        complete.append(run.plan.history)
+        return Tries(tries, ())
+
+    calm, made = setting.calm(_APART * (1 + _VISITS), before), (setting.architecture, setting.job)
+    judged = perform(calm, made=made, hashed=False, aftermath=aftermath).history
+    failing = frozenset(done.name for done in complete[-1] if not done.ok)
+    return failing - {done.name for done in (*history, *judged) if not done.ok}
 
 
 def _unmarked(job: Job) -> int | None:

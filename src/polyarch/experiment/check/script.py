@@ -136,6 +136,21 @@ class Script(Node):
                 break
         plan.surges.append(Surge(number, since, self.now - plan.begin, len(plan.history) - before))
 
+    async def afterwards(self, number: int, visits: Sequence[Visit], server: str) -> None:
+        """Visits after the audit.  They end with the first operation that gets no answer."""
+        plan, task = self.plan, await running_task()
+        client: Any = self.at(f"client-{number}", plan.port, timeout=plan.patience)
+        if server:
+            plan.route(number, server)
+        for visit in visits:
+            ok = True
+            for operation in visit:
+                ok = ok and await self.do(task, client, number, operation)
+            if not ok and plan.history[-1].unknown:
+                break
+        if server:
+            plan.route(number, "")
+
     async def do(self, task: Task, client: Any, number: int, operation: Operation) -> bool:
         plan, start, place = self.plan, self.plan.stamp(self.now - self.plan.begin), next(self.plan.numbers)
         plan.open[place] = (number, operation, start)

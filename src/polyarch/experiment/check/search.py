@@ -133,6 +133,12 @@ class CheckRecord(ResultRecord):
     """Whether the system seems to, so that many schedules were short contests for its decision."""
     schedules_with_close_looks: int | None = None
     """Those in which the invariants were also checked after each event; None if there are no invariants."""
+    schedules_with_sieges: int = 0
+    """Those in which one fault came again and again.  They too go on beyond ``duration_s``."""
+    most_repetitions: int = 0
+    """Of the fault in one of these."""
+    clients_have_disks: bool = False
+    """Whether they write to them, although they never crash."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -388,6 +394,9 @@ def record_of(
         periods_s=periods_for(setting) if tally.lulls else None,
         schedules_with_close_looks=None if type(a).invariants is Architecture.invariants else tally.vigilant,
         decides_once=bool(watch and tally.seeds) and decides_once(setting),
+        schedules_with_sieges=tally.sieges,
+        most_repetitions=tally.blows,
+        clients_have_disks=bool(setting.routine and setting.routine.clients_write),
         last_failures={kind: tally.why[kind] for kind in never(tally.operations)},
     )
 
@@ -538,7 +547,7 @@ def recorded(example: Example, made: tuple[Architecture, Job]) -> Run:
     schedule, broken = example.schedule, result.violations[:1]
     begin = ns(result.begin)
     last = max([v.at for v in broken], default=schedule.duration)
-    conflict = made[1].conflict(result.history, result.audit) if broken else ()
+    conflict = result.conflict(made[1])
     return assembled(
         recorder.taken(begin, begin + ns(last)),
         list(zip(result.numbered, result.history)),

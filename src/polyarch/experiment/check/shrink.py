@@ -224,7 +224,7 @@ class _Shrinking:
     def _end_at_conflict(self) -> None:
         """Remove what follows the operations that contradict each other, if the job can name them."""
         best = self.best
-        ends = [done.end for done in self.made[1].conflict(best.history, best.audit)]
+        ends = [done.end for done in best.conflict(self.made[1])]
         if ends and (end := round(max(ends) + 0.001, 3)) < best.schedule.duration:
             self.bisected = self._try(**self._until(end))
 

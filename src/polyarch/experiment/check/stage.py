@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from polyarch.core import Random
+from polyarch.experiment.check import operators
 from polyarch.experiment.check.clients import Clients, Steps, spread
 from polyarch.experiment.check.execute import Performance
 from polyarch.experiment.check.lulls import Lulls, bustle_of, length_of
@@ -89,6 +90,8 @@ class Stage(abc.ABC):
         self.surging = surge_size(setting, seed)
         self.timers: list[LongTimer] | None = None
         """Those that run after the last round, unless a slow clock may have stretched them."""
+        self.blows: int | None = None
+        """How often its fault has come, if it is a siege."""
 
     def begin(self, run: Performance) -> None:
         """The load begins."""
@@ -110,6 +113,8 @@ class Stage(abc.ABC):
         self.budget = max(1.0, self.budget)
         if "operate" in self.plots.kinds and random.chance(0.4):
             clients.play(self.operator(self.scale * spread(random, 0.1, 0.8)))
+        if "operate" in self.plots.kinds:
+            self.harass(Random(self.opening.seed).fork("operator"))
         (size, luck), most = self.surging, clients.most
         if size:
             clients.most *= luck.choice((0.0, 0.0, 0.3))
@@ -178,6 +183,15 @@ class Stage(abc.ABC):
         while self.kernel.now < self.end and not self.plots.full:
             self.plots.operate()
             yield self.random.exponential(pause)
+
+    def harass(self, luck: Random) -> None:
+        """In some schedules the operator is busier, and its own messages meet faults."""
+        if luck.chance(operators.SHARE):
+            harassment = operators.Harassment(
+                self.plots, luck, self.meddle, lambda: self.kernel.now < self.end
+            )
+            self.kernel.meddle = harassment.meddle
+            self.clients.play(harassment.flurries(self.scale * spread(luck, 0.1, 0.8)))
 
     def stop(self) -> None:
         """No more faults begin."""

@@ -64,6 +64,8 @@ class Tried(Record, array_like=True):
     """For each kind of operation that never succeeded, its last failure."""
     vigilant: bool = False
     """As in ``Schedule``."""
+    blows: int = 0
+    """As in ``Result``."""
 
 
 @dataclasses.dataclass
@@ -112,6 +114,10 @@ class Tally:
     """As in ``Tried``."""
     vigilant: int = 0
     """The number of schedules that were."""
+    sieges: int = 0
+    """The number of schedules that repeated one fault."""
+    blows: int = 0
+    """The most repetitions in one of them."""
 
     @property
     def moot(self) -> bool:
@@ -140,6 +146,7 @@ class Tally:
         self.lulls, self.longest = self.lulls + bool(told.lull), max(self.longest, told.lull)
         self.surges, self.surged = self.surges + bool(told.surged), max(self.surged, told.surged)
         self.subjects, self.begin = max(self.subjects, told.subjects), min(self.begin, told.begin)
+        self.sieges, self.blows = self.sieges + (told.blows > 1), max(self.blows, told.blows)
         self.lasting = max(self.lasting, told.lasting)
         if told.timer and (self.timer is None or told.timer.seconds > self.timer.seconds):
             self.timer = told.timer
@@ -152,7 +159,7 @@ class Tally:
 
 def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> Tried:
     """What a worker reports of a run."""
-    lasts = result.schedule.duration > setting.duration
+    lasts = result.schedule.duration > setting.duration and result.blows is None
     operations = by_kind(result.history, setting.job.expected_refusals)
     failing = never(operations)
     return Tried(
@@ -173,6 +180,7 @@ def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> 
         moot=result.moot,
         why={done.name: done.detail or done.code for done in result.history if done.name in failing},
         vigilant=result.schedule.vigilant,
+        blows=result.blows or 0,
     )
 
 

@@ -1,0 +1,200 @@
+"""After the audit an operation is tried again, so a system whose changes hang for ever does not pass."""
+
+import itertools
+
+import msgspec
+import pytest
+
+import polyarch as pa
+from polyarch.experiment.check import search
+from polyarch.experiment.check.adversary import attempt
+from polyarch.experiment.check.aftermath import HANGS, REFUSED, TRIES
+from polyarch.experiment.check.schedule import PlannedVisit, Setting, typed
+
+
+class Store(pa.Node):
+    """``flaw``: what a change does if another is in progress."""
+
+    flaw: str = ""
+    lease: float = 0.0
+
+    async def start(self):
+        self.busy = self.wedged = self.sealed = False
+
+    @pa.rpc
+    async def add(self, number: int) -> None:
+        if self.sealed:
+            raise pa.Timeout("sealed")
+        if self.busy and self.flaw and not self.wedged:
+            self.wedged = True
+            if self.lease:
+                self.after(self.lease, setattr, self, "wedged", False)
+        if self.wedged:
+            if self.flaw == "refuses":
+                raise pa.Refused("locked")
+            await self.future()
+        self.busy = True
+        await self.sleep(0.005)
+        self.busy = False
+
+    @pa.rpc
+    async def look(self, seal: bool) -> int:
+        self.sealed |= seal
+        return 0
+
+
+class Adding(pa.Job):
+    port = Store
+
+    def visits(self, random):
+        for number in itertools.count():
+            yield (pa.Operation("add", (number,)) if random.chance(0.7) else pa.Operation("look", (False,)),)
+
+    async def audit(self, client):
+        return await client.look(False)
+
+    def check(self, history, audit):
+        return [pa.Verdict("it is zero", audit == 0)]
+
+
+class Patient(Adding):
+    may_block = frozenset({"add"})
+
+
+class Sealing(Adding):
+    async def audit(self, client):
+        return await client.look(True)
+
+
+class Strict(Adding):
+    expected_refusals = frozenset()
+
+
+class Expecting(Adding):
+    expected_refusals = frozenset({"refused"})
+
+
+class Wedging(pa.Architecture):
+    jobs = (Adding, Patient, Sealing, Strict, Expecting)
+    flaw: str = pa.parameter("", "as for the store")
+    lease: float = pa.parameter(0.0, "seconds after which it works again")
+    servers: int = pa.parameter(1, "number of stores")
+
+    def build(self, system):
+        system.role("store", store := Store(flaw=self.flaw, lease=self.lease), count=self.servers)
+        system.clients(store)
+
+
+def checked(architecture, job=Adding, seeds=40, **more):
+    return pa.check(architecture, job, seeds=seeds, workers=1, **{"random": "none", **more})
+
+
+@pytest.fixture(autouse=True)
+def _in_a_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def test_a_change_that_hangs_for_ever_is_found_although_the_audit_passes():
+    record = checked(Wedging(flaw="hangs"))
+    assert (record.exit_code, record.violation.kind, record.violation.shrunk_events) == (1, HANGS, 2)
+    assert "failed after the audit, and so did 9 more tries" in record.violation.detail
+    assert "may_block" in record.text()
+    assert pa.replay(record.violation.file).exact
+    assert pa.replay(record.violation.file, flaw="").violations == ()
+
+
+def test_so_it_is_by_an_exhaustive_search():
+    assert checked(Wedging(flaw="hangs"), seeds=1000, exhaustive=True).violation.kind == HANGS
+    assert checked(Wedging(), seeds=1000, exhaustive=True).exit_code == 0
+
+
+def test_one_stuck_server_among_several_is_found():
+    setting = Setting(Wedging(flaw="hangs", servers=5), Adding(), kinds=())
+    stuck = [r.schedule.aftermath for seed in range(60) if (r := attempt(setting, seed)).violations]
+    assert any(len({one.server for one in tries}) == 1 for tries in stuck)
+
+
+def test_the_tries_are_new_visits_so_that_ids_stay_unique():
+    setting = Setting(Wedging(flaw="hangs"), Adding(), kinds=())
+    schedule = next(r for seed in range(20) if (r := attempt(setting, seed)).violations).schedule
+    visits = [one for v in (*schedule.visits, *schedule.aftermath) for one in (v.operations, *v.surge)]
+    numbers = [visit[0].arguments for visit in visits if visit[0].name == "add"]
+    assert len(schedule.aftermath) == TRIES
+    assert len(numbers) == len(set(numbers))
+
+
+@pytest.mark.parametrize("lease", [2.0, 3600.0])
+def test_a_change_that_only_waits_for_a_lease_is_no_violation(lease):
+    assert checked(Wedging(flaw="hangs", lease=lease)).exit_code == 0
+
+
+def test_a_job_can_allow_an_operation_to_block():
+    assert checked(Wedging(flaw="hangs"), Patient).violation is None
+
+
+def test_an_audit_that_seals_the_system_raises_no_alarm():
+    assert checked(Wedging(), Sealing).exit_code == 0
+
+
+def test_a_lasting_refusal_is_only_pointed_out_unless_the_job_names_the_right_ones():
+    record = checked(Wedging(flaw="refuses"), seeds=80)
+    seed = record.waived[REFUSED].first_seed
+    assert record.exit_code == 0
+    assert "Perhaps stuck" in record.text()
+    assert f"--no-waivers --seed {seed}" in record.text()
+    assert checked(Wedging(flaw="refuses"), seeds=1, seed=seed, waivers=False).violation.kind == REFUSED
+    assert checked(Wedging(flaw="refuses"), Strict).violation.kind == REFUSED
+    expected = checked(Wedging(flaw="refuses"), Expecting)
+    assert (expected.exit_code, expected.waived) == (0, {})
+
+
+class Queue(pa.Node):
+    """A take waits for a put, and goes on waiting when its caller has given up."""
+
+    async def start(self):
+        self.items, self.waiting = 0, []
+
+    @pa.rpc
+    async def put(self, number: int) -> None:
+        if self.waiting:
+            self.waiting.pop().set(None)
+        else:
+            self.items += 1
+
+    @pa.rpc
+    async def take(self) -> None:
+        if self.items:
+            self.items -= 1
+        else:
+            self.waiting.append(turn := self.future())
+            await turn
+
+
+class Taking(pa.Job):
+    port = Queue
+
+    def visits(self, random):
+        for number in itertools.count():
+            yield (pa.Operation("put", (number,)) if random.chance(0.3) else pa.Operation("take"),)
+
+    def check(self, history, audit):
+        return [pa.Verdict("anything goes", True)]
+
+
+class Queueing(pa.OneServer):
+    jobs = (Taking,)
+    server = Queue
+
+
+@pytest.mark.parametrize("clients", [1, 5])
+def test_an_operation_that_waits_for_another_kind_gets_it(clients):
+    assert checked(Queueing, Taking, seeds=100, clients=clients, random="all").exit_code == 0
+
+
+@pytest.mark.parametrize(
+    "one", [PlannedVisit(0, 0.0, ()), PlannedVisit(0, -1.0, (pa.Operation("look", (True,)),))]
+)
+def test_a_file_with_an_impossible_try_is_refused(one):
+    _, example = search.check(Setting(Wedging(flaw="hangs"), Adding(), kinds=()), 20, workers=1, folder=None)
+    with pytest.raises(ValueError, match="invalid try"):
+        typed(msgspec.structs.replace(example.schedule, aftermath=(one,)), Wedging(), Adding())
