@@ -10,6 +10,7 @@ from polyarch.experiment.check import search
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.aftermath import HANGS, REFUSED, TRIES
 from polyarch.experiment.check.schedule import PlannedVisit, Setting, typed
+from polyarch.jobs.kv import KeyValue, Kv, Value
 
 
 class Store(pa.Node):
@@ -67,7 +68,7 @@ class Sealing(Adding):
 
 
 class Strict(Adding):
-    expected_refusals = frozenset()
+    must_succeed = frozenset({"add"})
 
 
 class Expecting(Adding):
@@ -136,7 +137,7 @@ def test_an_audit_that_seals_the_system_raises_no_alarm():
     assert checked(Wedging(), Sealing).exit_code == 0
 
 
-def test_a_lasting_refusal_is_only_pointed_out_unless_the_job_names_the_right_ones():
+def test_a_lasting_refusal_is_only_pointed_out_unless_the_operation_must_succeed():
     record = checked(Wedging(flaw="refuses"), seeds=80)
     seed = record.waived[REFUSED].first_seed
     assert record.exit_code == 0
@@ -198,3 +199,41 @@ def test_a_file_with_an_impossible_try_is_refused(one):
     _, example = search.check(Setting(Wedging(flaw="hangs"), Adding(), kinds=()), 20, workers=1, folder=None)
     with pytest.raises(ValueError, match="invalid try"):
         typed(msgspec.structs.replace(example.schedule, aftermath=(one,)), Wedging(), Adding())
+
+
+class Picky(KeyValue):
+    """Refuses a compare-and-set that does not match.  With ``fills``, it takes only so many changes."""
+
+    fills: int = 0
+
+    async def start(self):
+        self.values, self.changes = {}, 0
+
+    async def get(self, key: str) -> Value:
+        return self.values.get(key)
+
+    async def put(self, key: str, value: str | int) -> None:
+        self.changes += 1
+        if 0 < self.fills < self.changes:
+            raise pa.Refused("the log is full")
+        self.values[key] = value
+
+    async def compare_and_set(self, key: str, expected: Value, value: str | int) -> bool:
+        if self.values.get(key) != expected:
+            raise pa.Refused(f"it is {self.values.get(key)}")
+        await self.put(key, value)
+        return True
+
+
+class PickyStore(pa.Architecture):
+    jobs = (Kv,)
+    fills: int = pa.parameter(0, "as for the node")
+
+    def build(self, system):
+        system.role("store", store := Picky(fills=self.fills))
+        system.clients(store)
+
+
+def test_a_store_may_go_on_refusing_a_compare_and_set_but_not_a_put():
+    assert checked(PickyStore(), Kv, seeds=100).violation is None
+    assert checked(PickyStore(fills=2), Kv).violation.kind == REFUSED

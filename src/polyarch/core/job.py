@@ -131,8 +131,10 @@ class Job(Parameterised, abc.ABC):
     """The class whose ``@rpc`` methods are the operations."""
     expected_refusals: ClassVar[frozenset[str]] = frozenset()
     """Codes of refusals that are correct results, such as ``out-of-stock``, not failures of the system: they
-    do not count as failed operations.  If a job sets this, even to an empty set, no other refusal may last
-    for ever in ``polyarch check``."""
+    do not count as failed operations."""
+    must_succeed: ClassVar[frozenset[str]] = frozenset()
+    """Names of operations that no state justifies refusing for ever.  If another one is, ``polyarch check``
+    only points that out."""
     may_block: ClassVar[frozenset[str]] = frozenset()
     """Names of operations that may rightly go unanswered for ever, although other clients go on working."""
     runtime: ClassVar[str] = "sim"

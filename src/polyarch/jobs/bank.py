@@ -93,7 +93,6 @@ class BankJob(Job):
 
     name = "bank"
     port = Bank
-    expected_refusals = frozenset()
     measures = (Measure("wrong_totals", "{} totals were wrong, because money was in transit", better="low"),)
     small = {"accounts": 4, "each": 20, "totals": 0.1}
     accounts: int = parameter(100, "accounts", least=2, most=10_000)

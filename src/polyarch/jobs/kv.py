@@ -51,7 +51,7 @@ class Kv(Job):
     """
 
     port = KeyValue
-    expected_refusals = frozenset()
+    must_succeed = frozenset({"get", "put"})
     measures = (
         Measure("lost_keys", "{} keys lost an acknowledged write", better="low"),
         Measure("stale_reads", "{} reads were stale", better="low"),

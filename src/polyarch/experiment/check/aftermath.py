@@ -51,11 +51,6 @@ def is_answer(done: Done, job: Job, excused: Collection[str]) -> bool:
     return bool(excused) and reason(done) in excused
 
 
-def names_its_refusals(job: Job) -> bool:
-    """Whether it has said which refusals are right, if only that none is."""
-    return any("expected_refusals" in vars(kind) for kind in type(job).__mro__ if kind is not Job)
-
-
 class Aftermath:
     """That of one run."""
 
@@ -73,8 +68,9 @@ class Aftermath:
         kernel.between = None
         if not run.session.perform(self.all_fail):
             return result
-        kind = REFUSED if self.failures[-1].failed else HANGS
-        tolerated = kind == REFUSED and run.schedule.waivers and not names_its_refusals(run.job)
+        last = self.failures[-1]
+        kind = REFUSED if last.failed else HANGS
+        tolerated = last.failed and run.schedule.waivers and last.name not in run.job.must_succeed
         if tolerated or not run.would_promise(kind):
             return result if result.moot else dataclasses.replace(result, waived=result.waived | {kind: True})
         changes = {"aftermath": tuple(self.made), "excused": self.tries.excused}

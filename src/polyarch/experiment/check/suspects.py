@@ -7,17 +7,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from polyarch.core import Architecture, Done, Job, Random, Visit
 from polyarch.core.relay import choices
 from polyarch.core.system import RECOVERY
-from polyarch.experiment.check.aftermath import (
-    ANY_REFUSAL,
-    TRIES,
-    Tries,
-    is_answer,
-    names_its_refusals,
-    reason,
-)
+from polyarch.experiment.check.aftermath import ANY_REFUSAL, TRIES, Tries, is_answer, reason
 from polyarch.experiment.check.execute import Performance
 from polyarch.experiment.check.lulls import bustle_of
 from polyarch.experiment.check.moments import lasting
@@ -35,9 +30,8 @@ _DAY = 100_000.0
 _CHEAP, _MOST = 20_000, 200_000  # events of a wait that nothing suggests, and of one for a time in the code
 _WORTH = 3000  # events for which a schedule waits on average, if a lease may rightly keep it waiting
 _DOUBTFUL = 0.125  # of the schedules, in which refusals are tried again although they may be right
-_ONE_SERVER = (
-    0.6  # of those in which all tries go to the same one, which may be stuck alone, or always refuse
-)
+_ONE_SERVER = 0.6  # of the aftermaths, which keep to one server: it may be stuck alone, or always refuse
+_AS_GIVEN = 0.7  # of the chained operations, which are tried as the job has given them
 _PROMPT = 0.1  # seconds within which a failure is taken for an answer
 _DRAWS = 60  # visits among which a fitting one is looked for
 
@@ -52,6 +46,8 @@ def aftermath_of(
     suspect = _suspect(job, [done for done in history if done.name in working], excused, random)
     if suspect is None:
         return None
+    if random.chance(_AS_GIVEN):
+        suspect = replace(suspect, name=_unchained(run, suspect.name))
     timers = long_timers(run.session.kernel, frozenset(setting.processes))
     bustle = max(bustle_of(usual, timers), 1e-3)
     known = 4 * max([*usual.periods, *(timer.seconds for timer in timers)], default=0.0)
@@ -67,7 +63,7 @@ def aftermath_of(
     if servers and fixed and not always and random.chance(_ONE_SERVER):
         servers = [random.choice(servers)]
         excused.add(ANY_REFUSAL)
-    elif not (names_its_refusals(job) or (not always and random.chance(_DOUBTFUL))):
+    elif not (suspect.name in job.must_succeed or (not always and random.chance(_DOUBTFUL))):
         excused.add(ANY_REFUSAL)
 
     def tries() -> Iterator[PlannedVisit]:
@@ -81,9 +77,20 @@ def aftermath_of(
 
 
 def _excused(job: Job, calm: Sequence[Done]) -> set[str]:
-    """A failure that needs neither a fault nor another client is taken as right, unless nothing answered."""
-    told = (done for done in calm if done.failed or (done.unknown and done.end - done.start < _PROMPT))
-    return set() if names_its_refusals(job) else {*map(reason, told)}
+    """If a kind of operation comes to an end without any fault, that is taken as right, unless it hangs."""
+    last_success = {done.name: place for place, done in enumerate(calm) if done.ok}
+    final = (done for place, done in enumerate(calm) if place > last_success.get(done.name, -1))
+    told = (done for done in final if done.failed or done.end - done.start < _PROMPT)
+    return {reason(done) for done in told if done.name not in job.must_succeed}
+
+
+def _unchained(run: Performance, name: str) -> str:
+    """The kind of operation that ``Job.chained`` has turned into this one, if any."""
+    for visit in run.visits:
+        for given, made in zip(visit.operations, run.plan.chained.get((visit.client, visit.at), ())):
+            if name_of(made) == name != name_of(given):
+                return name_of(given)
+    return name
 
 
 def _suspect(job: Job, history: Sequence[Done], excused: set[str], random: Random) -> Done | None:
