@@ -98,7 +98,7 @@ def _in_a_folder(tmp_path, monkeypatch):
 def test_a_change_that_hangs_for_ever_is_found_although_the_audit_passes():
     record = checked(Wedging(flaw="hangs"))
     assert (record.exit_code, record.violation.kind, record.violation.shrunk_events) == (1, HANGS, 2)
-    assert "failed after the audit, and so did 9 more tries" in record.violation.detail
+    assert "did not succeed, nor did 9 more like it" in record.violation.detail
     assert "may_block" in record.text()
     assert pa.replay(record.violation.file).exact
     assert pa.replay(record.violation.file, flaw="").violations == ()
@@ -111,8 +111,8 @@ def test_so_it_is_by_an_exhaustive_search():
 
 def test_one_stuck_server_among_several_is_found():
     setting = Setting(Wedging(flaw="hangs", servers=5), Adding(), kinds=())
-    stuck = [r.schedule.aftermath for seed in range(60) if (r := attempt(setting, seed)).violations]
-    assert any(len({one.server for one in tries}) == 1 for tries in stuck)
+    stuck = [r.violations[0].detail for seed in range(60) if (r := attempt(setting, seed)).violations]
+    assert any(" at store-" in detail for detail in stuck)
 
 
 def test_the_tries_are_new_visits_so_that_ids_stay_unique():
@@ -139,14 +139,15 @@ def test_an_audit_that_seals_the_system_raises_no_alarm():
 
 def test_a_lasting_refusal_is_only_pointed_out_unless_the_operation_must_succeed():
     record = checked(Wedging(flaw="refuses"), seeds=80)
-    seed = record.waived[REFUSED].first_seed
+    seed = record.perhaps_stuck.first_seed
     assert record.exit_code == 0
+    assert "was refused, and so were 9 more" in record.perhaps_stuck.evidence
     assert "Perhaps stuck" in record.text()
     assert f"--no-waivers --seed {seed}" in record.text()
     assert checked(Wedging(flaw="refuses"), seeds=1, seed=seed, waivers=False).violation.kind == REFUSED
     assert checked(Wedging(flaw="refuses"), Strict).violation.kind == REFUSED
     expected = checked(Wedging(flaw="refuses"), Expecting)
-    assert (expected.exit_code, expected.waived) == (0, {})
+    assert (expected.exit_code, expected.perhaps_stuck) == (0, None)
 
 
 class Queue(pa.Node):
@@ -237,3 +238,75 @@ class PickyStore(pa.Architecture):
 def test_a_store_may_go_on_refusing_a_compare_and_set_but_not_a_put():
     assert checked(PickyStore(), Kv, seeds=100).violation is None
     assert checked(PickyStore(fills=2), Kv).violation.kind == REFUSED
+
+
+class Shop(pa.Node):
+    """``buy`` works only so often.  Then it is refused, or it ``waits``."""
+
+    timeout = 0.3
+    stock: int = 0
+    waits: bool = False
+
+    async def start(self):
+        self.sold = set()
+
+    @pa.rpc
+    async def buy(self, number: int) -> None:
+        if 0 < self.stock <= len(self.sold):
+            await (self.future() if self.waits else self.sleep(0))
+            raise pa.Refused("sold out")
+        self.sold.add(number)
+
+    @pa.rpc
+    async def result(self, number: int) -> bool:
+        return number in self.sold
+
+
+class Buying(pa.Job):
+    port = Shop
+
+    def visits(self, random):
+        for number in itertools.count():
+            yield (pa.Operation("buy", (number,), kind="order"),)
+            yield (pa.Operation("result", (number,)),)
+
+    def check(self, history, audit):
+        return [pa.Verdict("anything goes", True)]
+
+
+class Shopping(pa.Architecture):
+    jobs = (Buying,)
+    stock: int = pa.parameter(0, "as for the shop")
+    waits: bool = pa.parameter(False, "as for the shop")
+
+    def build(self, system):
+        system.role("shop", shop := Shop(stock=self.stock, waits=self.waits))
+        system.clients(shop)
+
+
+def test_what_also_hangs_without_faults_and_races_is_only_pointed_out():
+    record = checked(Shopping(stock=10, waits=True), Buying, seeds=20, random="loss")
+    assert record.violation is None
+    assert "order(" in record.perhaps_stuck.evidence
+
+
+def test_a_refusal_that_comes_without_faults_is_taken_as_right_but_named():
+    record = checked(Shopping(stock=10), Buying)
+    assert (record.ending_without_faults, record.perhaps_stuck) == ({"order": "sold out"}, None)
+    assert "order fails after a while (sold out)" in " ".join(record.text().split())
+
+
+@pytest.mark.parametrize("field", ["must_succeed", "may_block"])
+@pytest.mark.parametrize(
+    ("names", "words"),
+    [({"buy"}, "operations are: order, result"), ({"ordr"}, "names 'ordr'"), ("order", "a set of names")],
+)
+def test_a_name_that_matches_no_operation_is_bad_input(field, names, words, monkeypatch):
+    monkeypatch.setattr(Buying, field, names)
+    with pytest.raises(pa.BadUse, match=words):
+        checked(Shopping(), Buying)
+
+
+def test_a_job_may_have_only_a_few_visits(monkeypatch):
+    monkeypatch.setattr(Buying, "visits", lambda self, random: iter([(pa.Operation("buy", (1,)),)] * 3))
+    assert checked(Shopping(), Buying).violation is None

@@ -14,7 +14,7 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
-from polyarch.experiment.check.aftermath import HANGS, REFUSED
+from polyarch.experiment.check.aftermath import HANGS
 from polyarch.experiment.check.execute import STUCK
 from polyarch.experiment.check.moments import lasting
 from polyarch.experiment.check.search import (
@@ -73,8 +73,6 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
             yield "If it only needs longer to recover, set recovers_within in its architecture."
         if found.kind == HANGS:
             yield "If the operation may rightly wait for ever, name it in the job's may_block."
-        elif found.kind == REFUSED:
-            yield "If the refusal is right, name its code in the job's expected_refusals."
         if (record.schedules_with_lulls or record.schedules_with_surges) and lasting(
             found.example.schedule.faults
         ):
@@ -96,12 +94,6 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
     if record.untested:
         yield f"[yellow]Not tested[/]: {escape('; '.join(record.untested))}"
     for promise, how in record.waived.items():
-        if promise in (HANGS, REFUSED):  # which are noted only when they are violated
-            stuck = "was refused" if promise == REFUSED else "got no answer"
-            where = f"in {counted(how.violated, 'schedule')}"
-            yield f"[yellow]Perhaps stuck[/]: {where}, an operation {stuck} long after all was healed"
-            yield f"  To see it, add: --no-waivers --seed {how.first_seed}"
-            continue
         often = (
             f"in {how.schedules:,} of {counted(record.seeds_tried, 'schedule')}, violated in {how.violated:,}"
         )
@@ -138,6 +130,20 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield f"[bold yellow]Inconclusive[/]: no fault was injected in {tried}."
     if record.seeds_per_s and record.exit_code == 0:
         yield f"A million such schedules would take {_long(1e6 / record.seeds_per_s)} on {cores}."
+    yield from _perhaps_stuck(record)
+
+
+def _perhaps_stuck(record: CheckRecord) -> Iterator[RenderableType]:
+    """It comes last, so that the all-clear does not hide it."""
+    for name, why in record.ending_without_faults.items():
+        text = f": even without faults, {name} fails after a while ({why})."
+        yield Text.assemble(("Taken as right", "yellow"), text)
+    if doubt := record.perhaps_stuck:
+        text = f" in {counted(doubt.schedules, 'schedule')}: when all was healed, {doubt.evidence}"
+        yield Text.assemble(("Perhaps stuck", "bold yellow"), text)
+        yield f"  To see it, add: --no-waivers --seed {doubt.first_seed}"
+    if doubt or record.ending_without_faults:
+        yield "  If that is an error, name the operation in the job's must_succeed."
 
 
 def _confidence(record: CheckRecord, count: int) -> Iterator[str]:

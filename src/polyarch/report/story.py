@@ -67,7 +67,7 @@ def _events(
     over = result.schedule.duration
     last = max([over, *(m.time - result.begin for m in watcher.messages[-1:])])
     end = round(result.violations[0].at if result.violations else last, 9)
-    audit = max([over, *(done.end for done in result.history[: result.judged])])
+    audit = max([over, *(done.end for done in result.history)])
     digits = 9 if result.schedule.order is None else 6  # its history is some nanoseconds behind its messages
 
     def in_order(*events: Event) -> list[Event]:

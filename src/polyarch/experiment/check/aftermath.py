@@ -8,7 +8,7 @@ rule of the job sees any of this: its history ends with the audit.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ TRIES = 10
 ANY_REFUSAL = "refused"
 """As an excuse, it stands for the reasons of all refusals."""
 _HASTY = 3  # tries with less than the full patience
+_CONTROL = 4  # tries that must be answered without faults and races
 _HEAD_START = 0.01  # seconds of a try before the visits of the others
 _OTHERS = 4  # clients
 
@@ -62,17 +63,18 @@ class Aftermath:
         self.shown = 0
         """The length of the history after the first try."""
 
-    def added_to(self, result: Result) -> Result:
-        """The result stays as it is unless all tries fail.  Otherwise it ends with the first of them."""
+    def added_to(self, result: Result, perform: Callable[..., Result]) -> Result:
+        """The result changes only if all tries fail.  With a violation, it ends with the first of them."""
         run, kernel = self.run, self.run.session.kernel
-        kernel.between = None
-        if not run.session.perform(self.all_fail):
+        if self.answers(1) or len(self.made) < TRIES:
             return result
         last = self.failures[-1]
         kind = REFUSED if last.failed else HANGS
-        tolerated = last.failed and run.schedule.waivers and last.name not in run.job.must_succeed
-        if tolerated or not run.would_promise(kind):
-            return result if result.moot else dataclasses.replace(result, waived=result.waived | {kind: True})
+        if not run.would_promise(kind):
+            return dataclasses.replace(result, waived=result.waived | {kind: True})
+        certain = not run.schedule.waivers or last.name in run.job.must_succeed
+        if not certain and (last.failed or not self.work_otherwise(result, perform)):
+            return dataclasses.replace(result, doubt=self.evidence())
         changes = {"aftermath": tuple(self.made), "excused": self.tries.excused}
         return dataclasses.replace(
             result, schedule=replace(result.schedule, **changes), given=replace(result.given, **changes),
@@ -81,25 +83,47 @@ class Aftermath:
             events=kernel.events, trace_hash=result.trace_hash and kernel.trace_hash,
         )  # fmt: skip
 
-    def evidence(self) -> str:
-        first, last = self.failures[0], self.failures[-1]
-        asked = f"{first.name}({', '.join(map(repr, first.arguments))})"
-        more = f"{len(self.failures) - 1} more tries in {last.end - first.end:,.0f} s"
-        why = ": ".join(filter(None, (last.code, last.detail)))
-        return f"{asked} failed after the audit, and so did {more}; the last: {why}"
+    def work_otherwise(self, result: Result, perform: Callable[..., Result]) -> bool:
+        """Whether the same tries are answered if the schedule has no faults, and makes one visit at a time.
+        If not, the stock may be sold out, or they wait for something that nobody does."""
+        schedule, counts = result.spelled_out().schedule, [0]
+        visits = tuple(replace(visit, client=0) for visit in sorted(schedule.visits, key=lambda v: v.at))
 
-    async def all_fail(self, x: Experimenter) -> bool:
-        for one in self.tries.visits:
-            self.made.append(one)
-            if self.run.patience < 1 and len(self.made) > _HASTY:
-                continue
-            least = allowed(x, self.run.architecture, RECOVERY) * (len(self.made) == TRIES)
-            await x.sleep(max(one.at, least))
-            if is_answer(last := await self.attempt(x, one), self.run.job, self.tries.excused):
-                return False
-            self.failures.append(last)
-            self.shown = self.shown or len(self.history)
-        return len(self.made) >= TRIES
+        def count(run: Any) -> None:
+            counts.append(Aftermath(run, Tries(self.made, self.tries.excused)).answers(_CONTROL))
+
+        calm = replace(schedule, faults=(), order=None, visits=visits, aftermath=(), vigilant=False)
+        perform(calm, made=(self.run.architecture, self.run.job), hashed=False, aftermath=count)
+        return counts[-1] >= _CONTROL
+
+    def evidence(self) -> str:
+        first, last, servers = self.failures[0], self.failures[-1], {one.server for one in self.made}
+        asked = f"{first.name}({', '.join(map(repr, first.arguments))})"
+        where = f" at {servers.pop()}" if len(servers) == 1 and "" not in servers else ""
+        more = f"{len(self.failures) - 1} more like it in the next {last.end - first.end:,.0f} s"
+        how = f"was refused{where}, and so were" if last.failed else f"did not succeed{where}, nor did"
+        return f"{asked} {how} {more}; the last: {': '.join(filter(None, (last.code, last.detail)))}"
+
+    def answers(self, enough: int) -> int:
+        """Make the tries until so many are answered.  Returns how many were."""
+
+        async def tried(x: Experimenter) -> int:
+            count = 0
+            for one in self.tries.visits:
+                self.made.append(one)
+                if self.run.patience < 1 and len(self.made) > _HASTY:
+                    continue
+                least = allowed(x, self.run.architecture, RECOVERY) * (len(self.made) == TRIES)
+                await x.sleep(max(one.at, least))
+                if not is_answer(last := await self.attempt(x, one), self.run.job, self.tries.excused):
+                    self.failures.append(last)
+                    self.shown = self.shown or len(self.history)
+                elif (count := count + 1) == enough:
+                    break
+            return count
+
+        self.run.session.kernel.between = None
+        return int(self.run.session.perform(tried))
 
     async def attempt(self, x: Experimenter, one: PlannedVisit) -> Done:
         """Returns the last operation of a try."""

@@ -147,7 +147,7 @@ def perform(
         if not result.violations and (aftermath or schedule.aftermath):
             tries = aftermath(run) if aftermath else Tries(schedule.aftermath, schedule.excused)
             with contextlib.suppress(_EndlessError):
-                return Aftermath(run, tries).added_to(result) if tries else result
+                return Aftermath(run, tries).added_to(result, perform) if tries else result
         return result
     finally:
         session.kernel.between = None

@@ -63,12 +63,13 @@ class Result:
     """Whether there are rules, but each was waived or had no evidence."""
     judged: int | None = None
     """How much of the history came before the aftermath."""
+    doubt: str = ""
+    """Which operation has failed in all tries of the aftermath, if that may be right."""
 
     def conflict(self, job: Job) -> Sequence[Done]:
         """The operations that the violation rests on, as far as they are known."""
-        if later := self.history[self.judged :] if self.judged is not None else ():
-            return later[-1:]
-        return job.conflict(self.history, self.audit) if self.violations else ()
+        known = self.violations and self.judged in (None, len(self.history))
+        return job.conflict(self.history, self.audit) if known else ()
 
     def spelled_out(self) -> Result:
         """The same, with a schedule that has the visits as they were made, whatever the job becomes."""

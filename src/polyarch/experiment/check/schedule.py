@@ -252,8 +252,8 @@ def _visits(setting: Setting, faults: Sequence[Fault], random: Random) -> Iterat
             at = random.choice(moments) + random.exponential(soon)
         if at < duration:
             times.append(round(at, 6))
-    for at in sorted(times):
-        yield PlannedVisit(random.below(setting.clients), at, next(visits))
+    for at, visit in zip(sorted(times), visits):
+        yield PlannedVisit(random.below(setting.clients), at, visit)
 
 
 def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:

@@ -29,7 +29,8 @@ from polyarch.experiment.check.scouting import routine
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.check.sizes import sizes_of
 from polyarch.experiment.check.stopwatch import TooSlow, limited
-from polyarch.experiment.check.tally import Tally, Timer, Tried, Waived, summary
+from polyarch.experiment.check.suspects import endings
+from polyarch.experiment.check.tally import PerhapsStuck, Tally, Timer, Tried, Waived, summary
 from polyarch.experiment.check.unreached import Unreached, Watch
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.recording.format import Run, Violated, assembled
@@ -139,6 +140,9 @@ class CheckRecord(ResultRecord):
     """Of the fault in one of these."""
     clients_have_disks: bool = False
     """Whether they write to them, although they never crash."""
+    perhaps_stuck: PerhapsStuck | None = None
+    ending_without_faults: dict[str, str] = {}
+    """The kinds of operations that work only at first even without faults, and how they then fail."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -397,6 +401,8 @@ def record_of(
         schedules_with_sieges=tally.sieges,
         most_repetitions=tally.blows,
         clients_have_disks=bool(setting.routine and setting.routine.clients_write),
+        perhaps_stuck=tally.doubt,
+        ending_without_faults=endings(setting) if watch and tally.seeds else {},
         last_failures={kind: tally.why[kind] for kind in never(tally.operations)},
     )
 

@@ -32,6 +32,7 @@ _WORTH = 3000  # events for which a schedule waits on average, if a lease may ri
 _DOUBTFUL = 0.125  # of the schedules, in which refusals are tried again although they may be right
 _ONE_SERVER = 0.6  # of the aftermaths, which keep to one server: it may be stuck alone, or always refuse
 _AS_GIVEN = 0.7  # of the chained operations, which are tried as the job has given them
+_LASTING = 5  # failures in a row that are worth a word
 _PROMPT = 0.1  # seconds within which a failure is taken for an answer
 _DRAWS = 60  # visits among which a fitting one is looked for
 
@@ -41,8 +42,8 @@ def aftermath_of(
 ) -> Tries | None:
     """``source``: the job's visits that the schedule has not used.  ``always``: even if it is costly."""
     usual, job, random = routine(setting), setting.job, Random(run.schedule.seed).fork("aftermath")
-    excused, history = _excused(job, usual.history), run.plan.history
-    working = {done.name for done in (*usual.history, *history) if done.ok} - usual.ended - job.may_block
+    excused, history = {*map(reason, _final_failures(job, usual.history))}, run.plan.history
+    working = {done.name for done in (*usual.history, *history) if done.ok} - {*usual.ended, *job.may_block}
     suspect = _suspect(job, [done for done in history if done.name in working], excused, random)
     if suspect is None:
         return None
@@ -76,12 +77,20 @@ def aftermath_of(
     return Tries(tries(), tuple(sorted(excused)))
 
 
-def _excused(job: Job, calm: Sequence[Done]) -> set[str]:
+def endings(setting: Setting) -> dict[str, str]:
+    """The kinds of operations that no aftermath doubts although they stop working, and how they fail."""
+    calm = routine(setting).history
+    final, worked = _final_failures(setting.job, calm), {done.name for done in calm if done.ok}
+    often = Counter(done.name for done in final)
+    return {d.name: d.detail or d.code for d in final if d.name in worked and often[d.name] >= _LASTING}
+
+
+def _final_failures(job: Job, calm: Sequence[Done]) -> list[Done]:
     """If a kind of operation comes to an end without any fault, that is taken as right, unless it hangs."""
     last_success = {done.name: place for place, done in enumerate(calm) if done.ok}
     final = (done for place, done in enumerate(calm) if place > last_success.get(done.name, -1))
     told = (done for done in final if done.failed or done.end - done.start < _PROMPT)
-    return {reason(done) for done in told if done.name not in job.must_succeed}
+    return [d for d in told if d.name not in job.must_succeed and d.code not in job.expected_refusals]
 
 
 def _unchained(run: Performance, name: str) -> str:

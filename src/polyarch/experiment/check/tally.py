@@ -25,6 +25,15 @@ class Waived(Record):
     """The seed of the first of these."""
 
 
+class PerhapsStuck(Record):
+    """An operation that never worked again after the audit, which may be right."""
+
+    schedules: int
+    first_seed: int
+    evidence: str
+    """Of that seed."""
+
+
 class Timer(Record):
     """A timer or a sleep that was still running after the rounds of a schedule."""
 
@@ -65,6 +74,8 @@ class Tried(Record, array_like=True):
     vigilant: bool = False
     """As in ``Schedule``."""
     blows: int = 0
+    """As in ``Result``."""
+    doubt: str = ""
     """As in ``Result``."""
 
 
@@ -118,6 +129,7 @@ class Tally:
     """The number of schedules that repeated one fault."""
     blows: int = 0
     """The most repetitions in one of them."""
+    doubt: PerhapsStuck | None = None
 
     @property
     def moot(self) -> bool:
@@ -147,6 +159,9 @@ class Tally:
         self.surges, self.surged = self.surges + bool(told.surged), max(self.surged, told.surged)
         self.subjects, self.begin = max(self.subjects, told.subjects), min(self.begin, told.begin)
         self.sieges, self.blows = self.sieges + (told.blows > 1), max(self.blows, told.blows)
+        if told.doubt:
+            known = self.doubt or PerhapsStuck(0, told.seed, told.doubt)
+            self.doubt = PerhapsStuck(known.schedules + 1, known.first_seed, known.evidence)
         self.lasting = max(self.lasting, told.lasting)
         if told.timer and (self.timer is None or told.timer.seconds > self.timer.seconds):
             self.timer = told.timer
@@ -181,6 +196,7 @@ def summary(setting: Setting, seed: int, result: Result, marks: bytes = b"") -> 
         why={done.name: done.detail or done.code for done in result.history if done.name in failing},
         vigilant=result.schedule.vigilant,
         blows=result.blows or 0,
+        doubt=result.doubt,
     )
 
 

@@ -30,3 +30,18 @@ def check_visits(job: Job) -> None:
         if not method.required() <= count <= len(method.parameters):
             how = "" if isinstance(given, tuple | list) else ", which are no tuple"
             raise BadUse(f"{made} with the arguments {given!r:.60}{how}; {port} has {method.signature()}")
+    _check_names(job, operations)
+
+
+def _check_names(job: Job, operations: list[Operation]) -> None:
+    """A name that matches nothing would switch a rule off.  A rare operation may not be among these."""
+    known = {one.kind or one.name for one in operations}
+    for field in ("must_succeed", "may_block"):
+        names, where = getattr(job, field), f"{type(job).__name__}.{field}"
+        if not isinstance(names, set | frozenset | tuple | list) or not all(type(n) is str for n in names):
+            raise BadUse(f"{where} must be a set of names, such as {{'put'}}, not {names!r:.60}")
+        unused = schema_of(job.port).methods.keys() - {one.name for one in operations} if names else set()
+        if operations and (unknown := {*names} - known - unused):
+            raise BadUse(
+                f"{where} names {min(unknown)!r}, but its operations are: {', '.join(sorted(known))}"
+            )
