@@ -64,21 +64,22 @@ def setting(kind: type[Planted], bug: str) -> Any:
     return Setting(kind(bug=bug), job(**{**job.small, **kind.load}))
 
 
-def search(made: Any, first: int, cap: float) -> tuple[float, int, int | None]:
-    """Processor seconds, the number of schedules, and the failing seed, if there is one."""
-    began, tried = time.process_time(), 0
+def search(made: Any, first: int, cap: float) -> tuple[float, int, int | None, bool]:
+    """Processor seconds, the number of schedules, the failing seed if there is one, and otherwise whether the
+    answer would say "Perhaps stuck"."""
+    began, tried, doubts = time.process_time(), 0, False
 
     def progress(tally: Any) -> None:
-        nonlocal tried
-        tried = tally.seeds
+        nonlocal tried, doubts
+        tried, doubts = tally.seeds, bool(getattr(tally, "doubt", None))
         if tally.failing is None and time.process_time() - began > cap:
             raise _Late
 
     try:
         failing = explore(made, range(first, first + APART), workers=1, progress=progress).failing
     except _Late:
-        return cap, tried, None
-    return time.process_time() - began, tried, failing
+        return cap, tried, None, doubts
+    return time.process_time() - began, tried, failing, False
 
 
 def measured(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]]]:
@@ -90,8 +91,9 @@ def measured(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]]
         made = setting(kind, bug)
         explore(made, [0], workers=1)  # the first run also compiles the messages' schemas
         runs = [search(made, (options.first + run) * APART, options.cap) for run in range(options.runs)]
-        seconds, schedules, seeds = zip(*runs)
+        seconds, schedules, seeds, doubts = zip(*runs)
         found = {"set": group, "seconds": seconds, "schedules": schedules, "missed": seeds.count(None)}
+        found["only_doubted"] = sum(doubts)
         found["seed"] = next((seed for seed in seeds if seed is not None), None)
         print(name, json.dumps(found), file=sys.stderr)
         yield name, found
@@ -138,6 +140,7 @@ def summary(bugs: dict[str, Any], earlier: dict[str, Any]) -> dict[str, Any]:
         "bugs": len(bugs),
         "searches": sum(len(bug["seconds"]) for bug in bugs.values()),
         "missed": sum(bug["missed"] for bug in bugs.values()),
+        "only_doubted": sum(bug["only_doubted"] for bug in bugs.values()),
         **{f"within_{n}_s": sum(s < n for bug in bugs.values() for s in bug["seconds"]) for n in (1, 3)},
         "never_found": sum(bug["seed"] is None for bug in bugs.values()),
         "bugs_with_a_miss": [name for name, bug in bugs.items() if bug["missed"]],
@@ -166,8 +169,8 @@ def main() -> None:
     with beside(options) as figures:
         bugs = dict(measured(options))
         for kind in PROTOCOLS if options.twins else ():
-            _, schedules, failing = search(setting(kind, ""), options.first * APART, options.twins)
-            twins[kind.__name__.lower()] = {"schedules": schedules, "false_alarm": failing}
+            _, schedules, failing, doubted = search(setting(kind, ""), options.first * APART, options.twins)
+            twins[kind.__name__.lower()] = {"schedules": schedules, "false_alarm": failing, "doubted": doubted}
             print(kind.__name__, schedules, failing, file=sys.stderr)
         earlier = figures()
     for kind, bug in BUGS if options.shrink else ():  # now that the cores are free

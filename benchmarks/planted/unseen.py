@@ -1,6 +1,7 @@
 """Protocols written without knowledge of the search: tune it on ``SEEN``, and judge it on ``ASIDE``."""
 
 from planted.adoptcommit import AdoptCommit
+from planted.appendfiles import AppendFiles
 from planted.aries import Aries
 from planted.asynccommit import AsyncCommit
 from planted.attachments import Attachments
@@ -12,6 +13,7 @@ from planted.benor import BenOr
 from planted.bloblease import BlobLease
 from planted.bookies import Bookies
 from planted.branches import Branches
+from planted.breakers import Breakers
 from planted.bricks import Bricks
 from planted.bucketed import Bucketed
 from planted.calvin import Calvin
@@ -32,6 +34,7 @@ from planted.consul import ConsulLock
 from planted.controllers import Controllers
 from planted.corfu import Corfu
 from planted.craq import Craq
+from planted.creditflow import CreditFlow
 from planted.curp import Curp
 from planted.decree import Decree
 from planted.delos import Delos
@@ -40,6 +43,7 @@ from planted.dirtree import DirTree
 from planted.diskpaxos import DiskPaxos
 from planted.drives import Drives
 from planted.dynamic import DynamicVoting
+from planted.edgecaches import EdgeCaches
 from planted.entitycache import EntityCache
 from planted.epaxos import EPaxos
 from planted.ephemeral import Ephemeral
@@ -85,6 +89,7 @@ from planted.megastore import Megastore
 from planted.mencius import Mencius
 from planted.mergetrain import MergeTrain
 from planted.microbatches import MicroBatches
+from planted.minreplicas import MinReplicas
 from planted.mirrors import Mirrors
 from planted.monitors import Monitors
 from planted.movetree import MoveTree
@@ -109,6 +114,7 @@ from planted.pipelined import Pipelined
 from planted.poolers import Poolers
 from planted.postponed import Postponed
 from planted.precopy import Precopy
+from planted.prefetching import Prefetching
 from planted.prevote import PreVote
 from planted.producers import Producers
 from planted.provisional import Provisional
@@ -117,6 +123,7 @@ from planted.rabia import Rabia
 from planted.rambo import Rambo
 from planted.ramp import Ramp
 from planted.readatomic import ReadAtomic
+from planted.rebalancing import Rebalancing
 from planted.reclaim import Reclaim
 from planted.redelivery import Redelivery
 from planted.regions import Regions
@@ -127,10 +134,13 @@ from planted.rifl import Rifl
 from planted.ring import Ring
 from planted.rollover import Rollover
 from planted.rotating import Rotating
+from planted.rowlocks import RowLocks
 from planted.safekeepers import Safekeepers
 from planted.sealing import SegmentSeal
 from planted.segmented import Segmented
+from planted.semaphores import Semaphores
 from planted.semisync import Semisync
+from planted.sendbuffers import SendBuffers
 from planted.seqnos import SequenceNumbers
 from planted.shards import Shards
 from planted.sharedpad import SharedPad
@@ -167,9 +177,11 @@ from planted.voters import Voters
 from planted.vouchers import Vouchers
 from planted.walship import WalShipping
 from planted.watchdog import Watchdog
+from planted.workerids import WorkerIds
 from planted.workflows import Workflows
 from planted.wraparound import Wraparound
 from planted.writebehind import WriteBehind
+from planted.writestalls import WriteStalls
 from planted.zab import Zab
 from planted.zen import Zen
 
@@ -179,7 +191,8 @@ WITNESSED = (
     Workflows, TrueTime, Changelogs, MicroBatches, BlobLease, ConsulLock, DynamoLock, KubeElection,
     EntityCache, Fifo, Registry, Branches, Orswot, Chitchat, SharedText, MoveTree, NoteSync, GentleRain, Ramp,
     SyncTokens, GlobalIndex, Sticking, Checkout, UserNames, DirTree, Sharing, BatchJobs, Decree, ChandraToueg,
-    ThreePhase, FastRound, AdoptCommit, Vouchers,
+    ThreePhase, FastRound, AdoptCommit, Vouchers, RowLocks, CreditFlow, WriteStalls, Breakers, Semaphores,
+    Prefetching,
 )  # fmt: skip
 """Each of their bugs was shown with a hand-made schedule, so a miss is known to be the search's fault."""
 SEEN = (
@@ -203,6 +216,7 @@ KINDS = {
     "timing, shown by hand": _SHOWN,
     "own jobs": (Outliner, Fieldwork, SharedPad, ReadAtomic, FlightTracker, Multipart, MergeTrain, SignIns),
     "one decision": (BenOr, OneThirdRule, SegmentSeal, SealedAuction, OutputCommitter),
+    "stuck": (MinReplicas, Rebalancing, EdgeCaches, SendBuffers, AppendFiles, WorkerIds),
     "first start": (Founding, Drives),
     "long timers": (Informers, Controllers, Capabilities, Grains, Intents),
     "long timers, shown by hand": (Attachments, LogStore, SoftLimit, UndoLogs, Visibility),
