@@ -170,7 +170,8 @@ def main() -> None:
         bugs = dict(measured(options))
         for kind in PROTOCOLS if options.twins else ():
             _, schedules, failing, doubted = search(setting(kind, ""), options.first * APART, options.twins)
-            twins[kind.__name__.lower()] = {"schedules": schedules, "false_alarm": failing, "doubted": doubted}
+            told = {"schedules": schedules, "false_alarm": failing, "doubted": doubted}
+            twins[kind.__name__.lower()] = told
             print(kind.__name__, schedules, failing, file=sys.stderr)
         earlier = figures()
     for kind, bug in BUGS if options.shrink else ():  # now that the cores are free

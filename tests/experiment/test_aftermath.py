@@ -18,6 +18,7 @@ class Store(pa.Node):
 
     flaw: str = ""
     lease: float = 0.0
+    picky: bool = False
 
     async def start(self):
         self.busy = self.wedged = self.sealed = False
@@ -26,6 +27,8 @@ class Store(pa.Node):
     async def add(self, number: int) -> None:
         if self.sealed:
             raise pa.Timeout("sealed")
+        if self.picky and number % 5 == 0:
+            raise pa.Refused("locked")
         if self.busy and self.flaw and not self.wedged:
             self.wedged = True
             if self.lease:
@@ -79,10 +82,13 @@ class Wedging(pa.Architecture):
     jobs = (Adding, Patient, Sealing, Strict, Expecting)
     flaw: str = pa.parameter("", "as for the store")
     lease: float = pa.parameter(0.0, "seconds after which it works again")
+    picky: bool = pa.parameter(False, "whether it refuses some numbers anyway")
     servers: int = pa.parameter(1, "number of stores")
 
     def build(self, system):
-        system.role("store", store := Store(flaw=self.flaw, lease=self.lease), count=self.servers)
+        system.role(
+            "store", store := Store(flaw=self.flaw, lease=self.lease, picky=self.picky), count=self.servers
+        )
         system.clients(store)
 
 
@@ -137,15 +143,23 @@ def test_an_audit_that_seals_the_system_raises_no_alarm():
     assert checked(Wedging(), Sealing).exit_code == 0
 
 
-def test_a_lasting_refusal_is_only_pointed_out_unless_the_operation_must_succeed():
-    record = checked(Wedging(flaw="refuses"), seeds=80)
+def test_a_lasting_refusal_that_only_a_race_causes_is_a_violation():
+    assert checked(Wedging(flaw="refuses")).violation.kind == REFUSED
+    assert checked(Wedging(flaw="refuses"), Patient).violation is None
+
+
+def test_one_that_is_also_given_rightly_is_only_pointed_out_unless_the_operation_must_succeed():
+    record = checked(Wedging(flaw="refuses", picky=True), seeds=80)
     seed = record.perhaps_stuck.first_seed
     assert record.exit_code == 0
     assert "was refused, and so were 9 more" in record.perhaps_stuck.evidence
     assert "Perhaps stuck" in record.text()
     assert f"--no-waivers --seed {seed}" in record.text()
-    assert checked(Wedging(flaw="refuses"), seeds=1, seed=seed, waivers=False).violation.kind == REFUSED
-    assert checked(Wedging(flaw="refuses"), Strict).violation.kind == REFUSED
+    assert (
+        checked(Wedging(flaw="refuses", picky=True), seeds=1, seed=seed, waivers=False).violation.kind
+        == REFUSED
+    )
+    assert checked(Wedging(flaw="refuses", picky=True), Strict).violation.kind == REFUSED
     expected = checked(Wedging(flaw="refuses"), Expecting)
     assert (expected.exit_code, expected.perhaps_stuck) == (0, None)
 

@@ -2,6 +2,7 @@
 
 import itertools
 
+import msgspec
 import pytest
 
 import polyarch as pa
@@ -97,3 +98,58 @@ def test_an_all_clear_says_how_often_and_counts_no_lull():
     record, _ = check(setting, 1, first=seed, workers=1, folder=None)
     assert (record.schedules_with_sieges, record.schedules_with_lulls) == (1, 0)
     assert f"1 schedule repeated one fault, up to {record.most_repetitions} times." in record.text()
+
+
+class Worker(pa.Node):
+    """Does one piece of work each 0.2 s, which a siege outruns."""
+
+    timeout = 0.05
+
+    async def start(self):
+        self.left = 0
+        self.every(0.2, self.work)
+
+    def work(self):
+        self.left = max(0, self.left - 1)
+
+    @pa.rpc
+    async def ask(self, number: int) -> None:
+        self.left += 1
+
+    @pa.rpc
+    async def backlog(self) -> int:
+        return self.left
+
+
+class Draining(Asking):
+    port = Worker
+
+    async def audit(self, client):
+        return await self.converged(Worker.backlog)
+
+
+class Working(pa.OneServer):
+    jobs = (Draining,)
+    server = Worker
+
+
+def test_the_backlog_of_a_siege_gets_time_to_drain():
+    setting = Setting(Working(), Draining(), kinds=("duplicate",))
+    results = [attempt(setting, seed) for seed in sieges(setting, 400)]
+    assert not any(result.violations for result in results)
+    hurried = (msgspec.structs.replace(result.schedule, backlog=False) for result in results)
+    assert any(perform(one, made=(setting.architecture, setting.job)).violations for one in hurried)
+
+
+def test_a_siege_that_exceeds_the_budget_neither_supports_nor_prevents_an_all_clear(monkeypatch):
+    def judged(self, history, audit):
+        long = len(history) > 300
+        return [pa.Verdict("anything goes", None if long else True, undecided=long)]
+
+    monkeypatch.setattr(Asking, "check", judged)
+    setting = Setting(Pooled(), Asking(), kinds=("partition",))
+    seed = next(seed for seed in sieges(setting, 2000) if attempt(setting, seed).undecided)
+    assert check(setting, 1, first=seed, workers=1, folder=None)[0].exit_code == 3
+    record, _ = check(setting, 4, first=seed, workers=1, folder=None)
+    assert (record.exit_code, record.sieges_undecided) == (0, 1)
+    assert record.schedules_as_wanted == 3 - record.schedules_without_faults

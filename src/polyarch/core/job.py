@@ -136,7 +136,7 @@ class Job(Parameterised, abc.ABC):
     """Names of operations that no state justifies refusing for ever.  If another one is, ``polyarch check``
     only points that out."""
     may_block: ClassVar[frozenset[str]] = frozenset()
-    """Names of operations that may rightly go unanswered for ever, although other clients go on working."""
+    """Names of operations that may rightly hang or be refused for ever while other clients work."""
     runtime: ClassVar[str] = "sim"
     """The default runtime, unless ``--on`` is given."""
     figures_include_kills: ClassVar[bool] = True

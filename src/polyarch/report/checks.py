@@ -14,7 +14,7 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
-from polyarch.experiment.check.aftermath import HANGS
+from polyarch.experiment.check.aftermath import HANGS, REFUSED
 from polyarch.experiment.check.execute import STUCK
 from polyarch.experiment.check.moments import lasting
 from polyarch.experiment.check.search import (
@@ -71,8 +71,8 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
                 yield f"Some may only set the timing. --seed {found.seed + 1} may find a shorter failure."
         if found.kind in STUCK:
             yield "If it only needs longer to recover, set recovers_within in its architecture."
-        if found.kind == HANGS:
-            yield "If the operation may rightly wait for ever, name it in the job's may_block."
+        if found.kind in (HANGS, REFUSED):
+            yield "If the operation may rightly never work again, name it in the job's may_block."
         if (record.schedules_with_lulls or record.schedules_with_surges) and lasting(
             found.example.schedule.faults
         ):
@@ -126,6 +126,8 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield from [exhaustive.ALL_WAIVED] if record.no_promise_tested else _confidence(record, count)
         if any(how.violated for how in record.waived.values()):
             yield "[yellow]It leaves out the violations above, of what is not promised.[/]"
+    elif record.sieges_undecided:
+        yield f"[bold yellow]Inconclusive[/]: no schedule with faults was decided, in {tried}."
     elif record.seeds_tried:
         yield f"[bold yellow]Inconclusive[/]: no fault was injected in {tried}."
     if record.seeds_per_s and record.exit_code == 0:
@@ -167,6 +169,8 @@ def _faults(record: CheckRecord) -> Iterator[str]:
         yield "[yellow]Not injected[/]: a crash of a client, which uses a disk; make it a role"
     if count := record.schedules_with_sieges:
         yield f"{counted(count, 'schedule')} repeated one fault, up to {record.most_repetitions} times."
+    if count := record.sieges_undecided:
+        yield f"[yellow]Not counted[/]: {count:,} of these, which exceeded the checker's budget"
     if counts and record.faults_begin_s:
         yield "[yellow]Not injected[/] during the first start: faults wait for ready and prepare"
 

@@ -19,6 +19,7 @@ from polyarch.core.system import RECOVERY
 from polyarch.experiment.check.moments import without_digits
 from polyarch.experiment.check.result import Result, Violation
 from polyarch.experiment.check.schedule import PlannedVisit
+from polyarch.experiment.check.subjects import kind_of
 from polyarch.experiment.trial.judge import allowed
 
 HANGS, REFUSED = "operations are answered when all is healed", "no operation is refused for ever"
@@ -38,6 +39,8 @@ class Tries(NamedTuple):
 
     visits: Iterable[PlannedVisit]
     excused: tuple[str, ...]
+    familiar: Collection[str] = ()
+    """The reasons of refusals that need no fault."""
 
 
 def reason(done: Done) -> str:
@@ -73,7 +76,7 @@ class Aftermath:
         if not run.would_promise(kind):
             return dataclasses.replace(result, waived=result.waived | {kind: True})
         certain = not run.schedule.waivers or last.name in run.job.must_succeed
-        if not certain and (last.failed or not self.work_otherwise(result, perform)):
+        if not certain and not self.work_otherwise(result, perform):
             return dataclasses.replace(result, doubt=self.evidence())
         changes = {"aftermath": tuple(self.made), "excused": self.tries.excused}
         return dataclasses.replace(
@@ -84,17 +87,22 @@ class Aftermath:
         )  # fmt: skip
 
     def work_otherwise(self, result: Result, perform: Callable[..., Result]) -> bool:
-        """Whether the same tries are answered if the schedule has no faults, and makes one visit at a time.
-        If not, the stock may be sold out, or they wait for something that nobody does."""
-        schedule, counts = result.spelled_out().schedule, [0]
+        """Whether the same tries succeed if the schedule has no faults, and makes one visit at a time.  If
+        not, or if such a refusal comes there too, the stock may be sold out, or they wait for something that
+        nobody does."""
+        refusals = {reason(done) for done in self.failures if done.failed}
+        if not refusals.isdisjoint(self.tries.familiar):
+            return False
+        schedule, works = result.spelled_out().schedule, [False]
         visits = tuple(replace(visit, client=0) for visit in sorted(schedule.visits, key=lambda v: v.at))
 
         def count(run: Any) -> None:
-            counts.append(Aftermath(run, Tries(self.made, self.tries.excused)).answers(_CONTROL))
+            enough = Aftermath(run, Tries(map(_without_rivals, self.made), ())).answers(_CONTROL) == _CONTROL
+            works.append(enough and refusals.isdisjoint(reason(d) for d in run.plan.history if d.failed))
 
         calm = replace(schedule, faults=(), order=None, visits=visits, aftermath=(), vigilant=False)
         perform(calm, made=(self.run.architecture, self.run.job), hashed=False, aftermath=count)
-        return counts[-1] >= _CONTROL
+        return works[-1]
 
     def evidence(self) -> str:
         first, last, servers = self.failures[0], self.failures[-1], {one.server for one in self.made}
@@ -142,3 +150,8 @@ class Aftermath:
 
     def let(self, client: int, visits: Sequence[Visit], server: str = "") -> None:
         self.run.script(client, lambda script: script.afterwards(client, visits, server))
+
+
+def _without_rivals(one: PlannedVisit) -> PlannedVisit:
+    """The try, with only visits of other kinds beside it."""
+    return replace(one, surge=tuple(v for v in one.surge if kind_of(v) != kind_of(one.operations)))

@@ -239,7 +239,8 @@ class Performance:
             before_wait=finish_scripts, before_audit=self._close,
         )  # fmt: skip
         grace = 2 * sum(lasting(self.faults)) * (self.session.kernel.revision >= 13 and not schedule.order)
-        grace += _DRAINING * sum(surge.operations for surge in plan.surges)
+        surged = len(plan.history) if schedule.backlog else sum(surge.operations for surge in plan.surges)
+        grace += _DRAINING * surged
         try:
             found = await with_grace(x, look, grace)
         except Failure as failure:

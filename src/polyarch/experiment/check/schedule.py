@@ -86,6 +86,8 @@ class Schedule(Record):
     """Whether clocks that have drifted are set right after the load.  To a node, that is a ``skew``."""
     vigilant: bool = False
     """Whether the invariants are also checked after each event (``vigil.py``)."""
+    backlog: bool = False
+    """Whether all its operations count as those of a surge do, for the time in which the system may drain."""
     aftermath: tuple[PlannedVisit, ...] = ()
     """Tries of one operation after the audit, until one is answered (``aftermath.py``).  ``at`` is the pause
     before each, and ``surge`` what other clients do meanwhile."""

@@ -138,6 +138,8 @@ class CheckRecord(ResultRecord):
     """Those in which one fault came again and again.  They too go on beyond ``duration_s``."""
     most_repetitions: int = 0
     """Of the fault in one of these."""
+    sieges_undecided: int = 0
+    """Those that exceeded a checker's budget.  They neither support an all-clear nor prevent it."""
     clients_have_disks: bool = False
     """Whether they write to them, although they never crash."""
     perhaps_stuck: PerhapsStuck | None = None
@@ -147,7 +149,8 @@ class CheckRecord(ResultRecord):
     @property
     def schedules_as_wanted(self) -> int:
         """Those that support an all-clear: if faults were wanted, only those that had some."""
-        return self.seeds_tried - (self.schedules_without_faults if self.faults_injected else 0)
+        faultless = self.schedules_without_faults if self.faults_injected else 0
+        return self.seeds_tried - faultless - self.sieges_undecided
 
     @property
     def exit_code(self) -> int:
@@ -400,6 +403,7 @@ def record_of(
         decides_once=bool(watch and tally.seeds) and decides_once(setting),
         schedules_with_sieges=tally.sieges,
         most_repetitions=tally.blows,
+        sieges_undecided=tally.sieges_undecided,
         clients_have_disks=bool(setting.routine and setting.routine.clients_write),
         perhaps_stuck=tally.doubt,
         ending_without_faults=endings(setting) if watch and tally.seeds else {},

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from polyarch.core import Random
 from polyarch.experiment.check.clients import Doze, Steps, spread, weighted
 from polyarch.experiment.check.lulls import ROOM
@@ -26,6 +28,7 @@ _SHARE = 0.04  # of the schedules
 _WEIGHTS = {"partition": 3.0, "crash": 2.0, "pause": 1.0, "loss": 2.0, "reorder": 1.0, "duplicate": 0.5}
 _BLOWS = (8, 160)  # the range of their number
 _EVENTS = 8000  # messages and flushes, after which no blow begins
+_VISITS = 600  # likewise
 _AWAITED = 60  # visits in which the message for the next blow must come
 _PATIENCE = 5.0  # seconds in which the system should work again, at the usual scale
 
@@ -55,6 +58,7 @@ class Siege(Stage):
     def __init__(self, setting: Setting, seed: int, theme: Theme) -> None:
         super().__init__(setting, seed, theme)
         self.machines, self.timers, self.budget = [], [], _EVENTS * self.size
+        self.opening = replace(self.opening, backlog=True)
         self.blow: _Blow | None = None
         self.blows = 0
         self.armed, self.until = False, 0
@@ -64,12 +68,12 @@ class Siege(Stage):
     def series(self, timed: bool) -> Steps:
         clients, random = self.clients, self.random
         self.run.prolong(ns(ROOM))
-        self.end, clients.most = self.run.end, float("inf")
+        self.end, clients.most = self.run.end, _VISITS
         for _ in range(round(spread(random, 6, 50))):
             yield from self.visit()
         yield self.scale * spread(random, 0.5, 3.0) * random.chance(0.4)  # for the messages that timers send
         self.blow, most = self.chosen(), spread(random, *_BLOWS)
-        while self.blow and self.blows < most and self.budget > 0 and not self.plots.full:
+        while self.blow and self.blows < most and self.budget > 0 and clients.made < clients.most:
             before = self.blows
             yield from self.round()
             if self.blows == before or not (yield from self.recovered()):

@@ -47,6 +47,8 @@ def aftermath_of(
     suspect = _suspect(job, [done for done in history if done.name in working], excused, random)
     if suspect is None:
         return None
+    familiar = {reason(done) for done in usual.history if done.failed}
+    strange = suspect.failed and reason(suspect) not in familiar
     if random.chance(_AS_GIVEN):
         suspect = replace(suspect, name=_unchained(run, suspect.name))
     timers = long_timers(run.session.kernel, frozenset(setting.processes))
@@ -64,7 +66,7 @@ def aftermath_of(
     if servers and fixed and not always and random.chance(_ONE_SERVER):
         servers = [random.choice(servers)]
         excused.add(ANY_REFUSAL)
-    elif not (suspect.name in job.must_succeed or (not always and random.chance(_DOUBTFUL))):
+    elif not (suspect.name in job.must_succeed or strange or (not always and random.chance(_DOUBTFUL))):
         excused.add(ANY_REFUSAL)
 
     def tries() -> Iterator[PlannedVisit]:
@@ -74,7 +76,7 @@ def aftermath_of(
             others = (_beside(suspect, source, company == "any") for _ in range(_OTHERS * bool(company)))
             yield PlannedVisit(suspect.client, pause, visit, server, tuple(filter(None, others)))
 
-    return Tries(tries(), tuple(sorted(excused)))
+    return Tries(tries(), tuple(sorted(excused)), familiar)
 
 
 def endings(setting: Setting) -> dict[str, str]:

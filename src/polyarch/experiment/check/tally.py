@@ -129,6 +129,8 @@ class Tally:
     """The number of schedules that repeated one fault."""
     blows: int = 0
     """The most repetitions in one of them."""
+    sieges_undecided: int = 0
+    """Those whose many unknown outcomes exceeded a checker's budget.  They are not among ``undecided``."""
     doubt: PerhapsStuck | None = None
 
     @property
@@ -167,7 +169,8 @@ class Tally:
             self.timer = told.timer
         if told.marks != self.marks:
             self.marks = bytes(map(any, itertools.zip_longest(self.marks, told.marks)))
-        self.undecided += told.undecided
+        self.undecided += told.undecided and told.blows < 2
+        self.sieges_undecided += told.undecided and told.blows > 1
         if told.kind is not None:
             self.failing = told.seed
 
