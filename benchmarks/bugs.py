@@ -64,14 +64,15 @@ def setting(kind: type[Planted], bug: str) -> Any:
     return Setting(kind(bug=bug), job(**{**job.small, **kind.load}))
 
 
-def search(made: Any, first: int, cap: float) -> tuple[float, int, int | None, bool]:
-    """Processor seconds, the number of schedules, the failing seed if there is one, and otherwise whether the
-    answer would say "Perhaps stuck"."""
-    began, tried, doubts = time.process_time(), 0, False
+def search(made: Any, first: int, cap: float) -> tuple[float, int, int | None, int]:
+    """Processor seconds, the number of schedules, the failing seed if there is one, and otherwise 1 if the
+    answer would say "Perhaps stuck", or 2 if that would make it inconclusive."""
+    began, tried, doubts = time.process_time(), 0, 0
 
     def progress(tally: Any) -> None:
         nonlocal tried, doubts
-        tried, doubts = tally.seeds, bool(getattr(tally, "doubt", None))
+        tried, doubt = tally.seeds, getattr(tally, "doubt", None)
+        doubts = 1 + doubt.caused if doubt else 0
         if tally.failing is None and time.process_time() - began > cap:
             raise _Late
 
@@ -79,7 +80,7 @@ def search(made: Any, first: int, cap: float) -> tuple[float, int, int | None, b
         failing = explore(made, range(first, first + APART), workers=1, progress=progress).failing
     except _Late:
         return cap, tried, None, doubts
-    return time.process_time() - began, tried, failing, False
+    return time.process_time() - began, tried, failing, 0
 
 
 def measured(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]]]:
@@ -93,7 +94,7 @@ def measured(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]]
         runs = [search(made, (options.first + run) * APART, options.cap) for run in range(options.runs)]
         seconds, schedules, seeds, doubts = zip(*runs)
         found = {"set": group, "seconds": seconds, "schedules": schedules, "missed": seeds.count(None)}
-        found["only_doubted"] = sum(doubts)
+        found |= {"only_doubted": doubts.count(1), "inconclusive": doubts.count(2)}
         found["seed"] = next((seed for seed in seeds if seed is not None), None)
         print(name, json.dumps(found), file=sys.stderr)
         yield name, found
@@ -140,7 +141,7 @@ def summary(bugs: dict[str, Any], earlier: dict[str, Any]) -> dict[str, Any]:
         "bugs": len(bugs),
         "searches": sum(len(bug["seconds"]) for bug in bugs.values()),
         "missed": sum(bug["missed"] for bug in bugs.values()),
-        "only_doubted": sum(bug["only_doubted"] for bug in bugs.values()),
+        **{how: sum(bug[how] for bug in bugs.values()) for how in ("only_doubted", "inconclusive")},
         **{f"within_{n}_s": sum(s < n for bug in bugs.values() for s in bug["seconds"]) for n in (1, 3)},
         "never_found": sum(bug["seed"] is None for bug in bugs.values()),
         "bugs_with_a_miss": [name for name, bug in bugs.items() if bug["missed"]],

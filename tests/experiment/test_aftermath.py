@@ -36,6 +36,8 @@ class Store(pa.Node):
         if self.wedged:
             if self.flaw == "refuses":
                 raise pa.Refused("locked")
+            while self.flaw == "polls":
+                await self.sleep(0.1)
             await self.future()
         self.busy = True
         await self.sleep(0.005)
@@ -143,14 +145,34 @@ def test_an_audit_that_seals_the_system_raises_no_alarm():
     assert checked(Wedging(), Sealing).exit_code == 0
 
 
-def test_a_lasting_refusal_that_only_a_race_causes_is_a_violation():
-    assert checked(Wedging(flaw="refuses")).violation.kind == REFUSED
-    assert checked(Wedging(flaw="refuses"), Patient).violation is None
+def test_a_lasting_refusal_that_only_a_race_causes_is_inconclusive():
+    record = checked(Wedging(flaw="refuses"))
+    assert (record.exit_code, record.violation, record.perhaps_stuck.caused) == (3, None, True)
+    assert "Inconclusive: only faults or races" in record.text()
+    assert checked(Wedging(flaw="refuses"), Patient).exit_code == 0
+
+
+def test_a_stuck_operation_that_polls_is_found_too():
+    assert checked(Wedging(flaw="polls")).violation.kind == HANGS
+
+
+def test_an_operation_may_block_even_if_it_begins_the_visit_of_another(monkeypatch):
+    def visits(self, random):
+        return ((pa.Operation("add", (n,)), pa.Operation("look", (False,))) for n in itertools.count())
+
+    monkeypatch.setattr(Adding, "visits", visits)
+    assert checked(Wedging(flaw="hangs"), Patient).exit_code == 0
+
+
+def test_an_expected_refusal_that_is_no_code_is_pointed_out(monkeypatch, capsys):
+    monkeypatch.setattr(Adding, "expected_refusals", {"locked"})
+    checked(Wedging(), seeds=1)
+    assert "no class of refusals has the code 'locked'" in capsys.readouterr().err
 
 
 def test_one_that_is_also_given_rightly_is_only_pointed_out_unless_the_operation_must_succeed():
     record = checked(Wedging(flaw="refuses", picky=True), seeds=80)
-    seed = record.perhaps_stuck.first_seed
+    seed = record.perhaps_stuck.seed
     assert record.exit_code == 0
     assert "was refused, and so were 9 more" in record.perhaps_stuck.evidence
     assert "Perhaps stuck" in record.text()

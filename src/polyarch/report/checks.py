@@ -14,7 +14,7 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
-from polyarch.experiment.check.aftermath import HANGS, REFUSED
+from polyarch.experiment.check.aftermath import HANGS
 from polyarch.experiment.check.execute import STUCK
 from polyarch.experiment.check.moments import lasting
 from polyarch.experiment.check.search import (
@@ -71,8 +71,8 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
                 yield f"Some may only set the timing. --seed {found.seed + 1} may find a shorter failure."
         if found.kind in STUCK:
             yield "If it only needs longer to recover, set recovers_within in its architecture."
-        if found.kind in (HANGS, REFUSED):
-            yield "If the operation may rightly never work again, name it in the job's may_block."
+        if found.kind == HANGS:
+            yield "If the operation may rightly wait for ever, name it in the job's may_block."
         if (record.schedules_with_lulls or record.schedules_with_surges) and lasting(
             found.example.schedule.faults
         ):
@@ -143,9 +143,14 @@ def _perhaps_stuck(record: CheckRecord) -> Iterator[RenderableType]:
     if doubt := record.perhaps_stuck:
         text = f" in {counted(doubt.schedules, 'schedule')}: when all was healed, {doubt.evidence}"
         yield Text.assemble(("Perhaps stuck", "bold yellow"), text)
-        yield f"  To see it, add: --no-waivers --seed {doubt.first_seed}"
+        yield f"  To see it, add: --no-waivers --seed {doubt.seed}"
     if doubt or record.ending_without_faults:
         yield "  If that is an error, name the operation in the job's must_succeed."
+    if doubt and doubt.caused:
+        yield "  If it is right, give the refusal a code, and tell the job:"
+        yield Text('    class UsedUp(pa.Refused, code="used-up"): ...')
+        yield Text('    expected_refusals = {"used-up"}')
+        yield "[bold yellow]Inconclusive[/]: only faults or races lead to this refusal."
 
 
 def _confidence(record: CheckRecord, count: int) -> Iterator[str]:

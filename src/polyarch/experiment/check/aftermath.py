@@ -17,7 +17,7 @@ from polyarch.core import Done, Job, Visit
 from polyarch.core.control import Experimenter
 from polyarch.core.system import RECOVERY
 from polyarch.experiment.check.moments import without_digits
-from polyarch.experiment.check.result import Result, Violation
+from polyarch.experiment.check.result import Doubt, Result, Violation
 from polyarch.experiment.check.schedule import PlannedVisit
 from polyarch.experiment.check.subjects import kind_of
 from polyarch.experiment.trial.judge import allowed
@@ -30,6 +30,7 @@ ANY_REFUSAL = "refused"
 """As an excuse, it stands for the reasons of all refusals."""
 _HASTY = 3  # tries with less than the full patience
 _CONTROL = 4  # tries that must be answered without faults and races
+_BUSY = 120_000  # events in one pause
 _HEAD_START = 0.01  # seconds of a try before the visits of the others
 _OTHERS = 4  # clients
 
@@ -50,6 +51,8 @@ def reason(done: Done) -> str:
 
 def is_answer(done: Done, job: Job, excused: Collection[str]) -> bool:
     """Whether an outcome shows that the operation is not stuck."""
+    if done.name in job.may_block:  # a visit may begin with it
+        return True
     if done.ok or (done.failed and (ANY_REFUSAL in excused or done.code in job.expected_refusals)):
         return True
     return bool(excused) and reason(done) in excused
@@ -75,9 +78,10 @@ class Aftermath:
         kind = REFUSED if last.failed else HANGS
         if not run.would_promise(kind):
             return dataclasses.replace(result, waived=result.waived | {kind: True})
-        certain = not run.schedule.waivers or last.name in run.job.must_succeed
-        if not certain and not self.work_otherwise(result, perform):
-            return dataclasses.replace(result, doubt=self.evidence())
+        if run.schedule.waivers and last.name not in run.job.must_succeed:
+            caused = self.work_otherwise(result, perform)
+            if last.failed or not caused:  # a fault may rightly use up a token or a quota
+                return dataclasses.replace(result, doubt=Doubt(self.evidence(), caused))
         changes = {"aftermath": tuple(self.made), "excused": self.tries.excused}
         return dataclasses.replace(
             result, schedule=replace(result.schedule, **changes), given=replace(result.given, **changes),
@@ -110,7 +114,8 @@ class Aftermath:
         where = f" at {servers.pop()}" if len(servers) == 1 and "" not in servers else ""
         more = f"{len(self.failures) - 1} more like it in the next {last.end - first.end:,.0f} s"
         how = f"was refused{where}, and so were" if last.failed else f"did not succeed{where}, nor did"
-        return f"{asked} {how} {more}; the last: {': '.join(filter(None, (last.code, last.detail)))}"
+        why = ": ".join(filter(None, (last.code * (last.code != "refused"), last.detail)))
+        return f"{asked} {how} {more}" + f": {why}" * bool(why)
 
     def answers(self, enough: int) -> int:
         """Make the tries until so many are answered.  Returns how many were."""
@@ -122,7 +127,7 @@ class Aftermath:
                 if self.run.patience < 1 and len(self.made) > _HASTY:
                     continue
                 least = allowed(x, self.run.architecture, RECOVERY) * (len(self.made) == TRIES)
-                await x.sleep(max(one.at, least))
+                await self.pause(x, one.at, least)
                 if not is_answer(last := await self.attempt(x, one), self.run.job, self.tries.excused):
                     self.failures.append(last)
                     self.shown = self.shown or len(self.history)
@@ -132,6 +137,14 @@ class Aftermath:
 
         self.run.session.kernel.between = None
         return int(self.run.session.perform(tried))
+
+    async def pause(self, x: Experimenter, seconds: float, least: float) -> None:
+        """It ends early if the nodes are busy, as they are when stuck operations poll."""
+        kernel, began, step = self.run.session.kernel, x.now, 1.0
+        most = kernel.events + _BUSY
+        await x.sleep(least)
+        while (left := began + seconds - x.now) > 1e-6 and kernel.events < most:
+            await x.sleep(min(left, step := 1.5 * step))
 
     async def attempt(self, x: Experimenter, one: PlannedVisit) -> Done:
         """Returns the last operation of a try."""

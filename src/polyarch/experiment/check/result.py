@@ -26,6 +26,14 @@ class Violation(Record):
     """When it was noticed, in seconds since the start of the load."""
 
 
+class Doubt(Record):
+    """An operation has failed in all tries of the aftermath, but that may be right."""
+
+    evidence: str
+    caused: bool
+    """Whether faults or races are the cause."""
+
+
 @dataclasses.dataclass
 class Result:
     """The result of a run.  Times are seconds since the start of the load."""
@@ -63,8 +71,7 @@ class Result:
     """Whether there are rules, but each was waived or had no evidence."""
     judged: int | None = None
     """How much of the history came before the aftermath."""
-    doubt: str = ""
-    """Which operation has failed in all tries of the aftermath, if that may be right."""
+    doubt: Doubt | None = None
 
     def conflict(self, job: Job) -> Sequence[Done]:
         """The operations that the violation rests on, as far as they are known."""

@@ -162,7 +162,8 @@ class CheckRecord(ResultRecord):
             return 1
         done = self.operations_by_kind and all(of.ok for of in self.operations_by_kind.values())
         untested = self.no_promise_tested and not self.waived
-        return 0 if done and self.schedules_as_wanted and not (self.undecided or untested) else 3
+        stuck = self.perhaps_stuck is not None and self.perhaps_stuck.caused
+        return 0 if done and self.schedules_as_wanted and not (self.undecided or untested or stuck) else 3
 
 
 class Example(Record):

@@ -7,9 +7,12 @@ import itertools
 import math
 from collections import Counter
 
+from msgspec.structs import replace
+
 from polyarch.core import Record
 from polyarch.experiment.check.execute import Result
 from polyarch.experiment.check.moments import implied, lasting
+from polyarch.experiment.check.result import Doubt
 from polyarch.experiment.check.schedule import Schedule, Setting
 from polyarch.experiment.check.unreached import Watch
 from polyarch.experiment.results.run import Operations, by_kind, never
@@ -29,9 +32,11 @@ class PerhapsStuck(Record):
     """An operation that never worked again after the audit, which may be right."""
 
     schedules: int
-    first_seed: int
+    seed: int
+    """The first of them; if possible, of those in which faults or races are the cause."""
     evidence: str
-    """Of that seed."""
+    caused: bool
+    """Whether they are.  The check is then inconclusive."""
 
 
 class Timer(Record):
@@ -75,7 +80,7 @@ class Tried(Record, array_like=True):
     """As in ``Schedule``."""
     blows: int = 0
     """As in ``Result``."""
-    doubt: str = ""
+    doubt: Doubt | None = None
     """As in ``Result``."""
 
 
@@ -162,8 +167,9 @@ class Tally:
         self.subjects, self.begin = max(self.subjects, told.subjects), min(self.begin, told.begin)
         self.sieges, self.blows = self.sieges + (told.blows > 1), max(self.blows, told.blows)
         if told.doubt:
-            known = self.doubt or PerhapsStuck(0, told.seed, told.doubt)
-            self.doubt = PerhapsStuck(known.schedules + 1, known.first_seed, known.evidence)
+            known, new = self.doubt, PerhapsStuck(1, told.seed, told.doubt.evidence, told.doubt.caused)
+            shown = new if known is None or new.caused > known.caused else known
+            self.doubt = replace(shown, schedules=1 + (known.schedules if known else 0))
         self.lasting = max(self.lasting, told.lasting)
         if told.timer and (self.timer is None or told.timer.seconds > self.timer.seconds):
             self.timer = told.timer

@@ -6,9 +6,10 @@ import contextlib
 import itertools
 from collections.abc import Sized
 
-from polyarch.core import Job, Operation, Random
+from polyarch.core import Failure, Job, Operation, Random
 from polyarch.core.messages import schema_of
 from polyarch.experiment.errors import BadUse
+from polyarch.runtimes.hints import say
 
 _VISITS = 200
 
@@ -45,3 +46,5 @@ def _check_names(job: Job, operations: list[Operation]) -> None:
             raise BadUse(
                 f"{where} names {min(unknown)!r}, but its operations are: {', '.join(sorted(known))}"
             )
+    if codes := [repr(code) for code in job.expected_refusals if code not in Failure._by_code]:
+        say(f"{type(job).__name__}.expected_refusals: no class of refusals has the code {min(codes):.60}")
