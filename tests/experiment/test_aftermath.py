@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import search
+from polyarch.experiment.check import execute, search
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.aftermath import HANGS, REFUSED, TRIES
 from polyarch.experiment.check.schedule import PlannedVisit, Setting, typed
@@ -154,6 +154,14 @@ def test_a_lasting_refusal_that_only_a_race_causes_is_inconclusive():
 
 def test_a_stuck_operation_that_polls_is_found_too():
     assert checked(Wedging(flaw="polls")).violation.kind == HANGS
+
+
+def test_tries_that_are_given_up_leave_the_schedule_undecided(monkeypatch):
+    setting = Setting(Wedging(flaw="polls"), Adding(), kinds=())
+    seed = next(seed for seed in range(20) if attempt(setting, seed).violations)
+    monkeypatch.setattr(execute, "_ENDLESS", 100_000)
+    result = attempt(setting, seed)
+    assert (result.violations, result.undecided) == ([], [HANGS])
 
 
 def test_an_operation_may_block_even_if_it_begins_the_visit_of_another(monkeypatch):

@@ -146,8 +146,10 @@ def perform(
             return run.result(None)
         if not result.violations and (aftermath or schedule.aftermath):
             tries = aftermath(run) if aftermath else Tries(schedule.aftermath, schedule.excused)
-            with contextlib.suppress(_EndlessError):
+            try:
                 return Aftermath(run, tries).added_to(result, perform) if tries else result
+            except _EndlessError:
+                result.undecided.append(HANGS)
         return result
     finally:
         session.kernel.between = None
