@@ -40,11 +40,11 @@ class Process(Node):
     @rpc
     async def happen(self, other: int) -> int:
         """An event: a message to another process, or, if ``other`` is this one, a local event."""
-        if other == self.number:
-            self.note("local", "", other, self.lamport.tick(), self.vector.tick())
-            await self.disk.sync()
-            return self.lamport.time
         time, vector = self.lamport.tick(), self.vector.tick()
+        if other == self.number:
+            self.note("local", "", other, time, vector)
+            await self.disk.sync()
+            return time
         message = f"{self.number}.{len(self.events)}"
         self.note("send", message, other, time, vector)
         await self.disk.sync()
