@@ -42,6 +42,9 @@ class Operation(Record):
     method."""
 
 
+ALL_BACK = "every member is back when all is healed"
+"""A verdict that does not apply once an operator has acted (``Architecture.operate``), who may remove one."""
+
 Visit = tuple[Operation, ...]
 """Operations of one client, one after another; if one fails, the rest are skipped."""
 
@@ -210,6 +213,12 @@ class Job(Parameterised, abc.ABC):
         """Read the final state, when all faults are healed and the load is over; the result is given to
         ``check``."""
         return None
+
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        """In ``polyarch check``, after the audit: ask the healed system what the history calls for, such as
+        each thing that was written, and judge its answers.  While this fails or breaks a promise, it is
+        repeated for the architecture's ``recovers_within``.  So it suits what must hold only in the end."""
+        return []
 
     async def queued(self, client: Any, history: Sequence[Done]) -> Sequence[tuple[float, float]]:
         """For a job whose operations are answered before all their work is done: when each item of that work

@@ -15,7 +15,8 @@ from polyarch.core.parameters import parameter
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.core.system import Verdict
-from polyarch.core.tasks import settle
+from polyarch.core.tasks import gather, settle
+from polyarch.jobs.groups import not_back
 
 
 class Delivery(Record, array_like=True):
@@ -94,7 +95,7 @@ class Broadcast(Job):
     What is checked.  A member *stayed* if it was there before and after the load, without a restart.
     Messages that were published successfully must have been delivered by all members that stayed; messages
     whose publication may have failed, by all of them or by none; none twice, and none that was not published.
-    The order of deliveries is not checked.
+    The order of deliveries is not checked.  ``check`` also requires that every member is back in the end.
     """
 
     port = Broadcaster
@@ -129,6 +130,13 @@ class Broadcast(Job):
             told = await settle(*(client.account(address) for address in everybody[at : at + 64]))
             accounts += [account for account in told if isinstance(account, Account)]
         return tuple(accounts)
+
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        if self.before is None:
+            return []
+        lives = (await members_of(client)).lives
+        await gather(*map(client.account, lives))  # the audit leaves out those that fail
+        return not_back(self.before.lives, lives)
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         accounts = msgspec.convert(audit, tuple[Account, ...])

@@ -7,7 +7,13 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Done, Job, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc
+from polyarch.core import Done, Job, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc, settle
+from polyarch.core.errors import Failure
+from polyarch.core.job import ALL_BACK
+
+AGREED = "all living participants name the same living leader"
+
+_ASKED = 64  # participants, in the end
 
 
 class Views(Record):
@@ -37,6 +43,7 @@ class Election(Job):
 
     What is checked: when all faults are healed and the load is over, all living participants name the same
     leader, and it is alive.  During an election they may differ, or know none; such answers are counted.
+    ``check`` then asks for the leader as the load does: every participant must answer, and name that one.
     """
 
     port = Electorate
@@ -54,6 +61,19 @@ class Election(Job):
         views: Views = await client.views()
         return views
 
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        if type(self).audit is not Election.audit or not any(done.name == "leader" for done in history):
+            return []
+        views = (await self.audit(client)).of
+        numbers = range(min(self.participants, 2 * len(views) + 3, _ASKED))  # the views may lack some
+        for number, named in zip(numbers, await settle(*map(client.leader, numbers))):
+            if isinstance(named, Failure):
+                return [Verdict(ALL_BACK, False, f"leader({number}) fails: {named}")]
+            if {named} != {*views.values()}:
+                others = ", ".join(one or "none" for one in sorted({*views.values()}))
+                return [Verdict(AGREED, False, f"leader({number}) is {named!r}, but the views name {others}")]
+        return []
+
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         views = (audit if isinstance(audit, Views) else msgspec.convert(audit, Views)).of
         named = sorted(set(views.values()))
@@ -63,4 +83,4 @@ class Election(Job):
         led = ", ".join(f"{name or 'none'} {answers.count(name)} times" for name in sorted(set(answers)))
         detail = f"{len(views)} are alive and name {', '.join(name or 'none' for name in named) or 'nobody'}"
         share = f"; during the load {none} of {len(answers)} answers named no leader ({led})"
-        return [Verdict("all living participants name the same living leader", agreed, detail + share)]
+        return [Verdict(AGREED, agreed, detail + share)]

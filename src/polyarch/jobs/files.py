@@ -88,6 +88,7 @@ class Files(Job):
     """Distribute a file to N clients that all request it at once.
 
     What is checked: when all faults are healed, each client has the whole file, and its digest is correct.
+    So is that of each copy which a distribution reported as complete.
     """
 
     port = Distributor
@@ -126,12 +127,23 @@ class Files(Job):
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         found = msgspec.convert(audit, Copies)
         names = ("each client has the whole file", "each copy has the digest of the file")
+        earlier = next(_wrong_copies(history), "")
         if found.file is None:
-            return [Verdict(name, None, "no file was distributed") for name in names]
+            none = "no file was distributed"
+            return [
+                Verdict(names[0], None, none),
+                Verdict(names[1], False if earlier else None, earlier or none),
+            ]
         right, complete = found.file.digest(), [copy for copy in found.copies if copy.digest]
         wrong = [copy.address for copy in complete if copy.digest != right]
+        have = len({copy.address for copy in complete})
+        everyone = Verdict(
+            names[0], have == found.clients if found.clients else None, f"{have} of {found.clients}"
+        )
+        if earlier and not wrong:
+            return [everyone, Verdict(names[1], False, earlier)]
         return [
-            Verdict(names[0], len(complete) == found.clients, f"{len(complete)} of {found.clients}"),
+            everyone,
             Verdict(
                 names[1],
                 not wrong if complete else None,
@@ -165,3 +177,17 @@ class Files(Job):
             "uploaded_mb": {copy.address: copy.uploaded / 1e6 for copy in last},
             "downloaded_mb": {copy.address: copy.downloaded / 1e6 for copy in last},
         }
+
+
+def _wrong_copies(history: Sequence[Done]) -> Iterator[str]:
+    """Those that a distribution reported as complete, but that differ from the file which it was given.  A
+    copy may already be of a file that another client was distributing."""
+    tried = [done for done in history if done.name == "distribute"]
+    digests = [msgspec.convert(done.arguments[0], File).digest() for done in tried]
+    for done, right in zip(tried, digests):
+        fine = {
+            d for o, d in zip(tried, digests) if o.start <= done.end and (not o.ok or done.start <= o.end)
+        }
+        for copy in msgspec.convert(done.value, Copies).copies if done.ok else ():
+            if copy.seconds is not None and copy.digest and copy.digest not in fine:
+                yield f"at {done.end:.3f} s {copy.address} had {copy.digest[:12]}…, not {right[:12]}…"

@@ -19,6 +19,7 @@ PROMISES = {
     "serializable": "transactions are serializable",
     "strict-serializable": "their order agrees with real time (strictly serializable)",
 }
+NOTHING_LOST = "no acknowledged append is lost"
 _LONGEST = 32
 """Appends after which a list is replaced by a new one, so that reads stay short."""
 
@@ -38,7 +39,8 @@ class ListsJob(Job):
     """Append to lists and read them, in transactions of a few steps.
 
     What is checked: snapshot isolation, serializability, and strict serializability.  A violation is named
-    as by Adya (G0, G1a, G1b, G1c, G-single, G2-item), with the shortest cycle of dependencies.
+    as by Adya (G0, G1a, G1b, G1c, G-single, G2-item), with the shortest cycle of dependencies.  ``check``
+    also reads every list in the end, until it has each acknowledged append.
     """
 
     name = "lists"
@@ -57,6 +59,18 @@ class ListsJob(Job):
                 steps.append((f"list-{at}.{appends[at] // _LONGEST}", None if reads else next(values)))
                 appends[at] += not reads
             yield (Operation("transact", (tuple(steps),)),)
+
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        appended: dict[str, list[int]] = {}
+        for done in history:
+            for key, value in done.arguments[0] if done.ok and done.name == "transact" else ():
+                if value is not None:
+                    appended.setdefault(key, []).append(value)
+        for key, values in appended.items():
+            held = next(iter(await client.transact(((key, None),))), ())
+            if lost := [value for value in values if value not in held]:
+                return [Verdict(NOTHING_LOST, False, f"{lost[0]} was appended to {key}, which is {[*held]}")]
+        return [Verdict(NOTHING_LOST, bool(appended) or None, f"{len(appended)} lists")]
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         outcome = list_append.check(list(map(transaction, history)))

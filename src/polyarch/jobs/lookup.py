@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from polyarch.core.errors import Refused
+from polyarch.core.errors import Failure, Refused
 from polyarch.core.job import Done, Job, Measure, Operation, Visit
 from polyarch.core.messages import rpc
 from polyarch.core.node import Node
@@ -20,7 +20,11 @@ from polyarch.core.parameters import parameter
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.core.system import Verdict
+from polyarch.core.tasks import settle
+from polyarch.jobs.groups import not_back
 from polyarch.jobs.workload.popularity import Popularity
+
+FOUND_AGAIN = "lookups are right again in the end"
 
 Rule = Literal["successor", "closest", "xor", "holders"]
 """How keys are assigned to members.  By a key's place among the members' identifiers:
@@ -145,7 +149,8 @@ class Lookup(Job):
     the one responsible member.  Otherwise an answer passes if the member could have been responsible at some
     time; a member that is in neither list counts as *unverifiable*, not as correct.  If content was placed
     explicitly (rule ``holders``), an answer is wrong if the member is not one of the key's holders.  A search
-    without a result (``nobody-found``) is a failed lookup.
+    without a result (``nobody-found``) is a failed lookup.  In the end ``check`` requires that every member
+    is back, and that lookups of some members' identifiers and of the latest keys are exactly right.
     """
 
     port = Directory
@@ -178,6 +183,28 @@ class Lookup(Job):
 
     async def audit(self, client: Any) -> Census:
         return await census_of(client)
+
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        if self.before is None:
+            return []
+        now = await census_of(client)
+        missing = not_back(*([m.address for m in census.members] for census in (self.before, now)))
+        asked = sorted((done for done in history if done.name == "lookup"), key=attrgetter("failed"))
+        if missing or now.rule == "holders" or not (asked and now.members):
+            return missing
+        keys = [*(done.arguments[0] for done in asked[-_ASKED:]), *map(_id, now.members[:_ASKED])]
+        truth = Responsible(now.bits, now.members, now.rule)
+        ids = {member.address: member.id for member in now.members}
+        for key, found in zip(keys, await settle(*map(client.lookup, keys))):
+            right = truth.of(key)
+            if isinstance(found, Failure):
+                return [
+                    Verdict(FOUND_AGAIN, False, f"lookup({key!r}) does not find {right.address}: {found}")
+                ]
+            if ids.get(found.address) != right.id:
+                detail = f"lookup({key!r}) gives {found.address}, not {right.address}"
+                return [Verdict(FOUND_AGAIN, False, detail)]
+        return [Verdict(FOUND_AGAIN, True, f"{len(keys)} lookups")]
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         after = audit if isinstance(audit, Census) else msgspec.convert(audit, Census)
@@ -225,6 +252,7 @@ class Lookup(Job):
 
 
 _NEIGHBOURS = 1000  # keys that are examined
+_ASKED = 8  # keys and identifiers each, in the end
 
 
 class Responsible:

@@ -14,7 +14,12 @@ from polyarch.core.parameters import parameter
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.core.system import Verdict
-from polyarch.core.tasks import settle
+from polyarch.core.tasks import gather, settle
+from polyarch.jobs.groups import not_back
+
+KNOW_EACH_OTHER = "all living members know each other"
+
+_ASKED = 8  # members, in the end
 
 
 class Notice(Record, array_like=True):
@@ -84,7 +89,7 @@ class Membership(Job):
     new incarnation afterwards), or learned of its new incarnation if it returned before its absence could be
     noticed.  *Accuracy*: no member that stayed was declared dead; detectors with a fixed timeout cannot
     guarantee this and say so, so for them it is only a metric.  The detection time is counted from the last
-    message that any member received.
+    message that any member received.  ``check`` also requires that every member is back in the end.
     """
 
     port = Registrar
@@ -118,6 +123,19 @@ class Membership(Job):
             views += [view for view in told if isinstance(view, View)]
         return tuple(views)
 
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        if self.before is None:
+            return []
+        lives = (await client.present()).lives
+        if missing := not_back(self.before.lives, lives):
+            return missing
+        await gather(*map(client.view, lives))  # the audit leaves out those that fail
+        few = min(self.numbers, len(lives), _ASKED) * any(done.name == "holds_alive" for done in history)
+        for one in range(few):
+            if not await client.holds_alive(one, other := (one + 1) % few):
+                return [Verdict(KNOW_EACH_OTHER, False, f"holds_alive({one}, {other}) is still false")]
+        return []
+
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         views = msgspec.convert(audit, tuple[View, ...])
         stayed, away = self._lives(views)
@@ -150,7 +168,7 @@ def _complete_at_the_end(views: Sequence[View]) -> Verdict:
         extra = [a for a in wrong[0].alive if a not in present]
         which = f"misses {', '.join(missing[:3])}" if missing else f"has {', '.join(extra[:3])} too"
         detail += f"; first: {wrong[0].address} {which}"
-    return Verdict("all living members know each other", not wrong, detail)
+    return Verdict(KNOW_EACH_OTHER, not wrong if views else None, detail)
 
 
 def _noticed(away: Sequence[str], stayed: Sequence[View], patience: float) -> Verdict:

@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import Any
 
 import msgspec
 
 from polyarch.core import Done, Job, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc
+
+EXCLUSIVE = "never two in the critical section"
+
+_FASTEST = 2.1  # more than the speed of any clock that check lets drift
+_CROWD = 16  # consecutive stays that are compared
 
 
 class Turn(Record):
@@ -51,7 +57,8 @@ class Mutex(Job):
 
     What is checked: the resource in the section is never used by two participants at once; and when all
     faults are healed, every participant can enter.  Requests that a broken system does not grant count as
-    failed operations.
+    failed operations.  The resource's report proves nothing if it has counted fewer entries than were
+    granted, and it is overruled if clients got more stays than fit into the time.
     """
 
     port = CriticalSection
@@ -80,12 +87,34 @@ class Mutex(Job):
         detail = f"{usage.entries} entries, {len(usage.overlaps)} while another one was inside{first}"
         most = max(overtaken(asked), default=0)
         share = f"{let_in} of {len(asked)} requests granted; at most {most} later requests overtook one"
+        alone = False if usage.overlaps else usage.entries >= max(1, let_in) or None
+        if alone is not False and (crowd := _crowd(asked)):
+            alone, stays = False, sum(done.arguments[1] for done in crowd)
+            within = max(done.end for done in crowd) - crowd[0].start
+            detail = (
+                f"{len(crowd)} stays of {stays:.3f} s in all were asked for and over within {within:.3f} s"
+            )
+        elif alone is None and let_in:
+            detail = f"the resource has counted only {usage.entries} of {let_in} entries"
         return [
-            Verdict(
-                "never two in the critical section", not usage.overlaps if usage.entries else None, detail
-            ),
+            Verdict(EXCLUSIVE, alone, detail),
             Verdict("every participant gets in when all is healed", usage.last, share),
         ]
+
+    def conflict(self, history: Sequence[Done], audit: Any) -> Sequence[Done]:
+        return _crowd([done for done in history if done.name == "enter"])
+
+
+def _crowd(asked: Sequence[Done]) -> list[Done]:
+    """Stays that cannot have followed one another, even by a clock that runs fast."""
+    granted = sorted((done for done in asked if done.ok), key=attrgetter("start"))
+    for at, first in enumerate(granted):
+        later, stays = sorted(granted[at : at + _CROWD], key=attrgetter("end")), 0.0
+        for count, done in enumerate(later, 1):
+            stays += done.arguments[1]
+            if count > 1 and done.end >= first.end and stays > _FASTEST * (done.end - first.start):
+                return sorted(later[:count], key=attrgetter("start"))
+    return []
 
 
 def overtaken(history: Sequence[Done]) -> list[int]:

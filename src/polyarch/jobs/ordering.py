@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Any
 
 import msgspec
 
 from polyarch.core import Done, Job, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc
+
+COMPLETE = "no event is forgotten"
 
 
 class Event(Record):
@@ -54,6 +58,7 @@ class Ordering(Job):
 
     What is checked, by the definition of happened-before and not by any clock: if one event happened before
     another, its Lamport time is smaller; and it happened before another exactly if its vector is smaller.
+    The events that are reported must include those that clients caused, and the sending of each message.
     """
 
     port = Witnesses
@@ -93,18 +98,34 @@ class Ordering(Job):
                     vector = vector or f"; first: {_named(a)} and {_named(b)}"
         pairs = len(events) * (len(events) - 1) // 2
         seen = f"{len(events)} events; of {pairs} pairs {ordered} are ordered, {pairs - ordered} concurrent"
+        kinds = {e.kind for e in events}
+        connected = "receive" in kinds or "send" not in kinds  # otherwise no clock had to follow another
         return [
             Verdict(
                 "what happened before has a smaller Lamport time",
-                not wrong_lamport if ordered else None,
+                False if wrong_lamport else (ordered > 0 and connected) or None,
                 f"{seen}; {wrong_lamport} wrong{lamport}",
             ),
             Verdict(
                 "one event happened before another exactly if its vector is smaller",
-                not wrong_vector if pairs else None,
+                False if wrong_vector else (pairs > 0 and connected) or None,
                 f"{wrong_vector} of {len(events) ** 2} comparisons wrong{vector}",
             ),
+            *(Verdict(COMPLETE, False, why) for why in islice(_forgotten(history, told.events), 1)),
         ]
+
+
+def _forgotten(history: Sequence[Done], events: Sequence[Event]) -> Iterator[str]:
+    caused = Counter(e.lamport for e in events if e.kind != "receive")
+    for done in history:
+        if done.ok and done.name == "happen":
+            caused[done.value] -= 1
+            if caused[done.value] < 0:
+                yield f"happen{tuple(done.arguments)} gave Lamport time {done.value}; no such event is left"
+    sent = {e.message for e in events if e.kind == "send"}
+    yield from (
+        f"{_named(e)} was never sent" for e in events if e.kind == "receive" and e.message not in sent
+    )
 
 
 def happened_before(events: Sequence[Event]) -> list[int]:

@@ -18,6 +18,7 @@ NOTHING_TWICE = "no event is processed twice"
 ORDER_PER_KEY = "events with the same key are processed in order"
 TOTAL_ORDER = "all events are processed in order"
 NOTHING_INVENTED = "only published events are processed"
+ONLY_POISON = "only poison is put aside as a dead letter"
 
 _PAGE = 5000  # events fetched at a time: far below the largest message
 
@@ -71,8 +72,8 @@ class Queue(Job):
 
     What is checked, for each consumer group: every acknowledged event was processed or put aside as a dead
     letter, none was processed twice, and if one was acknowledged before another was published, it was
-    processed first.  No event was processed that was refused or never published.  An event counts as
-    processed when its result is stored.
+    processed first.  No event was processed that was refused or never published, and only poison is put
+    aside.  An event counts as processed when its result is stored.
     """
 
     port = Messaging
@@ -124,6 +125,7 @@ class Queue(Job):
             _none(ORDER_PER_KEY, found.reordered_in_key, some),
             _none(TOTAL_ORDER, found.reordered, some),
             _none(NOTHING_INVENTED, found.invented, some),
+            *([_none(ONLY_POISON, found.given_up, some)] if found.given_up else ()),
         ]
 
     def figures(self, history: Sequence[Done], audit: Any) -> dict[str, Any]:
@@ -181,7 +183,10 @@ class _Findings:
                     if done.outcome == "ok" and done.end < latest.get((one.group, key), 0.0):
                         late.append(one.event)
                     latest[one.group, key] = max(done.start, latest.get((one.group, key), 0.0))
-        groups = range(self.outcome.groups)
+        healthy = {event for event, done in published.items() if not any(done.arguments[2:3])}
+        handled = {(one.group, one.event) for one in self.outcome.processed if not one.dead}
+        self.given_up = [event for group, event in seen if event in healthy and (group, event) not in handled]
+        groups = range(max(1, self.outcome.groups) if audit else 0)
         self.missing = [
             event
             for event, done in published.items()

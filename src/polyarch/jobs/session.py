@@ -69,8 +69,8 @@ class SessionJob(Job):
     """Sessions: log in, add items to a basket, read it, log out.
 
     What is checked: a basket contains all items whose addition was acknowledged since the user arrived, in
-    whatever session, and no others.  A user whose session is lost is informed, logs in again, and continues:
-    the items of the lost session are counted as lost.
+    whatever session, and no others; the number that ``add`` returns agrees with that.  A user whose session
+    is lost is informed, logs in again, and continues: the items of the lost session are counted as lost.
     """
 
     name = "session"
@@ -168,6 +168,7 @@ def _wrong(
         outcome, code = ("ok", "") if items is not None else ("fail", SessionLost.code)
         of.setdefault(user, []).append(Done(-1, "basket", (user,), over, over, over, outcome, items, code))  # type: ignore[arg-type]
     lost: dict[str, set[str]] = {}
+    too_few: dict[str, set[str]] = {}  # a count does not say which items are lost
     alien: list[str] = []
     for user, dones in of.items():
         adds = [done for done in dones if done.name == "add" and done.outcome != "fail"]
@@ -194,4 +195,10 @@ def _wrong(
                 begun = {a.arguments[1] for a in adds if a.start < done.end}
                 if len(set(held)) < len(held) or set(held) - begun:
                     alien.append(f"{user} had {held}")
-    return lost, alien
+            elif done.outcome == "ok" and done.name == "add":
+                most = len({done.arguments[1], *(a.arguments[1] for a in adds if a.start < done.end)})
+                if not 1 <= done.value <= most:
+                    alien.append(f"{user} had {done.value} items after adding {most}")
+                elif gone := sorted(answered - {done.arguments[1]})[done.value - 1 :]:
+                    too_few.setdefault(user, set(gone))
+    return lost | {user: gone for user, gone in too_few.items() if user not in lost}, alien

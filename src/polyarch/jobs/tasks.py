@@ -13,6 +13,9 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Done, Job, Measure, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc
+from polyarch.core.errors import Failure
+
+NONE_STARVES = "every user's tasks run in the end"
 
 
 class Task(Record, array_like=True):
@@ -50,7 +53,8 @@ class Cluster(Node):
 class Tasks(Job):
     """Run the tasks of several users on shared machines.
 
-    What is checked: every result is correct.
+    What is checked: every result is correct.  In the end ``check`` gives a short task to each user whose
+    last one failed, which must run if that size of task has ever run.
     """
 
     port = Cluster
@@ -77,6 +81,17 @@ class Tasks(Job):
             seconds = random.exponential(self.work) if self.work else 0.0
             task = Task(user, random.below(1 << 24), self.processors, memory, min(seconds, 10 * self.work))
             yield (Operation("run", (task,)),)
+
+    async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
+        tasks = [(task_of(done), done.ok) for done in history if done.name == "run"]
+        fitting = {(task.processors, task.memory) for task, ok in tasks if ok}
+        for task, ok in {task.user: (task, ok) for task, ok in tasks}.values():
+            if not ok and (task.processors, task.memory) in fitting:
+                try:
+                    await client.run(msgspec.structs.replace(task, number=task.number + 1, seconds=0.0))
+                except Failure as failure:
+                    return [Verdict(NONE_STARVES, False, f"those of user {task.user} still fail: {failure}")]
+        return []
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         done = [(task_of(d), msgspec.convert(d.value, Ran)) for d in history if d.outcome == "ok"]

@@ -23,4 +23,5 @@ schedule again, and says so if the trace hash differs.
 An architecture needs no code for this.  It may offer ``invariants``, ``leader`` (a target for faults),
 ``operate`` (what an operator may do during a run) and ``faults_not_tolerated``.  A job may offer ``small``
 (parameters that make operations collide often), ``chained`` (changes that hide no earlier error),
-``elsewhere`` (visits about further keys) and ``conflict`` (operations that contradict each other)."""
+``elsewhere`` (visits about further keys), ``finally_ask`` (questions for the healed system) and ``conflict``
+(operations that contradict each other)."""

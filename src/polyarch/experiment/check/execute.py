@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import operator
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -27,12 +27,14 @@ from polyarch.core import (
 )
 from polyarch.core.control import Experimenter
 from polyarch.core.errors import failure_from_wire
+from polyarch.core.job import ALL_BACK
 from polyarch.core.relay import choices
 from polyarch.core.system import NO_EXCEPTION, RECOVERY
 from polyarch.core.tasks import Future, Task
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.aftermath import HANGS, REFUSED, Aftermath, Tries
 from polyarch.experiment.check.aims import Aims
+from polyarch.experiment.check.final_questions import UNANSWERED, final_verdicts
 from polyarch.experiment.check.given import clients_hit, giving_way, is_given, kinds_for_user
 from polyarch.experiment.check.moments import (
     OF_ONE_MESSAGE,
@@ -66,8 +68,8 @@ from polyarch.runtimes.sim.session import SimSession
 
 SIMULATOR = REVISION
 _HEALING = 60.0  # seconds within which a healed system must be ready again
-_UNREADY, _UNANSWERED = "works again when all is healed", "can be looked at when all is healed"
-STUCK = (_UNREADY, _UNANSWERED, HANGS, REFUSED)
+_UNREADY = "works again when all is healed"
+STUCK = (_UNREADY, UNANSWERED, HANGS, REFUSED)
 """The properties that a system violates by not recovering."""
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
@@ -170,6 +172,8 @@ class Performance:
         self.waived: dict[str, bool] = {}
         self.telling: list[bool] = []
         """For each verdict, whether it was promised and had evidence."""
+        self.final: Sequence[Verdict] = ()
+        """Those of the job's final questions."""
         self.faults = list(schedule.faults)
         self.visits = list(schedule.visits)
         self.begin = self.end = 0
@@ -235,13 +239,18 @@ class Performance:
         try:
             found = await with_grace(x, look, grace)
         except Failure as failure:
-            return self._violated(_UNANSWERED, str(failure))
+            return self._violated(UNANSWERED, str(failure))
         if found.missing is not None:
             healing = allowed(x, self.architecture, _HEALING)
             return self._violated(_UNREADY, f"not ready {healing:g} s later")
         self.look()
         for verdict in found.verdicts:
             self._judged(verdict)
+        asks = type(self.job).finally_ask is not Job.finally_ask
+        if asks and not self.violations and self.session.kernel.revision >= 20:
+            within = allowed(x, self.architecture, RECOVERY) + grace
+            self.final = await final_verdicts(x, self.job, plan.history, within, self.would_promise)
+            self.look()
         return found.audit
 
     def _judged(self, verdict: Verdict) -> None:
@@ -484,6 +493,8 @@ class Performance:
         kinds = [(named, f) for f in self.faults for named in kinds_for_user(f, self.schedule.clients)]
         faults = [*(named for named, _ in kinds), *implied(self.faults)]
         faults += [f"{named}:{','.join(f.sources)}@{f.start}" for named, f in kinds if named in _LOSING]
+        if kind == ALL_BACK and "operate" in faults:
+            return False
         return not self.schedule.waivers or self.architecture.promises(kind, faults)
 
     def result(self, audit: Any) -> Result:
@@ -504,7 +515,7 @@ class Performance:
             kernel.note(msgspec.msgpack.encode(outcomes))
             trace_hash = kernel.trace_hash
         if not self.violations:
-            for verdict in self.job.judge(history, audit):
+            for verdict in (*self.job.judge(history, audit), *self.final):
                 tested[verdict.name] = verdict.holds is not None or verdict.undecided
                 self._judged(verdict)
                 if verdict.undecided and self._promises(verdict.name):
