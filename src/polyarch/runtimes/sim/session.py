@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, TypeVar
 
@@ -23,6 +25,17 @@ from polyarch.runtimes.sim.pools import Pools
 from polyarch.runtimes.sim.restarts import restart_seconds
 
 T = TypeVar("T")
+_before_boot: ContextVar[Callable[[System], None] | None] = ContextVar("before_boot", default=None)
+
+
+@contextlib.contextmanager
+def before_boot(look: Callable[[System], None]) -> Iterator[None]:
+    """Show the system of each new simulation to a function, when it is built and none of its nodes runs."""
+    token = _before_boot.set(look)
+    try:
+        yield
+    finally:
+        _before_boot.reset(token)
 
 
 def clients_of(network: Network | None, placement: Placement = Placement()) -> tuple[str, ...]:
@@ -201,6 +214,8 @@ class SimSession(Session):
         else:
             system = architecture.system(per_process=per_process)
         self.system = system
+        if look := _before_boot.get():
+            look(system)
         network = network or Network()
         together, latency = placement.together, network.latency
         within = LOOPBACK if machine is None else machine.latency
