@@ -33,6 +33,7 @@ class Sources(pa.Architecture):
     jobs = (Ids,)
 
     def build(self, system):
+        {build}
         system.role("server", source := Source({config}), count=2)
         system.clients(source)
 """
@@ -42,9 +43,9 @@ _names = itertools.count()
 
 @pytest.fixture
 def written(tmp_path):
-    def write(head="", body="", work=_SOUND, config=""):
+    def write(head="", body="", work=_SOUND, config="", build=""):
         path = tmp_path / f"sources{next(_names)}.py"
-        path.write_text(_TEMPLATE.format(head=head, body=body, work=work, config=config))
+        path.write_text(_TEMPLATE.format(head=head, body=body, work=work, config=config, build=build))
         return path
 
     return write
@@ -161,6 +162,9 @@ def test_a_run_warns_too(written, capsys):
         ("import datetime", "datetime.datetime.now().year", ("clock", "datetime.now")),
         ("from datetime import datetime", "datetime.now()", ("clock", "datetime.now")),
         ("import random", "random.randint(1, 6)", ("random", "random.randint")),
+        ("", "import time; time.time()", ("clock", "time.time")),
+        ("", "from random import choice as pick; pick([1])", ("random", "random.choice")),
+        ("import random", "random.Random().random()", ("random", "random.Random()")),
         ("from uuid import uuid4", "uuid4().hex", ("random", "uuid.uuid4")),
     ],
 )
@@ -183,3 +187,75 @@ def test_constants_caches_and_loggers_are_no_escapes(written):
     record = checked(written(head, body="LIMITS = [1, 2]", work=work))
     assert (record.exit_code, record.escapes) == (0, ())
     assert "Not simulated" not in record.text()
+
+
+def _counting(ids):
+    return f"(ids := {ids})[len(ids)] = 0; return str(len(ids))"
+
+
+_MEMO = "import functools\n@functools.{}\ndef table(): return {{}}"
+
+
+@pytest.mark.parametrize(
+    ("name", "ids", "parts"),
+    [
+        (
+            "Source.box",
+            "self.box.ids",
+            {"head": "class Box(pa.Record):\n    ids: dict", "body": "box: Box", "config": "box=Box({})"},
+        ),
+        ("made", "self.ids()", {"build": "made = {}; Source.ids = lambda self: made"}),
+        ("table", "table()", {"head": _MEMO.format("cache")}),
+        ("table", "table()", {"head": _MEMO.format("cache"), "build": "table.cache_clear()"}),
+        ("table", "table()", {"head": _MEMO.format("lru_cache(1)"), "build": "table.cache_clear()"}),
+        ("an attribute of f", "f.ids", {"head": "def f(): pass\nf.ids = {}"}),
+        ("G", "G", {"head": "import collections; G = collections.UserDict()"}),
+        ("G", "vars(G)", {"head": "import threading; G = threading.local()"}),
+        ("G", "G", {"head": "G = {}", "build": "G.clear()"}),
+        ("G", "G", {"build": "global G; G = {}"}),
+        ("Source.ids", "Source.ids", {"build": "Source.ids = {}"}),
+    ],
+)
+def test_shared_state_is_inconclusive_wherever_it_is_kept(name, ids, parts, written):
+    record = checked(written(work=_counting(ids), **parts))
+    assert (record.exit_code, named(record)) == (3, [("memory", name)])
+
+
+def test_a_module_that_a_method_imports_is_watched(written, tmp_path):
+    (tmp_path / "late_ids.py").write_text("IDS = {}")
+    record = checked(written(work="import late_ids; " + _counting("late_ids.IDS")))
+    assert (record.exit_code, named(record)) == (3, [("memory", "IDS")])
+
+
+def test_memory_that_only_outlives_a_crash_is_inconclusive(written):
+    work = "last[me] = last.get(me := self.address, 0) + 1; return f'{me} {last[me]}'"
+    path = written("last = {}", work=work, build="last.clear()")
+    assert checked(path, random="crash").exit_code == 3
+    assert checked(path, random="none").exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("body", "work"),
+    [
+        ("async def start(self): table[self.address] = 0", "table[self.address] += 1"),
+        ("", "n = self.random.below(9); assert table.setdefault(n, 2 * n) == 2 * n"),
+    ],
+)
+def test_statistics_and_a_memo_only_warn(body, work, written):
+    record = checked(written("table = {}", body=body, work=f"{work}; {_SOUND}"))
+    assert (record.exit_code, named(record)) == (0, [("memory", "table")])
+
+
+def test_configuration_and_memos_of_lists_are_no_escapes(written):
+    head = "\n".join(
+        [
+            "import dataclasses, enum, functools, pathlib, random, re",
+            "@dataclasses.dataclass(frozen=True)\nclass Config:\n    n: int = 3",
+            "    @functools.cached_property\n    def all(self): return [*range(self.n)]",
+            "@functools.lru_cache(4)\ndef upto(n): return [*range(n)]",
+            "WORD, HOME, Mode = re.compile('a'), pathlib.Path('a', 'b'), enum.Flag('Mode', 'A B')",
+        ]
+    )
+    used = "CONFIG.all[2], upto(self.random.below(9)), WORD.match(str(HOME)), ~Mode.A, random.Random(1)"
+    record = checked(written(head, work=f"{used}; {_SOUND}", build="global CONFIG; CONFIG = Config()"))
+    assert (record.exit_code, record.escapes) == (0, ())

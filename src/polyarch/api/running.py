@@ -135,7 +135,8 @@ def _warning_of_escapes(question: Question) -> Iterator[None]:
     from polyarch.experiment.check.escapes import Escapes, warnings
 
     escapes = Escapes(question.architecture)
-    yield
+    with escapes.watching():
+        yield
     for warning in warnings(escapes.found()):
         say(warning)
 

@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import dataclasses
 import functools
-import itertools
 from collections.abc import Sequence
 from typing import Any
 
@@ -84,17 +83,6 @@ def attempt(setting: Setting, seed: int, *, hashed: bool = False, of: int = 1) -
     result = perform(adversary.opening, made=made, hashed=hashed, adversary=begin, aftermath=aftermath)
     result.timer, result.blows = max(adversary.timers or (), default=None), adversary.blows
     return result
-
-
-def is_repeatable(setting: Setting, first: int) -> bool:
-    """Whether clients see the same when the first few schedules without surges are performed again."""
-
-    def seen(seed: int) -> str:
-        result = attempt(setting, seed)
-        return repr(([(done.name, done.outcome, done.value) for done in result.history], result.audit))
-
-    seeds = itertools.islice((seed for seed in itertools.count(first) if not size_for(setting, seed)), 5)
-    return all(seen(seed) == seen(seed) for seed in seeds)
 
 
 def size_for(setting: Setting, seed: int) -> int:

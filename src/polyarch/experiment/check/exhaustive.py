@@ -28,6 +28,7 @@ from polyarch.experiment.check.aftermath import Tries
 from polyarch.experiment.check.clients import about
 from polyarch.experiment.check.escapes import Escapes
 from polyarch.experiment.check.execute import Performance, Result, perform
+from polyarch.experiment.check.memory import Origin
 from polyarch.experiment.check.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.search import CheckRecord
 from polyarch.experiment.check.stepper import MOST_STEPS, Stepper
@@ -218,7 +219,7 @@ class Enumeration:
 
         garbage.collect()
         stepper = Stepper(Order(deviations, self.fifo), choice)
-        with contextlib.suppress(_Equivalent):
+        with contextlib.suppress(_Equivalent), self.escapes.watching(closely=not deviations):
             tried = summary(self.setting, 0, self.perform(stepper, turns=turns))
             run.tried = msgspec.structs.replace(tried, escapes=self.escapes.found())
             run.cut = stepper.cut
@@ -279,7 +280,8 @@ def exhaust(
     progress: Callable[[str, int, int], None] = lambda phase, done, total: None,
 ) -> ExhaustiveCheck:
     """Try all schedules with at most ``bound`` deviations, until one fails or ``seconds`` have passed."""
-    began, tally, setting = time.monotonic(), Tally(), enumeration.setting
+    began, setting = time.monotonic(), enumeration.setting
+    tally = Tally(origin=Origin(setting.system))
     equivalent = cut = 0
     found, interrupted, usual = None, False, Tally()
     try:

@@ -28,6 +28,8 @@ from polyarch.runtimes.loading import is_users
 
 _TABLE = 50  # entries beyond which only the functions in a table count
 _MOST = 20_000  # values that are looked at
+NO_ARGUMENTS = "()"
+"""Ends a path of ``uses_of`` that is called without any."""
 
 
 def reached(system: System) -> list[Any]:
@@ -102,6 +104,54 @@ def _imports(code: CodeType) -> Iterator[str]:
             yield from (
                 "." * level.argval + one.argval for level, one in pairs if one.opname == "IMPORT_NAME"
             )
+
+
+def uses_of(function: FunctionType) -> Iterator[tuple[dict[str, Any], tuple[str, ...]]]:
+    """Each global and each import that it uses: where to look up the first name of a path, and the path, such
+    as ``("time", "monotonic")``.  A path into a module of the user's begins in that module."""
+    globals_of(function)  # which loads the user's modules
+    for module, path in _paths(function.__code__):
+        space = function.__globals__
+        if module is not None:
+            with contextlib.suppress(ImportError):
+                module = importlib.util.resolve_name(module, space.get("__package__"))
+            space, path = {module: sys.modules.get(module)}, (module, *path)
+        while path[1:] and isinstance(inner := space.get(path[0]), ModuleType):
+            if not is_users(vars(inner).get("__file__") or next(iter(vars(inner).get("__path__", ())), "")):
+                break
+            space, path = vars(inner), path[1:]
+        yield space, path
+
+
+@functools.lru_cache(4096)
+def _paths(outer: CodeType) -> list[tuple[str | None, tuple[str, ...]]]:
+    """Each begins in a module that this code imports, or else in the globals."""
+    found: list[tuple[str | None, tuple[str, ...]]] = []
+    imported: dict[str, tuple[str, tuple[str, ...]]] = {}
+    for code in codes_in(outer):
+        steps = [one for one in dis.get_instructions(code) if one.opname not in ("EXTENDED_ARG", "PUSH_NULL")]
+        using: tuple[str | None, tuple[str, ...]] | None = None
+        taken: tuple[str, tuple[str, ...]] | None = None
+        module = ""
+        for at, step in enumerate(steps):
+            what, name = step.opname, step.argval
+            if using and what in ("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR"):
+                using = using[0], (*using[1], name)
+                continue
+            if using:
+                bare = what in ("PRECALL", "CALL") and not step.arg
+                found.append((using[0], using[1] + (NO_ARGUMENTS,) * bare))
+            using = (None, (name,)) if what in ("LOAD_GLOBAL", "STORE_GLOBAL") else None
+            if what == "IMPORT_NAME":
+                whole = name if steps[at - 1].argval else name.partition(".")[0]
+                taken = (module := "." * steps[at - 2].argval + whole), ()
+            elif what == "IMPORT_FROM":
+                taken = module, (name,)
+            elif taken and what.startswith("STORE_"):  # newer Pythons join two steps, with two names
+                imported[name if type(name) is str else name[0]], taken = taken, None
+            if "LOAD_FAST" in what or what == "LOAD_DEREF":
+                using = imported.get(name if type(name) is str else name[-1])
+    return [*dict.fromkeys(found)]
 
 
 def _parts(value: Any) -> Iterable[Any]:

@@ -123,8 +123,8 @@ class CheckRecord(ResultRecord):
     escapes: tuple[Escape, ...] = ()
     """What the user's nodes use outside the simulation."""
     sharing_shows: bool = False
-    """Whether they share memory, and a schedule's results change when it is repeated.  An all-clear is then
-    inconclusive."""
+    """Whether they share memory, and a schedule's results change when each process has its own copy.  An
+    all-clear is then inconclusive."""
 
     @property
     def schedules_as_wanted(self) -> int:

@@ -20,12 +20,13 @@ from polyarch.core import Architecture, Job
 from polyarch.core.relay import is_caller
 from polyarch.experiment import catalogue
 from polyarch.experiment.check import garbage, saved
-from polyarch.experiment.check.adversary import attempt, is_repeatable, size_for
+from polyarch.experiment.check.adversary import attempt, size_for
 from polyarch.experiment.check.client_crashes import clients_crash
 from polyarch.experiment.check.contest import decides_once
 from polyarch.experiment.check.escapes import Escapes
 from polyarch.experiment.check.execute import SIMULATOR, Result, perform
 from polyarch.experiment.check.expiries import periods_for
+from polyarch.experiment.check.memory import Origin
 from polyarch.experiment.check.nemesis import CLIENT_CRASH, RANDOM_FAULTS
 from polyarch.experiment.check.records import CheckRecord as CheckRecord
 from polyarch.experiment.check.records import Example as Example
@@ -34,6 +35,7 @@ from polyarch.experiment.check.records import Replay as Replay
 from polyarch.experiment.check.records import hash_of
 from polyarch.experiment.check.schedule import Schedule, Setting, not_tolerated, typed
 from polyarch.experiment.check.scouting import routine
+from polyarch.experiment.check.separation import judged
 from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.check.sizes import sizes_of
 from polyarch.experiment.check.stopwatch import TooSlow, limited
@@ -50,6 +52,7 @@ from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import no_collector, ns
 
 T = TypeVar("T")
+_CLOSE, _CLOSE_EVERY = 8, 61  # the first schedules, and one in so many, look at what ``build`` has made too
 
 
 # -- exploring -------------------------------------------------------------------------------------------
@@ -64,15 +67,16 @@ def explore(
     seconds: float | None = None,
 ) -> Tally:
     """Perform the schedules of these seeds until one fails.  ``seconds``: start none after this time."""
-    tally, began = Tally(watch=(watch := Watch(setting))), time.monotonic()
+    tally, began = Tally(watch=(watch := Watch(setting)), origin=Origin(setting.system)), time.monotonic()
     escapes = Escapes(setting.architecture)
 
     def attempted(seed: int) -> Tried:
         garbage.collect()
-        routine(setting)  # which reads the user's code, and must not see the marks in it
         try:
-            with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
-                result = attempt(setting, seed, of=len(seeds))
+            with escapes.watching(closely=seed in seeds[:_CLOSE] or not seed % _CLOSE_EVERY):
+                routine(setting)  # which reads the user's code, and must not see the marks in it
+                with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
+                    result = attempt(setting, seed, of=len(seeds))
         except TooSlow:
             return Tried(seed, None, {}, False, {}, {}, given_up=True)
         return summary(setting, seed, result, watch.marks(), escapes.found())
@@ -197,7 +201,7 @@ def record_of(
     known = {*setting.kinds, *tally.faults, *_left_out(setting)}
     known |= {"operate"} if type(a).operate is Architecture.operate else set()
     wanted = [*setting.kinds, *[CLIENT_CRASH] * bool(setting.routine and clients_crash(setting))]
-    shares = any(escape.kind == "memory" for escape in tally.escapes)
+    escapes, shows = judged(setting, tally.escapes, None if found or interrupted else tally.origin, first)
     return CheckRecord(
         architecture=type(a).name or type(a).__name__,
         job=type(j).name or type(j).__name__,
@@ -241,8 +245,8 @@ def record_of(
         clients_have_disks=bool(setting.routine and setting.routine.clients_write),
         clients_read_clocks=own and bool(setting.routine and setting.routine.clients_read_clocks),
         own_clients=own and not is_caller(setting.system.client),
-        escapes=tuple(sorted(tally.escapes)),
-        sharing_shows=shares and not interrupted and not is_repeatable(setting, first),
+        escapes=escapes,
+        sharing_shows=shows,
         perhaps_stuck=tally.doubt,
         ending_without_faults=endings(setting) if watch and tally.seeds else {},
         last_failures={kind: tally.why[kind] for kind in never(tally.operations)},

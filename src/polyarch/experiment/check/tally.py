@@ -13,6 +13,7 @@ from polyarch.core import Record
 from polyarch.experiment.check.escapes import Escape
 from polyarch.experiment.check.execute import Result
 from polyarch.experiment.check.given import kinds_for_user
+from polyarch.experiment.check.memory import Origin
 from polyarch.experiment.check.moments import implied, lasting
 from polyarch.experiment.check.result import Doubt
 from polyarch.experiment.check.schedule import Schedule, Setting
@@ -122,6 +123,8 @@ class Tally:
     """Which blocks of the user's code have run in any of the schedules."""
     watch: Watch | None = None
     """What has set these marks."""
+    origin: Origin | None = None
+    """The memory that nodes can reach, as it was before the first schedule."""
     given_up: list[int] = dataclasses.field(default_factory=list)
     """The seeds that took too long (``stopwatch.py``)."""
     subjects: int = 0
