@@ -70,6 +70,8 @@ class Verdict(Record):
     """``holds`` and ``undecided`` in words; computed."""
 
     def __post_init__(self) -> None:
+        if self.holds is not None:  # 0 and NumPy's False are violations too
+            msgspec.structs.force_setattr(self, "holds", bool(self.holds))
         words: dict[bool | None, Outcome] = {True: "holds", False: "violated"}
         unknown: Outcome = "undecided" if self.undecided else "not tested"
         msgspec.structs.force_setattr(self, "outcome", words.get(self.holds, unknown))
