@@ -46,8 +46,8 @@ class Escape(Record, order=True):
 
 
 _HARM = {
-    "memory": "change {}. In the simulator all processes share that memory, and it survives crashes. Keep "
-    "state in attributes that start assigns, or on self.disk",
+    "memory": "change {}. In the simulator all processes share that memory, and it survives crashes and "
+    "schedules. Keep state in attributes that start assigns, or on self.disk",
     "clock": "call {}, which does not follow the simulated time. Use self.now and self.sleep",
     "random": "call {}, so a seed may not give the same run again. Use self.random",
 }

@@ -12,7 +12,7 @@ import itertools
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from types import BuiltinMethodType, FunctionType, MappingProxyType, MethodType, ModuleType
+from types import BuiltinMethodType, FunctionType, MappingProxyType, MethodType, MethodWrapperType, ModuleType
 from typing import Any
 
 from polyarch.core import Node, System
@@ -157,7 +157,7 @@ def _fixed_parts(value: Any) -> Iterable[Any]:
     kind = type(value)
     if issubclass(kind, tuple | frozenset):
         return itertools.islice((tuple if issubclass(kind, tuple) else frozenset).__iter__(value), _VALUES)
-    if kind in (MethodType, BuiltinMethodType, MappingProxyType, functools.partial):
+    if kind in (MethodType, BuiltinMethodType, MethodWrapperType, MappingProxyType, functools.partial):
         return gc.get_referents(value)
     return [vars(value).get("__wrapped__")] if kind is MEMO else ()
 

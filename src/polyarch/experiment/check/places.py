@@ -15,9 +15,10 @@ import itertools
 import operator
 import queue
 import random
+import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
-from types import CellType, GeneratorType, MemberDescriptorType, SimpleNamespace
+from types import CellType, GeneratorType, MemberDescriptorType, MethodWrapperType, SimpleNamespace
 from typing import Any, NamedTuple
 
 import msgspec
@@ -87,7 +88,7 @@ def places_in(value: Any) -> Iterator[Place]:
         yield _memo(value)
     elif kind is random.Random:
         yield Place(lambda: value.getstate()[1][::-1], lambda old: value.setstate((3, (*old[::-1],), None)))
-    elif kind is itertools.count:  # it cannot go back, but a jump also shows who depends on it
+    elif kind is itertools.count:  # it cannot go back, and so is ``renewed``
         yield Place(lambda: (repr(value),), lambda _: next(value))
     elif kind is GeneratorType:
         yield Place(lambda: [*value.gi_frame.f_locals.values()] if value.gi_frame else (), lambda _: None)
@@ -95,6 +96,17 @@ def places_in(value: Any) -> Iterator[Place]:
         yield Place(lambda: (value.tobytes(),), lambda old: _refill_array(value, old[0]))
     if is_own_class(kind) or issubclass(kind, (*_HOLDERS, threading.local)):
         yield from _attributes(value)
+
+
+def renewed(value: Any) -> Any:
+    """A copy of an ``itertools.count``, or of its ``__next__``; any other value itself."""
+    if type(value) is MethodWrapperType and type(value.__self__) is itertools.count:
+        return getattr(renewed(value.__self__), value.__name__)
+    if type(value) is itertools.count and (
+        numbers := re.fullmatch(r"count\((-?\d+)(?:, (-?\d+))?\)", repr(value))
+    ):
+        return itertools.count(int(numbers[1]), int(numbers[2] or 1))
+    return value
 
 
 def _table(table: dict[Any, Any]) -> Place:

@@ -21,7 +21,7 @@ from polyarch.experiment.check.adversary import attempt, size_for
 from polyarch.experiment.check.escapes import Escape
 from polyarch.experiment.check.memory import Memory, Name, Origin, read, restore
 from polyarch.experiment.check.own_code import is_own_class, named_fields
-from polyarch.experiment.check.places import Place
+from polyarch.experiment.check.places import Place, renewed
 from polyarch.experiment.check.result import Result
 from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.check.scouting import routine
@@ -123,7 +123,7 @@ class _Copies:
             turn = env and env.process.envs[0]
             if turn is not self.turn:
                 self.copies[self.turn], self.turn = read(self.places), turn
-                restore(self.places, self.copies.get(turn, self.fresh))
+                restore(self.places, self.copies.get(turn) or [[*map(renewed, old)] for old in self.fresh])
                 frame.f_locals  # noqa: B018  (read again, or Python puts the old values back into closures)
 
 
