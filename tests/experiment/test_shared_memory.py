@@ -259,3 +259,28 @@ def test_configuration_and_memos_of_lists_are_no_escapes(written):
     used = "CONFIG.all[2], upto(self.random.below(9)), WORD.match(str(HOME)), ~Mode.A, random.Random(1)"
     record = checked(written(head, work=f"{used}; {_SOUND}", build="global CONFIG; CONFIG = Config()"))
     assert (record.exit_code, record.escapes) == (0, ())
+
+
+@pytest.mark.parametrize(
+    ("head", "draw"),
+    [("ids = itertools.count(1, 2)", "next(ids)"), ("ids = itertools.count().__next__", "ids()")],
+)
+def test_a_counter_that_only_keeps_hidden_ids_apart_is_a_dependence(head, draw, written):
+    body = """async def start(self): self.seen = set()
+
+    @pa.rpc
+    async def answer(self, id: int) -> str:
+        repeated = id in self.seen
+        self.seen.add(id)
+        return "" if repeated else self.secret(8).hex()"""
+    work = f'return await self.at("server-0").answer({draw})'
+    assert checked(written(f"import itertools; {head}", body, work), random="none").exit_code == 3
+
+
+def test_an_inconclusive_check_fails_a_test(written, tmp_path):
+    from polyarch.cli.testing import Check
+    from polyarch.experiment import catalogue
+
+    path = written(head="last = 0", work="global last; last += 1; return str(last)")
+    with pytest.raises(pytest.fail.Exception, match="Inconclusive"):
+        Check(tmp_path)(catalogue.architecture(str(path))(), seeds=4, workers=1)

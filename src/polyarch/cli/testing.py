@@ -38,7 +38,7 @@ class Check:
         workers: int | None = None,
     ) -> CheckRecord:
         """Try ``seeds`` schedules, previously failing ones first.  Fails the test with an explanation if one
-        breaks a promise; otherwise returns the record."""
+        breaks a promise, or if the check is inconclusive; otherwise returns the record."""
         kind: Any = architecture.jobs[0]
         setting = Setting(
             architecture,
@@ -64,6 +64,8 @@ class Check:
                 pytest.fail(
                     f"{', '.join(failing)} never succeeded in {record.seeds_tried} schedules", pytrace=False
                 )
+            if record.exit_code:
+                pytest.fail(record.text(), pytrace=False)
             return record
         assert example is not None
         story = tell(example, (setting.architecture, setting.job))
