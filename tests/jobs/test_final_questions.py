@@ -61,6 +61,8 @@ class Voters(election.Electorate):
         return "peer-1" if self.bug == "other" and participant % 3 == 2 else "peer-0"
 
     async def views(self) -> election.Views:
+        if self.bug == "split" or (self.bug == "late" and self.now < 20):
+            return election.Views({name: name for name in PEERS})
         return election.Views(dict.fromkeys(PEERS[:2], "peer-0"))
 
 
@@ -113,6 +115,8 @@ class Tellers(broadcast.Broadcaster):
     async def account(self, member: str) -> broadcast.Account:
         if self.bug == "hides" and member != "peer-0":
             raise pa.Timeout("stuck")
+        if self.bug == "deaf" and member != "peer-0":
+            return broadcast.Account(member, 2, 0.0, (), 0, 0)
         return broadcast.Account(member, 1, 0.0, tuple(self.told.values()), 0, 0)
 
     async def quiet(self) -> None:
@@ -147,6 +151,8 @@ class Eventual(lists.ListStore):
     ("job", "node", "bug", "rule"),
     [
         (election.Election, Voters, "", None),
+        (election.Election, Voters, "late", None),
+        (election.Election, Voters, "split", election.AGREED),
         (election.Election, Voters, "silent", ALL_BACK),
         (election.Election, Voters, "other", election.AGREED),
         (lookup.Lookup, Ring, "", None),
@@ -161,6 +167,7 @@ class Eventual(lists.ListStore):
         (broadcast.Broadcast, Tellers, "", None),
         (broadcast.Broadcast, Tellers, "hides", UNANSWERED),
         (broadcast.Broadcast, Tellers, "gone", ALL_BACK),
+        (broadcast.Broadcast, Tellers, "deaf", broadcast.REACHED_AGAIN),
         (tasks.Tasks, Pool, "", None),
         (tasks.Tasks, Pool, "starves", tasks.NONE_STARVES),
         (lists.ListsJob, Eventual, "", None),
@@ -182,6 +189,37 @@ def test_a_schedule_of_an_earlier_simulator_asks_nothing():
     schedule = calm(lookup.Lookup, Ring(bug="never")).schedule
     assert perform(schedule, made=both).violations
     assert not perform(schedule, made=both, simulator=19).violations
+
+
+async def _nothing(self, client, history):
+    pass
+
+
+async def _one(self, client, history):
+    return pa.Verdict("fine", True)
+
+
+async def _no_history(self, client):
+    return []
+
+
+@pytest.mark.parametrize(
+    ("name", "method"),
+    [
+        *(("finally_ask", one) for one in (_nothing, _one, _no_history, lambda self, client, history: [])),
+        ("check", lambda self, history, audit: pa.Verdict("fine", True)),
+        ("check", lambda self, history, audit: [True]),
+    ],
+)
+def test_a_mistake_in_a_job_is_named(name, method):
+    with pytest.raises(ValueError, match=rf"^Mine\.{name} must "):
+        calm(type("Mine", (tasks.Tasks,), {name: method}), Pool())
+
+
+@pytest.mark.parametrize(("holds", "outcome"), [(0, "violated"), ([], "violated"), (2, "holds")])
+def test_a_verdict_takes_any_truth_value(holds, outcome):
+    verdict = pa.Verdict("fine", holds)
+    assert (verdict.outcome, verdict.broken) == (outcome, outcome == "violated")
 
 
 def done(start, end, name, *arguments, value=None, outcome="ok"):

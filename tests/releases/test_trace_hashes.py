@@ -37,7 +37,9 @@ FIFTH = {"raft": {3: "78067f3e", 9: "e9ca2950"}, "two_phase_commit": {5: "6b8082
 """The same for the fifth, whose audit did not wait for delayed messages."""
 SIXTH = {"raft": {42: "ba9dfcad", 127: "4910cec5"}, "chord": {19: "a8e88a39", 22: "4a5812d9"}}
 """The same for the sixth, in which a clock jumped back when its drift ended."""
-EARLIER = {1: FIRST, 2: SECOND, 5: FIFTH, 6: SIXTH}
+NINETEENTH = {"chord": {0: "23b2f830", 1: "c0e9f0d7", 2: "51bb7037"}}
+"""The same for the nineteenth, which asked no final questions."""
+EARLIER = {1: FIRST, 2: SECOND, 5: FIFTH, 6: SIXTH, 19: NINETEENTH}
 SEEDS = 200
 TRIED = min(SEEDS, int(os.environ.get("POLYARCH_SEEDS", 20)))  # all in make seeds
 

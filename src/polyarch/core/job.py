@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import abc
 import enum
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Literal
 
@@ -125,6 +125,16 @@ class Measure(Record, omit_defaults=True):
     """Factor from the metric to this unit: 100 for a fraction shown in ``%``."""
 
 
+def verdicts_in(returned: Any, method: str) -> list[Verdict]:
+    """What a user's method has returned; ``ValueError`` unless that is verdicts."""
+    found = [*returned] if isinstance(returned, Iterable) else None
+    if found is None or not all(isinstance(one, Verdict) for one in found):
+        raise ValueError(
+            f"{method} must return a list of Verdict(name, holds, evidence), not {returned!r:.60}"
+        )
+    return found
+
+
 class Job(Parameterised, abc.ABC):
     """The base class of jobs, one file each.  The first line of the docstring is the summary."""
 
@@ -140,6 +150,8 @@ class Job(Parameterised, abc.ABC):
     only points that out."""
     may_block: ClassVar[frozenset[str]] = frozenset()
     """Names of operations that may rightly hang or be refused for ever while other clients work."""
+    eventual: ClassVar[frozenset[str]] = frozenset()
+    """Names of verdicts of ``check`` that need only hold in the end: that of ``finally_ask`` replaces it."""
     runtime: ClassVar[str] = "sim"
     """The default runtime, unless ``--on`` is given."""
     figures_include_kills: ClassVar[bool] = True
@@ -243,7 +255,7 @@ class Job(Parameterised, abc.ABC):
 
     def judge(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         """The verdicts of ``check``; but if no operation succeeded, no promise counts as kept."""
-        verdicts = self.check(history, audit)
+        verdicts = verdicts_in(self.check(history, audit), f"{type(self).__name__}.check")
         if any(done.outcome == "ok" for done in history):
             return verdicts
         return [msgspec.structs.replace(v, holds=None) if v.holds else v for v in verdicts]

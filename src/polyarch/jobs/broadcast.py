@@ -18,6 +18,8 @@ from polyarch.core.system import Verdict
 from polyarch.core.tasks import gather, settle
 from polyarch.jobs.groups import not_back
 
+REACHED_AGAIN = "new messages reach every member in the end"
+
 
 class Delivery(Record, array_like=True):
     """A message, delivered to the application on a member."""
@@ -95,7 +97,8 @@ class Broadcast(Job):
     What is checked.  A member *stayed* if it was there before and after the load, without a restart.
     Messages that were published successfully must have been delivered by all members that stayed; messages
     whose publication may have failed, by all of them or by none; none twice, and none that was not published.
-    The order of deliveries is not checked.  ``check`` also requires that every member is back in the end.
+    The order of deliveries is not checked.  ``check`` also requires that every member is back in the end,
+    and delivers a new message.
     """
 
     port = Broadcaster
@@ -112,9 +115,11 @@ class Broadcast(Job):
     )
 
     before: Members | None = None
+    final: tuple[int, ...] = ()
+    """The messages that ``finally_ask`` has published."""
 
     async def prepare(self, client: Any) -> None:
-        self.before = await members_of(client)
+        self.before, self.final = await members_of(client), ()
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:
@@ -135,8 +140,18 @@ class Broadcast(Job):
         if self.before is None:
             return []
         lives = (await members_of(client)).lives
-        await gather(*map(client.account, lives))  # the audit leaves out those that fail
-        return not_back(self.before.lives, lives)
+        if missing := not_back(self.before.lives, lives):
+            return missing
+        published = [done.arguments[0] for done in history if done.name == "publish"]
+        if published:
+            self.final += (message := max(*published, *self.final, 0) + 1,)
+            await client.publish(message, text(message, self.size))
+            await client.quiet()
+        for account in await gather(*map(client.account, lives)):  # the audit leaves out those that fail
+            if published and not any(one.message in self.final for one in account.deliveries):
+                detail = f"{account.address} has delivered none of {len(self.final)} new messages"
+                return [Verdict(REACHED_AGAIN, False, detail)]
+        return []
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
         accounts = msgspec.convert(audit, tuple[Account, ...])

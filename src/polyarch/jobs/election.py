@@ -43,11 +43,13 @@ class Election(Job):
 
     What is checked: when all faults are healed and the load is over, all living participants name the same
     leader, and it is alive.  During an election they may differ, or know none; such answers are counted.
-    ``check`` then asks for the leader as the load does: every participant must answer, and name that one.
+    ``check`` waits for that, and then asks as the load does: every participant must answer, and name that
+    leader.  ``run`` asks once, after the architecture's ``ready``.
     """
 
     port = Electorate
     of_a_group = True
+    eventual = frozenset({AGREED})
     rate = 50.0
     participants: int = parameter(
         1000, "range of the participant indexes in operations; larger indexes wrap around", least=1
@@ -62,25 +64,32 @@ class Election(Job):
         return views
 
     async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
-        if type(self).audit is not Election.audit or not any(done.name == "leader" for done in history):
+        if (type(self).audit, type(self).check) != (Election.audit, Election.check):
             return []
         views = (await self.audit(client)).of
+        agreed = _agreement(history, views)
+        if not agreed.holds or not any(done.name == "leader" for done in history):
+            return [agreed]
         numbers = range(min(self.participants, 2 * len(views) + 3, _ASKED))  # the views may lack some
         for number, named in zip(numbers, await settle(*map(client.leader, numbers))):
             if isinstance(named, Failure):
-                return [Verdict(ALL_BACK, False, f"leader({number}) fails: {named}")]
-            if {named} != {*views.values()}:
-                others = ", ".join(one or "none" for one in sorted({*views.values()}))
-                return [Verdict(AGREED, False, f"leader({number}) is {named!r}, but the views name {others}")]
-        return []
+                return [agreed, Verdict(ALL_BACK, False, f"leader({number}) fails: {named}")]
+            if named not in views.values():
+                return [Verdict(AGREED, False, f"leader({number}) is {named!r}, but {agreed.detail}")]
+        return [agreed]
 
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
-        views = (audit if isinstance(audit, Views) else msgspec.convert(audit, Views)).of
-        named = sorted(set(views.values()))
-        agreed = len(named) == 1 and named[0] in views
-        answers = [done.value for done in history if done.outcome == "ok"]
-        none = answers.count("")
-        led = ", ".join(f"{name or 'none'} {answers.count(name)} times" for name in sorted(set(answers)))
-        detail = f"{len(views)} are alive and name {', '.join(name or 'none' for name in named) or 'nobody'}"
-        share = f"; during the load {none} of {len(answers)} answers named no leader ({led})"
-        return [Verdict(AGREED, agreed, detail + share)]
+        return [
+            _agreement(history, (audit if isinstance(audit, Views) else msgspec.convert(audit, Views)).of)
+        ]
+
+
+def _agreement(history: Sequence[Done], views: dict[str, str]) -> Verdict:
+    named = sorted(set(views.values()))
+    agreed = len(named) == 1 and named[0] in views
+    answers = [done.value for done in history if done.outcome == "ok"]
+    none = answers.count("")
+    led = ", ".join(f"{name or 'none'} {answers.count(name)} times" for name in sorted(set(answers)))
+    detail = f"{len(views)} are alive and name {', '.join(name or 'none' for name in named) or 'nobody'}"
+    share = f"; during the load {none} of {len(answers)} answers named no leader ({led})"
+    return Verdict(AGREED, agreed, detail + share * bool(answers))

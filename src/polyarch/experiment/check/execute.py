@@ -34,7 +34,7 @@ from polyarch.core.tasks import Future, Task
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.aftermath import HANGS, REFUSED, Aftermath, Tries
 from polyarch.experiment.check.aims import Aims
-from polyarch.experiment.check.final_questions import UNANSWERED, final_verdicts
+from polyarch.experiment.check.final_questions import UNANSWERED, all_verdicts, final_verdicts
 from polyarch.experiment.check.given import clients_hit, giving_way, is_given, kinds_for_user
 from polyarch.experiment.check.moments import (
     OF_ONE_MESSAGE,
@@ -515,7 +515,7 @@ class Performance:
             kernel.note(msgspec.msgpack.encode(outcomes))
             trace_hash = kernel.trace_hash
         if not self.violations:
-            for verdict in (*self.job.judge(history, audit), *self.final):
+            for verdict in all_verdicts(self.job, history, audit, self.final):
                 tested[verdict.name] = verdict.holds is not None or verdict.undecided
                 self._judged(verdict)
                 if verdict.undecided and self._promises(verdict.name):

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Sequence
+from typing import Any
+
+from msgspec.structs import replace
 
 from polyarch.core import Done, Failure, Job, Verdict
 from polyarch.core.control import Experimenter
+from polyarch.core.job import verdicts_in
 from polyarch.core.retry import backoff
 
 UNANSWERED = "can be looked at when all is healed"
@@ -16,13 +21,34 @@ async def final_verdicts(
     x: Experimenter, job: Job, history: Sequence[Done], seconds: float, promises: Callable[[str], bool]
 ) -> Sequence[Verdict]:
     """Those of the last attempt.  Nothing that is waived is waited for."""
+    method = f"{type(job).__name__}.finally_ask"
+    if not inspect.iscoroutinefunction(job.finally_ask) or not _takes_two(job.finally_ask):
+        raise ValueError(f"{method} must be: async def finally_ask(self, client, history), without yield")
     until, pauses = x.now + seconds, backoff(0.25, seconds / 4)
     while True:
         last = x.now >= until
         try:
-            verdicts = await job.finally_ask(x.client, history)
+            verdicts = verdicts_in(await job.finally_ask(x.client, history), method)
         except Failure as failure:
             verdicts = [Verdict(UNANSWERED, False, f"the job's final questions keep failing: {failure}")]
         if last or not any(one.holds is False and promises(one.name) for one in verdicts):
             return verdicts
         await x.sleep(max(0.0, min(next(pauses), until - x.now + 1e-6)))
+
+
+def all_verdicts(job: Job, history: Sequence[Done], audit: Any, final: Sequence[Verdict]) -> list[Verdict]:
+    """Those of ``Job.judge`` come first, because it can name the operations that contradict each other."""
+    later, idle = (
+        {one.name for one in final if one.name in job.eventual},
+        not any(done.ok for done in history),
+    )
+    final = [replace(one, holds=None) if idle and one.holds else one for one in final]
+    return [*(one for one in job.judge(history, audit) if one.name not in later), *final]
+
+
+def _takes_two(method: Callable[..., Any]) -> bool:
+    try:
+        inspect.signature(method).bind(None, None)
+    except TypeError:
+        return False
+    return True
