@@ -9,7 +9,7 @@ from polyarch.core import Done
 from polyarch.core.job import ALL_BACK
 from polyarch.experiment.check.adversary import attempt
 from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.final_questions import UNANSWERED
+from polyarch.experiment.check.final_questions import UNANSWERED, all_verdicts
 from polyarch.experiment.check.schedule import Setting
 from polyarch.jobs import (
     broadcast,
@@ -61,6 +61,8 @@ class Voters(election.Electorate):
         return "peer-1" if self.bug == "other" and participant % 3 == 2 else "peer-0"
 
     async def views(self) -> election.Views:
+        if self.bug == "flaps":
+            return election.Views(dict.fromkeys(PEERS, PEERS[int(self.now / 2) % 3]))
         if self.bug == "split" or (self.bug == "late" and self.now < 20):
             return election.Views({name: name for name in PEERS})
         return election.Views(dict.fromkeys(PEERS[:2], "peer-0"))
@@ -152,6 +154,7 @@ class Eventual(lists.ListStore):
     [
         (election.Election, Voters, "", None),
         (election.Election, Voters, "late", None),
+        (election.Election, Voters, "flaps", election.AGREED),
         (election.Election, Voters, "split", election.AGREED),
         (election.Election, Voters, "silent", ALL_BACK),
         (election.Election, Voters, "other", election.AGREED),
@@ -189,6 +192,20 @@ def test_a_schedule_of_an_earlier_simulator_asks_nothing():
     schedule = calm(lookup.Lookup, Ring(bug="never")).schedule
     assert perform(schedule, made=both).violations
     assert not perform(schedule, made=both, simulator=19).violations
+
+
+@pytest.mark.parametrize(
+    ("final", "left"),
+    [
+        ([pa.Verdict(election.AGREED, True)], []),
+        ([pa.Verdict(election.AGREED, None)], [election.AGREED]),
+        ([pa.Verdict(UNANSWERED, False)], [UNANSWERED]),
+    ],
+)
+def test_only_an_answer_replaces_an_early_verdict(final, left):
+    history = [done(0, 1, "leader", 0, value="")]
+    verdicts = all_verdicts(election.Election(), history, election.Views({"peer-0": ""}), final)
+    assert [one.name for one in verdicts if one.broken] == left
 
 
 async def _nothing(self, client, history):

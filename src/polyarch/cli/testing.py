@@ -65,7 +65,7 @@ class Check:
                     f"{', '.join(failing)} never succeeded in {record.seeds_tried} schedules", pytrace=False
                 )
             if record.exit_code:
-                pytest.fail(record.text(), pytrace=False)
+                pytest.fail(f"the check did not pass\n\n{record.text()}", pytrace=False)
             return record
         assert example is not None
         story = tell(example, (setting.architecture, setting.job))

@@ -10,10 +10,12 @@ import msgspec
 from polyarch.core import Done, Job, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc, settle
 from polyarch.core.errors import Failure
 from polyarch.core.job import ALL_BACK
+from polyarch.core.tasks import running_task
 
 AGREED = "all living participants name the same living leader"
 
 _ASKED = 64  # participants, in the end
+_STABLE, _LOOKS = 3.0, 12  # seconds for which that leader must stay, and looks in that time
 
 
 class Views(Record):
@@ -43,8 +45,8 @@ class Election(Job):
 
     What is checked: when all faults are healed and the load is over, all living participants name the same
     leader, and it is alive.  During an election they may differ, or know none; such answers are counted.
-    ``check`` waits for that, and then asks as the load does: every participant must answer, and name that
-    leader.  ``run`` asks once, after the architecture's ``ready``.
+    ``check`` waits until that has lasted for 3 s, and then asks as the load does: every participant must
+    answer, and name that leader.  ``run`` asks once, after the architecture's ``ready``.
     """
 
     port = Electorate
@@ -67,7 +69,12 @@ class Election(Job):
         if (type(self).audit, type(self).check) != (Election.audit, Election.check):
             return []
         views = (await self.audit(client)).of
-        agreed = _agreement(history, views)
+        agreed, x = _agreement(history, views), (await running_task()).env.node
+        for _ in range(_LOOKS if agreed.holds else 0):
+            await x.sleep(_STABLE / _LOOKS)
+            if {*(later := (await self.audit(client)).of).values()} != {*views.values()}:
+                then = f"within {_STABLE:g} s of agreeing on {min(views.values())}"
+                return [Verdict(AGREED, False, f"no leader lasts: {then}, {_agreement((), later).detail}")]
         if not agreed.holds or not any(done.name == "leader" for done in history):
             return [agreed]
         numbers = range(min(self.participants, 2 * len(views) + 3, _ASKED))  # the views may lack some

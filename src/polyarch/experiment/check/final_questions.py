@@ -15,6 +15,7 @@ from polyarch.core.retry import backoff
 
 UNANSWERED = "can be looked at when all is healed"
 """The property that a system violates if the audit, or these questions, keep failing."""
+_STILL = "it did not mend in the time that recovers_within allows"
 
 
 async def final_verdicts(
@@ -31,17 +32,17 @@ async def final_verdicts(
             verdicts = verdicts_in(await job.finally_ask(x.client, history), method)
         except Failure as failure:
             verdicts = [Verdict(UNANSWERED, False, f"the job's final questions keep failing: {failure}")]
-        if last or not any(one.holds is False and promises(one.name) for one in verdicts):
-            return verdicts
+        wrong = [one for one in verdicts if one.holds is False and promises(one.name)]
+        if last or not wrong:
+            still = [replace(one, detail=f"{one.detail}; {_STILL}".lstrip("; ")) for one in wrong]
+            return [*still, *(one for one in verdicts if one not in wrong)]
         await x.sleep(max(0.0, min(next(pauses), until - x.now + 1e-6)))
 
 
 def all_verdicts(job: Job, history: Sequence[Done], audit: Any, final: Sequence[Verdict]) -> list[Verdict]:
     """Those of ``Job.judge`` come first, because it can name the operations that contradict each other."""
-    later, idle = (
-        {one.name for one in final if one.name in job.eventual},
-        not any(done.ok for done in history),
-    )
+    decided, idle = {one.name for one in final if one.holds is not None}, not any(done.ok for done in history)
+    later = [name for name in job.eventual if {name, UNANSWERED} & decided]
     final = [replace(one, holds=None) if idle and one.holds else one for one in final]
     return [*(one for one in job.judge(history, audit) if one.name not in later), *final]
 
