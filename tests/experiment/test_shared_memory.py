@@ -284,3 +284,6 @@ def test_an_inconclusive_check_fails_a_test(written, tmp_path):
     path = written(head="last = 0", work="global last; last += 1; return str(last)")
     with pytest.raises(pytest.fail.Exception, match="Inconclusive"):
         Check(tmp_path)(catalogue.architecture(str(path))(), seeds=4, workers=1)
+    path = written(work='raise pa.Refused("no")')
+    with pytest.raises(pytest.fail.Exception, match="generate never succeeded"):
+        Check(tmp_path)(catalogue.architecture(str(path))(), seeds=4, workers=1)

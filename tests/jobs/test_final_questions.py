@@ -199,7 +199,7 @@ def test_a_schedule_of_an_earlier_simulator_asks_nothing():
     [
         ([pa.Verdict(election.AGREED, True)], []),
         ([pa.Verdict(election.AGREED, None)], [election.AGREED]),
-        ([pa.Verdict(UNANSWERED, False)], [UNANSWERED]),
+        ([pa.Verdict(UNANSWERED, False)], [UNANSWERED, election.AGREED]),
     ],
 )
 def test_only_an_answer_replaces_an_early_verdict(final, left):

@@ -12,7 +12,6 @@ from polyarch.core import Architecture, Job
 from polyarch.experiment.check.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.schedule import Setting
 from polyarch.experiment.check.search import CheckRecord, check, command, load
-from polyarch.experiment.results.run import never
 from polyarch.report.story import diagram, tell
 
 
@@ -58,14 +57,10 @@ class Check:
         )
         found = record.violation
         if found is None:
-            for path in self.folder.glob("*.json"):  # fixed
-                path.unlink()
-            if failing := never(record.operations_by_kind):
-                pytest.fail(
-                    f"{', '.join(failing)} never succeeded in {record.seeds_tried} schedules", pytrace=False
-                )
             if record.exit_code:
                 pytest.fail(f"the check did not pass\n\n{record.text()}", pytrace=False)
+            for path in self.folder.glob("*.json"):  # fixed
+                path.unlink()
             return record
         assert example is not None
         story = tell(example, (setting.architecture, setting.job))

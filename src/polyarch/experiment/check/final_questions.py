@@ -40,11 +40,13 @@ async def final_verdicts(
 
 
 def all_verdicts(job: Job, history: Sequence[Done], audit: Any, final: Sequence[Verdict]) -> list[Verdict]:
-    """Those of ``Job.judge`` come first, because it can name the operations that contradict each other."""
+    """Those of ``Job.judge`` come first, because it can name the operations that contradict each other.  An
+    eventual one comes last, and only if no final verdict has decided it."""
     decided, idle = {one.name for one in final if one.holds is not None}, not any(done.ok for done in history)
-    later = [name for name in job.eventual if {name, UNANSWERED} & decided]
     final = [replace(one, holds=None) if idle and one.holds else one for one in final]
-    return [*(one for one in job.judge(history, audit) if one.name not in later), *final]
+    judged = job.judge(history, audit)
+    left = [one for one in judged if one.name in job.eventual and one.name not in decided]
+    return [*(one for one in judged if one.name not in job.eventual), *final, *left]
 
 
 def _takes_two(method: Callable[..., Any]) -> bool:
