@@ -26,7 +26,8 @@ from __future__ import annotations
 import abc
 import dataclasses
 import functools
-from collections.abc import Iterable, Mapping, Sequence
+import inspect
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, ClassVar, Literal, TypeVar
 
@@ -52,6 +53,15 @@ NO_EXCEPTION = "no node raised an exception"
 Outcome = Literal["holds", "violated", "not tested", "undecided"]
 
 
+def _not_an_answer(value: object) -> str:
+    """What it is, if it counts as true whatever it would tell."""
+    if inspect.isawaitable(value):
+        return "a call without await"
+    if isinstance(value, Iterator):
+        return "a generator: write all(…)"
+    return "a function that was not called" if callable(value) else ""
+
+
 class Verdict(Record):
     """Whether a promise was kept, according to the evidence."""
 
@@ -70,6 +80,8 @@ class Verdict(Record):
     """``holds`` and ``undecided`` in words; computed."""
 
     def __post_init__(self) -> None:
+        if type(self.holds) is not bool and (advice := _not_an_answer(self.holds)):
+            raise TypeError(f"the verdict {self.name!r} would always hold, because it was given {advice}")
         if self.holds is not None:  # 0 and NumPy's False are violations too
             msgspec.structs.force_setattr(self, "holds", bool(self.holds))
         words: dict[bool | None, Outcome] = {True: "holds", False: "violated"}

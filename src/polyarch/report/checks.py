@@ -102,6 +102,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield f"[yellow]Not promised[/]: {escape(promise)} (waived {often})"
         if how.first_seed is not None:
             yield f"  To see it, add: --no-waivers --seed {how.first_seed}"
+    yield from exhaustive.rules(record)
     yield from _never_ran(record)
     yield from _faults(record)
     if (close := record.schedules_with_close_looks) is not None:

@@ -18,6 +18,7 @@ from polyarch.report.figures import counted
 ALL_WAIVED = Text(
     "But no rule was tested under faults: only that it recovers and does not raise.", "bold yellow"
 )
+_RULES = 8  # that are named
 _DEVIATIONS = {
     "late": "a message or flush is overtaken by all others",
     "amid": "a message is handled in the middle of the calls within a process",
@@ -43,12 +44,22 @@ def _(record: ExhaustiveCheck, width: int, full: bool = False) -> Iterator[Rende
         yield Text(f"Not promised: {promise} (violated in {counted(how.violated, 'schedule')})", "yellow")
     if any(how.violated for how in record.waived.values()):
         yield Text("  To see it, add: --no-waivers")
+    yield from rules(record)
     yield from coverage(record)
     yield from escapes(record)
 
 
+def rules(record: CheckRecord) -> Iterator[Text]:
+    """So that a rule that was never judged is missed."""
+    if promised := [rule for rule in record.tested if rule not in record.waived]:
+        more = f"; and {len(promised) - _RULES} more" * (len(promised) > _RULES)
+        yield Text(f"The job's rules: {'; '.join(promised[:_RULES])}{more}.")
+
+
 def escapes(record: CheckRecord) -> Iterator[Text]:
-    """The warnings about what its nodes use outside the simulation."""
+    """The warnings about what its nodes use outside the simulation, and about hooks that nothing calls."""
+    for one in record.misnamed:
+        yield Text.assemble(("Not used", "bold yellow"), f": {one.name}. Did you mean {one.hook}?")
     for warning in warnings(record.escapes):
         yield Text.assemble(("Not simulated", "bold yellow"), f": {warning}")
 

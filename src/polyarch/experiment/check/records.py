@@ -10,6 +10,7 @@ import msgspec
 from polyarch.core import Record
 from polyarch.experiment.check.escapes import Escape
 from polyarch.experiment.check.execute import Result, Violation
+from polyarch.experiment.check.misnamed import Misnamed
 from polyarch.experiment.check.schedule import Schedule
 from polyarch.experiment.check.tally import PerhapsStuck, Timer, Waived
 from polyarch.experiment.check.unreached import Unreached
@@ -125,6 +126,9 @@ class CheckRecord(ResultRecord):
     sharing_shows: bool = False
     """Whether they share memory, and a schedule's results change when each process has its own copy.  An
     all-clear is then inconclusive."""
+    tested: tuple[str, ...] = ()
+    """The job's promises for which some schedule produced evidence."""
+    misnamed: tuple[Misnamed, ...] = ()
 
     @property
     def schedules_as_wanted(self) -> int:

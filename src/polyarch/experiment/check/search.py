@@ -27,6 +27,7 @@ from polyarch.experiment.check.escapes import Escapes
 from polyarch.experiment.check.execute import SIMULATOR, Result, perform
 from polyarch.experiment.check.expiries import periods_for
 from polyarch.experiment.check.memory import Origin
+from polyarch.experiment.check.misnamed import misnamed
 from polyarch.experiment.check.nemesis import CLIENT_CRASH, RANDOM_FAULTS
 from polyarch.experiment.check.records import CheckRecord as CheckRecord
 from polyarch.experiment.check.records import Example as Example
@@ -215,6 +216,8 @@ def record_of(
         operations=sum(done.attempted for done in tally.operations.values()),
         operations_by_kind=dict(sorted(tally.operations.items())),
         untested=tuple(promise for promise, tested in tally.tested.items() if not tested),
+        tested=tuple(promise for promise, tested in tally.tested.items() if tested),
+        misnamed=misnamed(a, j),
         undecided=tally.undecided,
         cores=tally.workers,
         wall_s=round(time.monotonic() - began, 3),

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Generic, TypeGuard, TypeVar
 
 from polyarch.core import Architecture, Job, Random, System
 from polyarch.core.listing import compact
-from polyarch.core.overrides import check_hooks
 from polyarch.core.parameters import field_of
 from polyarch.core.redaction import remember
 from polyarch.core.system import MOST_NODES
@@ -31,8 +30,8 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.checks import one_line as one_line
 from polyarch.experiment.settings.fault_kinds import simulated_kinds, words_of
 from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, hint_at_unit
+from polyarch.experiment.settings.own_job import check_job
 from polyarch.experiment.settings.reserved import RESERVED
-from polyarch.experiment.settings.visits import check_visits
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.readers.detect import is_system
@@ -315,12 +314,7 @@ def check_question(question: Question) -> None:
     wrong = wrong_combination(question)
     if wrong:
         raise BadUse(wrong)
-    job: type = type(question.job)
-    try:
-        check_hooks(job, Job)
-    except TypeError as error:
-        raise BadUse(str(error)) from error
-    check_visits(question.job)
+    check_job(question.job)
     name = question.called
     system = built(question.architecture, name, question.options.get("per_process", 1))
     question.placement.check(system)
@@ -390,7 +384,7 @@ def setting(
         duration=c.duration or 10.0, clients=c.clients or 5, rate=c.rate or 10.0, kinds=kinds,
         spares_clients=f"-{CLIENT_CRASH}" in words_of(random),
     )  # fmt: skip
-    check_visits(made.job)
+    check_job(made.job)
     if any(text.startswith("load:") for text in c.faults):
         raise BadUse("--fault load:… applies only to run and compare: each schedule has its own load")
     made.faults = [

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import inspect
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from itertools import repeat
@@ -100,7 +101,10 @@ def allowed(x: Experimenter, architecture: Architecture, usual: float) -> float:
 async def run_audit(x: Experimenter, architecture: Architecture, job: Job) -> tuple[Any, list[Verdict]]:
     """Run the job's audit.  Returns its result, and the verdict of ``Job.converged`` if it was called."""
     with auditing(x, architecture) as verdicts:
-        return await job.audit(x.client), verdicts
+        found = await job.audit(x.client)
+    if inspect.isawaitable(found):
+        raise ValueError(f"{type(job).__name__}.audit returns a call without await")
+    return found, verdicts
 
 
 def judge(job: Job, history: Sequence[Done], found: Findings) -> list[Verdict]:

@@ -1,0 +1,118 @@
+"""A rule that is never asked, or that holds whatever happens, must not pass in silence."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+import polyarch as pa
+
+SYSTEM = """
+import polyarch as pa
+
+class Store(pa.Node):
+    @pa.rpc
+    async def has(self, key: int) -> bool:
+        return False
+
+class Keeping(pa.Job):
+    port = Store
+
+    def visits(self, random):
+        while True:
+            yield (pa.Operation("has", (1,)),)
+
+    def check(self, history, audit):
+        return [pa.Verdict("nothing is made up", not any(done.value for done in history))]
+{job}
+
+class One(pa.Architecture):
+    jobs = (Keeping,)
+
+    def build(self, system):
+        system.role("store", store := Store())
+        system.clients(store)
+{architecture}
+"""
+ASK = "    async def finally_ask(self, client, history):\n        "
+
+
+@pytest.fixture
+def check(polyarch, tmp_path):
+    def checked(*options, job="", architecture=""):
+        file = tmp_path / f"idle_{tmp_path.name}.py"
+        file.write_text(SYSTEM.format(job=job, architecture=architecture))
+        given = ("--seeds", 3, "--workers", 1, "--folder", tmp_path, *options)
+        code, out, err = polyarch("check", file, *given)
+        return SimpleNamespace(code=code, out=out, err=err)
+
+    return checked
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        'return [pa.Verdict("kept", all(client.has(key) for key in (1, 2)))]',
+        'return [pa.Verdict("kept", all([client.has(key) for key in (1, 2)]))]',
+        'return [pa.Verdict("kept", not [key for key in (1, 2) if not client.has(key)])]',
+        'found = client.has(1)\n        return [pa.Verdict("kept", found != False)]',
+    ],
+)
+def test_a_call_without_await_is_refused_with_its_line(check, body):
+    done = check(job=ASK + body)
+    assert done.code == 2
+    assert ".py:19: client.has(…) does nothing without await" in done.err
+
+
+@pytest.mark.parametrize(
+    ("job", "said"),
+    [
+        (ASK + 'return [pa.Verdict("kept", client.has(1))]', "it was given a call without await"),
+        ("    async def audit(self, client):\n        return client.has(1)", "returns a call without await"),
+    ],
+)
+def test_a_call_that_is_passed_on_is_not_taken_for_its_result(check, job, said):
+    done = check(job=job)
+    assert done.code == 2
+    assert said in done.err
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "found = await pa.gather(*[client.has(key) for key in (1, 2)])",
+        "found = await pa.gather(*list(client.has(key) for key in (1, 2)))",
+        "calls = {}\n        calls[1] = client.has(1)\n        found = [await c for c in calls.values()]",
+        "call = client.has(1)\n        found = [await call]",
+    ],
+)
+def test_a_call_may_be_awaited_later(check, body):
+    assert check(job=f'{ASK}{body}\n        return [pa.Verdict("empty", not any(found))]').code == 0
+
+
+@pytest.mark.parametrize("holds", [(False for _ in "a"), map(bool, ""), [].copy, lambda: False])
+def test_a_verdict_refuses_what_is_always_true(holds):
+    with pytest.raises(TypeError, match="'kept' would always hold"):
+        pa.Verdict("kept", holds)
+
+
+@pytest.mark.parametrize(
+    ("where", "name", "hook"),
+    [
+        ("job", "Keeping.final_ask", "finally_ask"),
+        ("job", "Keeping.final_audit", "audit"),
+        ("architecture", "One.invariant", "invariants"),
+        ("architecture", "One.check_invariants", "invariants"),
+    ],
+)
+@pytest.mark.parametrize("options", [(), ("--exhaustive",)])
+def test_a_misspelled_hook_is_pointed_out(check, where, name, hook, options):
+    done = check(*options, **{where: f"    def {name.partition('.')[2]}(self, *given):\n        return []"})
+    assert f"Not used: {name}. Did you mean {hook}?" in done.out
+    assert "The job's rules: nothing is made up." in done.out
+
+
+def test_a_helper_is_not_taken_for_a_misspelled_hook(check):
+    helper = "    def final_audit(self):\n        return []\n" + ASK + "return self.final_audit()"
+    record = json.loads(check("--json", "-", job=helper).out)
+    assert (record["misnamed"], record["tested"]) == ([], ["nothing is made up"])
