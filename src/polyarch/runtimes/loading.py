@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import importlib
 import importlib.util
 import os
@@ -104,6 +105,7 @@ def users_line(error: BaseException | None) -> str:
     return users_line(error.__cause__) or (own[-1] if own else "")
 
 
+@functools.lru_cache(1024)
 def is_users(file: str) -> bool:
     """Whether a file belongs neither to Polyarch, nor to Python or an installed package."""
     installed = file.startswith((*_OTHERS, "<frozen")) or re.search(r"[/\\](site|dist)-packages[/\\]", file)

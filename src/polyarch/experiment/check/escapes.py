@@ -64,14 +64,16 @@ def warnings(escapes: Sequence[Escape]) -> Iterator[str]:
 class Escapes:
     """Watches the memory that the nodes of an architecture can reach, in this process."""
 
-    def __init__(self, architecture: Architecture) -> None:
-        self.architecture = architecture
+    def __init__(self, architecture: Architecture, known: Memory | None = None) -> None:
+        """``known``: as for ``Memory``."""
+        self.architecture, self.known = architecture, known
         self.seen: set[Escape] = set()
+        self.unread: list[FunctionType] = []
         self.memory: Memory | None = None
 
     def __getstate__(self) -> dict[str, Any]:
         """Another machine finds the memory itself."""
-        return {"architecture": self.architecture, "seen": set(), "memory": None}
+        return {"architecture": self.architecture, "known": None, "seen": set(), "unread": [], "memory": None}
 
     def watching(self, closely: bool = True) -> contextlib.AbstractContextManager[None]:
         """Note what changes between the start and the end of each simulation.  Unless ``closely``, only in
@@ -79,8 +81,8 @@ class Escapes:
 
         def begin(system: System) -> None:
             if closely or self.memory is None:
-                self.memory = Memory(system)
-                self.seen.update(call for function in self.memory.functions for call in _calls(function))
+                self.memory = Memory(system, self.known)
+                self.unread += self.memory.functions
             changes = self.memory.changes()
             system.at_close.append(lambda: self._note(changes()))
 
@@ -91,6 +93,8 @@ class Escapes:
 
     def found(self) -> tuple[Escape, ...]:
         """The calls in the code, and the memory that has changed in any simulation."""
+        while self.unread:  # only now, when their code has no marks (``unreached.py``)
+            self.seen.update(_calls(self.unread.pop()))
         return tuple(sorted(self.seen))
 
 

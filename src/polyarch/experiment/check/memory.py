@@ -31,15 +31,18 @@ _VALUES = 2000  # that are compared in one place
 class Memory:
     """The places that a system's nodes can reach, and the user's functions on the way."""
 
-    def __init__(self, system: System) -> None:
-        self.places: list[tuple[Name, Place]] = []
-        self.functions: list[FunctionType] = []
-        self._met: dict[Any, Any] = {}
+    def __init__(self, system: System, known: Memory | None = None) -> None:
+        """``known``: that of another build of the system.  What both have is then not searched again."""
+        self.places: list[tuple[Name, Place]] = [*known.places] if known else []
+        self.functions: list[FunctionType] = [*known.functions] if known else []
+        self._met: dict[Any, Any] = dict(known._met) if known else {}
         nodes = own_nodes(system)
         self._code = [*map(type, nodes), *reached(system)]
         for node in nodes:
             for field in filter(vars(node).__contains__, fields_of(kind := type(node))):
                 self._follow((f"{kind.__name__}.{field}", _file_of(kind)), [vars(node)[field]])
+        for name, place in known.places if known else ():  # which may hold other objects by now
+            self._follow(name, _glance(place))
         for value in self._code:  # which grows
             if type(value) is FunctionType:
                 self._function(value)
@@ -120,7 +123,8 @@ class Origin:
     """The contents of a system's memory at one time."""
 
     def __init__(self, system: System) -> None:
-        self.places = [place for _, place in Memory(system).places]
+        self.memory = Memory(system)
+        self.places = [place for _, place in self.memory.places]
         self.contents = read(self.places)
 
 

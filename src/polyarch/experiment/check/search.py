@@ -68,8 +68,9 @@ def explore(
     seconds: float | None = None,
 ) -> Tally:
     """Perform the schedules of these seeds until one fails.  ``seconds``: start none after this time."""
-    tally, began = Tally(watch=(watch := Watch(setting)), origin=Origin(setting.system)), time.monotonic()
-    escapes = Escapes(setting.architecture)
+    watch, origin = Watch(setting), Origin(setting.system)
+    tally, began = Tally(watch=watch, origin=origin), time.monotonic()
+    escapes = Escapes(setting.architecture, origin.memory)
 
     def attempted(seed: int) -> Tried:
         garbage.collect()
