@@ -20,7 +20,7 @@ from polyarch.experiment.check.scouting import routine
 from polyarch.experiment.check.stage import Stage
 from polyarch.experiment.check.themes import Theme
 
-_SHARE, _WITH_A_LEADER, _OF_AN_OWN_JOB = 0.2, 0.08, 0.4  # of the schedules
+_SHARE, _WITH_A_LEADER, _OF_AN_OWN_JOB = 0.125, 0.04, 0.4  # of the schedules
 _MORE = 2  # times the visits of a script
 _EVENTS = 4000  # messages and flushes, after which no visit begins
 _ERA = (0.1, 2.0)  # the range of the typical length of a schedule's faults, in seconds
