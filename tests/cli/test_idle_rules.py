@@ -56,6 +56,8 @@ def check(polyarch, tmp_path):
         'return [pa.Verdict("kept", all([client.has(key) for key in (1, 2)]))]',
         'return [pa.Verdict("kept", not [key for key in (1, 2) if not client.has(key)])]',
         'found = client.has(1)\n        return [pa.Verdict("kept", found != False)]',
+        "found = {key: client.has(key) for key in (1, 2)}\n        return []",
+        'return [pa.Verdict("kept", all(map(has := client.has, (1, 2))))]',
     ],
 )
 def test_a_call_without_await_is_refused_with_its_line(check, body):
@@ -68,7 +70,10 @@ def test_a_call_without_await_is_refused_with_its_line(check, body):
     ("job", "said"),
     [
         (ASK + 'return [pa.Verdict("kept", client.has(1))]', "it was given a call without await"),
-        ("    async def audit(self, client):\n        return client.has(1)", "returns a call without await"),
+        (
+            "    async def audit(self, client):\n        return self.converged(Store.has, 1)",
+            "returns a call without await",
+        ),
     ],
 )
 def test_a_call_that_is_passed_on_is_not_taken_for_its_result(check, job, said):
@@ -84,13 +89,18 @@ def test_a_call_that_is_passed_on_is_not_taken_for_its_result(check, job, said):
         "found = await pa.gather(*list(client.has(key) for key in (1, 2)))",
         "calls = {}\n        calls[1] = client.has(1)\n        found = [await c for c in calls.values()]",
         "call = client.has(1)\n        found = [await call]",
+        "call = client.has(1)\n        calls = {1: call}\n        found = await pa.gather(*calls.values())",
+        "found = [await (call := client.has(1))]",
+        "calls = [client.has(key) for key in (1, 2)]\n        found = [await calls[0]]",
     ],
 )
 def test_a_call_may_be_awaited_later(check, body):
     assert check(job=f'{ASK}{body}\n        return [pa.Verdict("empty", not any(found))]').code == 0
 
 
-@pytest.mark.parametrize("holds", [(False for _ in "a"), map(bool, ""), [].copy, lambda: False])
+@pytest.mark.parametrize(
+    "holds", [(False for _ in "a"), map(bool, ""), [].copy, lambda: False, [False], (False,)]
+)
 def test_a_verdict_refuses_what_is_always_true(holds):
     with pytest.raises(TypeError, match="'kept' would always hold"):
         pa.Verdict("kept", holds)
@@ -101,6 +111,8 @@ def test_a_verdict_refuses_what_is_always_true(holds):
     [
         ("job", "Keeping.final_ask", "finally_ask"),
         ("job", "Keeping.final_audit", "audit"),
+        ("job", "Keeping.invariants", "Architecture.invariants"),
+        ("architecture", "One.finally_ask", "Job.finally_ask"),
         ("architecture", "One.invariant", "invariants"),
         ("architecture", "One.check_invariants", "invariants"),
     ],
@@ -116,3 +128,38 @@ def test_a_helper_is_not_taken_for_a_misspelled_hook(check):
     helper = "    def final_audit(self):\n        return []\n" + ASK + "return self.final_audit()"
     record = json.loads(check("--json", "-", job=helper).out)
     assert (record["misnamed"], record["tested"]) == ([], ["nothing is made up"])
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        (
+            "        def invariants(self, nodes, seen): ...",
+            "One.build.invariants. Did you mean Architecture.",
+        ),
+        ("async def audit(self, client): ...", "audit. Did you mean Job.audit?"),
+        ("    def safety(self, nodes, seen): ...", "One.safety. Did you mean invariants?"),
+    ],
+)
+def test_a_hook_is_recognised_by_its_parameters(check, text, said):
+    assert f"Not used: {said}" in check(architecture=text).out
+
+
+@pytest.mark.parametrize("given", [(True, "kept"), ("kept", "lost 3", False)])
+def test_a_verdict_refuses_swapped_arguments(given):
+    with pytest.raises(TypeError, match="in this order"):
+        pa.Verdict(*given)
+
+
+@pytest.mark.parametrize("body", ["return False", "pass", "yield pa.Verdict('a', False)"])
+def test_invariants_of_another_shape_are_bad_input(check, body):
+    done = check(architecture=f"    def invariants(self, nodes, seen):\n        {body}")
+    assert done.code == 2
+    assert "One.invariants must yield a text for each violation" in done.err
+
+
+@pytest.mark.parametrize("then", ["", "yield"])
+def test_a_text_that_invariants_return_is_a_violation(check, then):
+    body = f"return 'safe: no'\n        {then}"
+    done = check(architecture=f"    def invariants(self, nodes, seen):\n        {body}")
+    assert (done.code, "Broken: safe" in done.out) == (1, True)

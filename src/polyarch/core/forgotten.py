@@ -2,7 +2,7 @@
 
 Python warns about coroutines that are never awaited, but remote calls are not coroutines, and a system that
 never sends its messages may seem to work.  So the source of a class is checked once, when a node of it is
-declared, or before a job of it runs.
+declared.
 """
 
 from __future__ import annotations
@@ -22,23 +22,19 @@ from polyarch.core.messages import mark_of
 
 _WAITS = ("sleep", "work", "blocking_call")
 """The asynchronous methods of a node itself."""
-_COLLECT = ("list", "tuple", "dict", "zip", "enumerate", "iter", "reversed", "map")
-"""Built-in functions that pass on the calls in a collection."""
 
 
-def forgotten_awaits(cls: type, fields: dict[str, Any], port: type | None = None) -> tuple[str, ...]:
+def forgotten_awaits(cls: type, fields: dict[str, Any]) -> tuple[str, ...]:
     """The calls in a class that lack their ``await``, with their places: ``mine.py:12: self.b.keep(…)``.
-    ``fields``: the types of its wires.  ``port``: for a job, the type of its methods' ``client``.  A test
-    checks the catalogue's own classes, so that runs need not."""
+    ``fields``: the types of its wires.  A test checks the catalogue's own classes, so that runs need not."""
     cached = cls.__dict__.get("__polyarch_forgotten__")
     if cached is None:
-        ours = cls.__module__.startswith("polyarch.")
-        cached = () if ours else tuple(dict.fromkeys(read(cls, fields, port)))
+        cached = () if cls.__module__.startswith("polyarch.") else tuple(dict.fromkeys(read(cls, fields)))
         cls.__polyarch_forgotten__ = cached  # type: ignore[attr-defined]
     return cast("tuple[str, ...]", cached)
 
 
-def read(cls: type, fields: dict[str, Any], port: type | None = None) -> Iterator[str]:
+def read(cls: type, fields: dict[str, Any]) -> Iterator[str]:
     """Like ``forgotten_awaits``, without the cache."""
     try:
         classes = _classes(inspect.getsource(sys.modules[cls.__module__]))
@@ -56,9 +52,7 @@ def read(cls: type, fields: dict[str, Any], port: type | None = None) -> Iterato
             nodes.append(child)
     references: dict[ast.AST, dict[str, Any]] = defaultdict(dict)
     for node in nodes:
-        if isinstance(node, ast.arg) and node.arg == "client" and port:
-            references[parents[parents[node]]]["client"] = port
-        elif isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):
+        if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):
             for function in _functions_around(node, parents):
                 references[function][node.targets[0].id] = _reference(cls, node.value)
     suspects = [
@@ -71,9 +65,7 @@ def read(cls: type, fields: dict[str, Any], port: type | None = None) -> Iterato
     ]
     later = {ast.unparse(node) for node in nodes if _is_handed_on(node, parents)} if suspects else set()
     for call in sorted(suspects, key=lambda call: call.lineno):
-        names = _names(call, parents)
-        stored = port is not None and not all(map(str.isidentifier, names))  # perhaps to be awaited later
-        if later.isdisjoint(names) and not stored:
+        if later.isdisjoint(_names(call, parents)):
             yield f"{file}:{call.lineno}: {ast.unparse(call.func)}(…)"
 
 
@@ -135,12 +127,10 @@ def _is_handed_on(node: ast.AST, parents: _Parents) -> bool:
     if not isinstance(node, ast.Call | ast.Name | ast.Attribute):
         return False
     around = _around(node, parents)
-    several = isinstance(around, ast.GeneratorExp | ast.ListComp)
-    if several and isinstance(parents[around], ast.Call):
+    if isinstance(around, ast.GeneratorExp) and isinstance(parents[around], ast.Call):
         around = parents[around]  # sum(… for … in …)
     if isinstance(around, ast.Call) and isinstance(around.func, ast.Name):
-        name = around.func.id  # str and len await nothing
-        return (several and name in _COLLECT) or not hasattr(builtins, name)
+        return not hasattr(builtins, around.func.id)  # str and len await nothing
     return isinstance(around, _HANDS_ON)
 
 
@@ -156,8 +146,7 @@ def _waits(cls: type, fields: dict[str, Any], references: dict[str, Any], call: 
     """Whether a call must be awaited, as far as its types are known."""
     match call.value:
         case ast.Name("self"):
-            of_a_node = call.attr in _WAITS and hasattr(cls, "blocking_call")
-            return of_a_node or inspect.iscoroutinefunction(getattr(cls, call.attr, None))
+            return call.attr in _WAITS or inspect.iscoroutinefunction(getattr(cls, call.attr, None))
         case ast.Attribute(ast.Name("self"), "disk"):
             return call.attr in ("sync", "durable")
         case ast.Attribute(ast.Name("self"), field):

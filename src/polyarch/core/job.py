@@ -129,9 +129,8 @@ def verdicts_in(returned: Any, method: str) -> list[Verdict]:
     """What a user's method has returned; ``ValueError`` unless that is verdicts."""
     found = [*returned] if isinstance(returned, Iterable) else None
     if found is None or not all(isinstance(one, Verdict) for one in found):
-        raise ValueError(
-            f"{method} must return a list of Verdict(name, holds, evidence), not {returned!r:.60}"
-        )
+        what = "a single one" if isinstance(returned, Verdict) else f"{returned!r:.60}"
+        raise ValueError(f"{method} must return a list of Verdict(name, holds, evidence), not {what}")
     return found
 
 

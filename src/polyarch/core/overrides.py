@@ -22,6 +22,8 @@ def check_hooks(kind: type, base: type) -> None:
     """Raise ``TypeError`` if a method that ``base`` declares ``async`` returns nothing to await."""
     for name, declared in vars(base).items():
         own = getattr(kind, name, None)
+        if inspect.iscoroutinefunction(declared) and inspect.isasyncgenfunction(own):
+            raise TypeError(f"{_place(own)}: {kind.__name__}.{name} is awaited: write it without yield")
         if inspect.iscoroutinefunction(declared) and _is_plain(own):
             raise TypeError(f"{_place(own)}: {kind.__name__}.{name} is awaited: write async def {name}")
 

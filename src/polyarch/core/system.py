@@ -59,6 +59,8 @@ def _not_an_answer(value: object) -> str:
         return "a call without await"
     if isinstance(value, Iterator):
         return "a generator: write all(…)"
+    if isinstance(value, list | tuple) and value and all(type(one) is bool for one in value):
+        return f"a {type(value).__name__} of answers instead of one"
     return "a function that was not called" if callable(value) else ""
 
 
@@ -80,6 +82,8 @@ class Verdict(Record):
     """``holds`` and ``undecided`` in words; computed."""
 
     def __post_init__(self) -> None:
+        if not isinstance(self.name, str) or (isinstance(self.holds, str) and type(self.detail) is bool):
+            raise TypeError("a Verdict takes its name, whether it holds, and the evidence, in this order")
         if type(self.holds) is not bool and (advice := _not_an_answer(self.holds)):
             raise TypeError(f"the verdict {self.name!r} would always hold, because it was given {advice}")
         if self.holds is not None:  # 0 and NumPy's False are violations too

@@ -31,11 +31,13 @@ from polyarch.core.job import ALL_BACK
 from polyarch.core.relay import choices
 from polyarch.core.system import NO_EXCEPTION, RECOVERY
 from polyarch.core.tasks import Future, Task
+from polyarch.core.unawaited import asking
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.aftermath import HANGS, REFUSED, Aftermath, Tries
 from polyarch.experiment.check.aims import Aims
 from polyarch.experiment.check.final_questions import UNANSWERED, all_verdicts, final_verdicts
 from polyarch.experiment.check.given import clients_hit, giving_way, is_given, kinds_for_user
+from polyarch.experiment.check.invariants import texts_in
 from polyarch.experiment.check.moments import (
     OF_ONE_MESSAGE,
     Ambush,
@@ -199,7 +201,7 @@ class Performance:
         schedule, plan = self.schedule, self.plan
         self.x = x
         await self.architecture.ready(x)
-        await self.job.prepare(x.client)
+        await asking(self.job.prepare, x.client)
         begin = plan.begin = x.now
         if schedule.order is None:  # otherwise it ends with its operations
             expect(schedule.duration, lambda: self.session.kernel.now * 1e-9 - begin)
@@ -468,7 +470,8 @@ class Performance:
                 self._violated(NO_EXCEPTION, describe_bug(where, error))
                 return
         if self.has_invariants:
-            for text in self.architecture.invariants(self.control.nodes(), self.seen):
+            said = self.architecture.invariants(self.control.nodes(), self.seen)
+            for text in texts_in(said, self.architecture):
                 kind, _, detail = text.partition(": ")
                 self._violated(kind, detail)
                 if self.violations:  # one that was waived must not hide the next

@@ -12,6 +12,7 @@ from polyarch.core import Done, Failure, Job, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.core.job import verdicts_in
 from polyarch.core.retry import backoff
+from polyarch.core.unawaited import asking
 
 UNANSWERED = "can be looked at when all is healed"
 """The property that a system violates if the audit, or these questions, keep failing."""
@@ -29,7 +30,7 @@ async def final_verdicts(
     while True:
         last = x.now >= until
         try:
-            verdicts = verdicts_in(await job.finally_ask(x.client, history), method)
+            verdicts = verdicts_in(await asking(job.finally_ask, x.client, history), method)
         except Failure as failure:
             verdicts = [Verdict(UNANSWERED, False, f"the job's final questions keep failing: {failure}")]
         wrong = [one for one in verdicts if one.holds is False and promises(one.name)]

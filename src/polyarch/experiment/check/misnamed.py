@@ -1,6 +1,6 @@
-"""Finds what seems to be meant as a hook of a job or an architecture, but has another name.
+"""Finds what seems to be meant as a hook of a job or an architecture, but has another name or place.
 
-Nothing calls ``invariant`` or ``final_ask``, so a check would pass without the rule that it holds.
+Nothing calls ``invariant``, or ``invariants`` of a job, so a check would pass without the rule that it holds.
 """
 
 from __future__ import annotations
@@ -8,20 +8,22 @@ from __future__ import annotations
 import difflib
 import inspect
 from collections.abc import Iterator
+from typing import Any
 
 from polyarch.core import Architecture, Job, Record
 from polyarch.experiment.check.own_code import codes_in, is_own_class
 
 _ALIKE = 0.75
+_RULES = {"invariants": Architecture, "audit": Job, "finally_ask": Job, "check": Job}
 
 
 class Misnamed(Record):
-    """A method or a value of a user's class that nothing seems to use."""
+    """A method or a value of the user's that nothing seems to use."""
 
     name: str
-    """With that of its class."""
+    """With that of its class, if it has one."""
     hook: str
-    """The name that was probably meant."""
+    """The name that was probably meant; with that of its base class if the place is wrong."""
 
 
 def misnamed(architecture: Architecture, job: Job) -> tuple[Misnamed, ...]:
@@ -29,19 +31,48 @@ def misnamed(architecture: Architecture, job: Job) -> tuple[Misnamed, ...]:
     own = [[*filter(is_own_class, type(one).__mro__)] for one in (architecture, job)]
     values = [value for classes in own for kind in classes for value in vars(kind).values()]
     inner = (getattr(value, "fget", None) or getattr(value, "__func__", value) for value in values)
-    functions = filter(inspect.isfunction, map(inspect.unwrap, filter(inspect.isfunction, inner)))
+    functions = [*filter(inspect.isfunction, map(inspect.unwrap, filter(inspect.isfunction, inner)))]
     used = {name for one in functions for code in codes_in(one.__code__) for name in code.co_names}
     used |= {*architecture.values, *job.values}
-    return (*_in(own[0], Architecture, used), *_in(own[1], Job, used))
+    found = (*_in(own[0], Architecture, used), *_in(own[1], Job, used), *_astray(functions, used))
+    return tuple(dict.fromkeys(found))
 
 
 def _in(classes: list[type], base: type, used: set[str]) -> Iterator[Misnamed]:
     defined = {name: kind for kind in classes for name in vars(kind) if not name.startswith("_")}
     known = {name for kind in classes[:1] for one in kind.__mro__ if one not in classes for name in vars(one)}
-    hooks = [name for name in vars(base) if not name.startswith("_") and name not in defined]
+    hooks = {
+        name: one for name, one in vars(base).items() if not name.startswith("_") and name not in defined
+    }
     for name, kind in defined.items():
-        if name not in known and name not in used:
-            alike = [hook for hook in hooks if callable(vars(base)[hook]) == callable(vars(kind)[name])]
-            close = difflib.get_close_matches(name, alike, 1, _ALIKE)
-            longer = [hook for hook in alike if hook.removesuffix("s") in name and callable(vars(base)[hook])]
-            yield from (Misnamed(f"{kind.__name__}.{name}", hook) for hook in (close or longer)[:1])
+        if name not in known and name not in used and (hook := _meant(name, vars(kind)[name], hooks)):
+            yield Misnamed(f"{kind.__name__}.{name}", hook)
+
+
+def _meant(name: str, value: Any, hooks: dict[str, Any]) -> str:
+    """By a similar name, or by the same parameters."""
+    if name in _RULES and callable(value):
+        return f"{_RULES[name].__name__}.{name}"
+    alike = [hook for hook in hooks if callable(hooks[hook]) == callable(value)]
+    close = difflib.get_close_matches(name, alike, 1, _ALIKE)
+    close += [hook for hook in alike if callable(value) and hook.removesuffix("s") in name]
+    close += [hook for hook in alike if hook in _RULES and _parameters(hooks[hook]) == _parameters(value)]
+    return close[0] if close else ""
+
+
+def _parameters(value: Any) -> tuple[str, ...]:
+    code = getattr(value, "__code__", None)
+    return code.co_varnames[: code.co_argcount] if code else ()
+
+
+def _astray(methods: list[Any], used: set[str]) -> Iterator[Misnamed]:
+    """Methods that are indented too far, or not at all."""
+    attached = {method.__code__ for method in methods}
+    for method in methods:
+        outside = [getattr(method.__globals__.get(name), "__code__", None) for name in _RULES.keys() - used]
+        nested = [code for code in codes_in(method.__code__) if code.co_name not in used]
+        for code in sorted(filter(None, [*outside, *nested]), key=lambda code: code.co_name):
+            classless = code.co_qualname.split(".")[-2:-1] in ([], ["<locals>"]) and code not in attached
+            if classless and code.co_name in _RULES and code.co_varnames[:1] == ("self",):
+                name = code.co_qualname.replace(".<locals>", "")
+                yield Misnamed(name, f"{_RULES[code.co_name].__name__}.{code.co_name}")

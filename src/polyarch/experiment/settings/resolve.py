@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeGuard, TypeVar
 
 from polyarch.core import Architecture, Job, Random, System
 from polyarch.core.listing import compact
+from polyarch.core.overrides import check_hooks, check_plain
 from polyarch.core.parameters import field_of
 from polyarch.core.redaction import remember
 from polyarch.core.system import MOST_NODES
@@ -30,8 +31,8 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.checks import one_line as one_line
 from polyarch.experiment.settings.fault_kinds import simulated_kinds, words_of
 from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, hint_at_unit
-from polyarch.experiment.settings.own_job import check_job
 from polyarch.experiment.settings.reserved import RESERVED
+from polyarch.experiment.settings.visits import check_visits
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
 from polyarch.own_systems.readers.detect import is_system
@@ -307,6 +308,17 @@ def built(architecture: Architecture, called: str, per_process: int = 1) -> Syst
         lines = [f.lineno for f in traceback.extract_tb(error.__traceback__) if f.filename == file]
         where = f"{Path(str(file)).name}:{lines[-1]}: " if lines and not isinstance(error, ValueError) else ""
         raise BadUse(f"{called} cannot be built: {where}{_reason(error)}") from error
+
+
+def check_job(job: Job) -> None:
+    """Check that its hooks can be called, and that its visits fit its port."""
+    kind: type = type(job)
+    try:
+        check_hooks(kind, Job)
+        check_plain(job.check)
+    except TypeError as error:
+        raise BadUse(str(error)) from error
+    check_visits(job)
 
 
 def check_question(question: Question) -> None:

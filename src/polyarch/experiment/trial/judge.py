@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import inspect
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from itertools import repeat
@@ -21,6 +20,7 @@ from polyarch.core.convergence import CONVERGE, auditing
 from polyarch.core.errors import failure_from_wire
 from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION, RECOVERY
+from polyarch.core.unawaited import asking
 from polyarch.experiment.results.evidence import readable, with_limits
 from polyarch.faults.spec import together
 
@@ -101,10 +101,7 @@ def allowed(x: Experimenter, architecture: Architecture, usual: float) -> float:
 async def run_audit(x: Experimenter, architecture: Architecture, job: Job) -> tuple[Any, list[Verdict]]:
     """Run the job's audit.  Returns its result, and the verdict of ``Job.converged`` if it was called."""
     with auditing(x, architecture) as verdicts:
-        found = await job.audit(x.client)
-    if inspect.isawaitable(found):
-        raise ValueError(f"{type(job).__name__}.audit returns a call without await")
-    return found, verdicts
+        return await asking(job.audit, x.client), verdicts
 
 
 def judge(job: Job, history: Sequence[Done], found: Findings) -> list[Verdict]:

@@ -17,6 +17,7 @@ import msgspec
 
 from polyarch.core import Broken, Done, Failure, Job, Random, System, Task, Verdict
 from polyarch.core.control import Caused, Experimenter
+from polyarch.core.unawaited import asking
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
 from polyarch.experiment.load.churn import Churning
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult, Timing, advance
@@ -155,7 +156,7 @@ class Trial:
             if missing:
                 raised = "".join(f"; {bug}" for bug in (await x.control.traffic()).bugs[:1])
                 raise SessionError(f"{name} is not ready for work: {missing}{raised}")
-            await q.job.prepare(x.client)
+            await asking(q.job.prepare, x.client)
         except Failure as failure:
             if failure.__cause__ is not None:  # a bug, not an answer of the system
                 raise
