@@ -163,3 +163,10 @@ def test_a_text_that_invariants_return_is_a_violation(check, then):
     body = f"return 'safe: no'\n        {then}"
     done = check(architecture=f"    def invariants(self, nodes, seen):\n        {body}")
     assert (done.code, "Broken: safe" in done.out) == (1, True)
+
+
+@pytest.mark.parametrize("body", ["return []", "yield 'safe: no'"])
+def test_async_invariants_are_refused_with_their_line(check, body):
+    done = check(architecture=f"    async def invariants(self, nodes, seen):\n        {body}")
+    assert done.code == 2
+    assert ".py:26: One.invariants is not awaited: write def, without async" in done.err

@@ -59,7 +59,7 @@ def not_taken(kind: type, port: type) -> str:
 
 def check_plain(method: Any) -> None:
     """Raise ``TypeError`` if a method that nothing awaits is ``async``."""
-    if inspect.iscoroutinefunction(method):
+    if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
         raise TypeError(f"{_place(method)}: {method.__qualname__} is not awaited: write def, without async")
 
 

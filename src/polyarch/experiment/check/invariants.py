@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Generator, Iterable, Iterator
 from typing import Any
 
@@ -27,11 +26,6 @@ def _all_of(texts: Generator[Any, Any, Any]) -> Iterator[Any]:
 
 def _wrong(value: Any, architecture: object) -> ValueError:
     what = f"a {type(value).__name__}" if value is not None else "None"
-    if inspect.iscoroutine(value) or inspect.isasyncgen(value):
-        getattr(value, "close", int)()
-        return ValueError(
-            f"{type(architecture).__name__}.invariants is not awaited: write def, without async"
-        )
     return ValueError(
         f"{type(architecture).__name__}.invariants must yield a text for each violation, "
         f'such as "one leader: a and b lead", or return a list of them; it gave {what}'

@@ -310,12 +310,13 @@ def built(architecture: Architecture, called: str, per_process: int = 1) -> Syst
         raise BadUse(f"{called} cannot be built: {where}{_reason(error)}") from error
 
 
-def check_job(job: Job) -> None:
-    """Check that its hooks can be called, and that its visits fit its port."""
+def check_job(job: Job, *rules: Any) -> None:
+    """Check that its hooks and these further rules can be called, and that its visits fit its port."""
     kind: type = type(job)
     try:
         check_hooks(kind, Job)
-        check_plain(job.check)
+        for rule in (job.check, *rules):
+            check_plain(rule)
     except TypeError as error:
         raise BadUse(str(error)) from error
     check_visits(job)
@@ -396,7 +397,7 @@ def setting(
         duration=c.duration or 10.0, clients=c.clients or 5, rate=c.rate or 10.0, kinds=kinds,
         spares_clients=f"-{CLIENT_CRASH}" in words_of(random),
     )  # fmt: skip
-    check_job(made.job)
+    check_job(made.job, made.architecture.invariants)
     if any(text.startswith("load:") for text in c.faults):
         raise BadUse("--fault load:… applies only to run and compare: each schedule has its own load")
     made.faults = [
