@@ -143,7 +143,7 @@ languages: install
 	PATH="$$PATH:$(CURDIR)/$(VENV)/languages/bin" $(BIN)/python benchmarks/languages.py --repeats $(REPEATS) --json out/benchmarks/languages.json
 
 cluster-test: $(INSTALLED_CLUSTER)
-	$(BIN)/python -m pytest -m cluster --durations 0 tests/cluster tests/conformance
+	unshare --net sh -c 'ip link set lo up && exec "$$@"' - $(BIN)/python -m pytest -m cluster --durations 0 tests/cluster tests/conformance
 
 seeds: $(INSTALLED_DEV)
 	POLYARCH_SEEDS=10000 $(BIN)/python -m pytest -s tests/architectures/test_clean_seeds.py tests/architectures/test_safeguards.py \
