@@ -29,7 +29,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.foreign.architecture import Foreign

@@ -59,8 +59,8 @@ from polyarch.core.messages import rpc
 from polyarch.core.node import Node
 from polyarch.core.randomness import Random
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.search import explore
+from polyarch.experiment.check.loop.search import explore
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.runtimes.sim.kernel import Kernel
 from polyarch.runtimes.sim.network import Constant, Network
 from polyarch.runtimes.sim.options import parse_latency

@@ -10,7 +10,7 @@ import pytest
 
 from polyarch.checkers import edn
 from polyarch.core import Random
-from polyarch.experiment.check.history import verify
+from polyarch.experiment.verify.history import verify
 from polyarch.faults.spec import parse
 
 TRIES = 100_000 if os.environ.get("POLYARCH_EXPLORE") else 1000

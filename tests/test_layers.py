@@ -18,7 +18,7 @@ SOURCE = Path(__file__).parent.parent / "src" / "polyarch"
 
 EXPERIMENT = [
     f"experiment.{name}"
-    for name in ("studies", "settings", "check", "workers", "trial", "recording", "load", "results")
+    for name in ("studies", "settings", "verify", "check", "workers", "trial", "recording", "load", "results")
 ]
 """Each of these packages imports only those after it."""
 

@@ -15,9 +15,16 @@ from polyarch.architectures.peer_to_peer.hyparview import HyParView
 from polyarch.blocks.shop.services import Orchestrator
 from polyarch.core import Operation
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.execute import SIMULATOR, Result, perform
-from polyarch.experiment.check.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, draw, typed
-from polyarch.experiment.check.search import explore
+from polyarch.experiment.check.loop.search import explore
+from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
+from polyarch.experiment.check.simulated.schedule import (
+    RANDOM_FAULTS,
+    PlannedVisit,
+    Schedule,
+    Setting,
+    draw,
+    typed,
+)
 from polyarch.faults.spec import Fault
 
 SEEDS = int(os.environ.get("POLYARCH_SEEDS", "10"))

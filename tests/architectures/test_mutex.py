@@ -14,8 +14,8 @@ from polyarch.architectures.agreement.token_ring import Station, Token, TokenRin
 from polyarch.blocks.coordination.critical_section import Resource, SectionClient
 from polyarch.core import Architecture, Failure, Operation, Random, Refused, System, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check import execute
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
+from polyarch.experiment.check.simulated import execute
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault
 from polyarch.jobs.mutex import Mutex, Turn, Usage

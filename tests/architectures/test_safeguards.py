@@ -26,8 +26,8 @@ from polyarch.blocks.stores.safeguards import Guarded
 from polyarch.core import Job, System
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.search import check, load, remake, replay
+from polyarch.experiment.check.loop.search import check, load, remake, replay
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.faults.spec import Fault
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv

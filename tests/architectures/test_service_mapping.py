@@ -10,8 +10,8 @@ from surviving import survived
 from polyarch.architectures.clusters.service_mapping import Cache, Mapping, Replica, Server, ServiceMapping
 from polyarch.core import Failure, System, gather
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting, draw
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import LINEARIZABLE, Kv, Value
 from polyarch.runtimes.sim.session import SimSession

@@ -12,8 +12,8 @@ from polyarch.architectures.data.sharded import Directory, Move, NotOwner, Shard
 from polyarch.architectures.data.sharded.regions import Map, Region, Span, evenly, heavy, place
 from polyarch.core import Refused, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting, draw
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv

@@ -13,8 +13,8 @@ from polyarch.architectures.agreement.two_phase_commit.locks import Died, Locks
 from polyarch.blocks.stores.accounts import UNOPENED, Aborted
 from polyarch.core import Refused, System, Timeout, settle
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check.execute import Result, perform
-from polyarch.experiment.check.schedule import Setting, draw
+from polyarch.experiment.check.simulated.execute import Result, perform
+from polyarch.experiment.check.simulated.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault
 from polyarch.jobs.bank import BankJob, Receipt, Statement

@@ -9,8 +9,8 @@ from surviving import survived
 from polyarch.architectures.tiers.two_tier import Desk, Form, Server, Split, TwoTier
 from polyarch.core import BadArguments
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting, draw
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting, draw
 from polyarch.experiment.trial.trial import Question
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.network import Constant, Network

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.recording.format import Messages, Operations, Part, Recording, Run, load_recording
 from polyarch.report.view.page import write_recording
 

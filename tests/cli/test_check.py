@@ -18,7 +18,9 @@ import psutil
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import adversary, search, shrink
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.shrinking import shrink
+from polyarch.experiment.check.strategies import adversary
 
 EARLY = Path(__file__).parent / "early.py"
 FAULT = {"sources": [], "targets": [], "both_ways": False, "start": 0.1, "end": 0.2, "text": ""}

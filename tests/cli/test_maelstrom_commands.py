@@ -15,7 +15,7 @@ import msgspec
 import psutil
 import pytest
 
-from polyarch.experiment.check.execute import SIMULATOR
+from polyarch.experiment.check.simulated.execute import SIMULATOR
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results.base import as_text
 from polyarch.faults.spec import Fault

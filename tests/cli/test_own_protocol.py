@@ -11,7 +11,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.core.convergence import _differences
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.results.evidence import comparable
 from polyarch.report.view.telling import tell
 

@@ -90,7 +90,7 @@ NOT_FOR_SIMULATIONS = (
             ("polyarch.architectures.", "polyarch.api.running"),
         ),
         ("check raft kv --seeds 1", "No violation", ("importlib.metadata", "polyarch.report.charts")),
-        ("run raft kv --duration 1", "answered all", ("polyarch.experiment.check.search",)),
+        ("run raft kv --duration 1", "answered all", ("polyarch.experiment.check.loop.search",)),
     ],
 )
 def test_a_simulation_imports_only_what_it_uses(command, said, unneeded, tmp_path):

@@ -6,10 +6,11 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import execute, search
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.aftermath import HANGS, REFUSED, TRIES
-from polyarch.experiment.check.schedule import PlannedVisit, Setting, typed
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.rules.aftermath import HANGS, REFUSED, TRIES
+from polyarch.experiment.check.simulated import execute
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Setting, typed
+from polyarch.experiment.check.strategies.adversary import attempt
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
 

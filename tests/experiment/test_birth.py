@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import adversary
-from polyarch.experiment.check.birth import Birth
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.tally import summary
+from polyarch.experiment.check.loop.tally import summary
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies import adversary
+from polyarch.experiment.check.strategies.birth import Birth
 from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import exhaustive, search
-from polyarch.experiment.check.exhaustive import Enumeration
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.exhaustive import exhaustive
+from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration
 from polyarch.runtimes.sim.agenda import no_collector
 
 

@@ -7,11 +7,11 @@ import msgspec
 import pytest
 
 from polyarch.core import Done, Operation
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.search import replay, violation
-from polyarch.experiment.check.shrink import shrink
+from polyarch.experiment.check.loop.search import replay, violation
+from polyarch.experiment.check.shrinking.shrink import shrink
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
+from polyarch.experiment.check.strategies.adversary import attempt
 from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

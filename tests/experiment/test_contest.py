@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from polyarch import Operation
-from polyarch.experiment.check import search
-from polyarch.experiment.check.adversary import DRAWN_EVERY, adversary_of, attempt
-from polyarch.experiment.check.contest import Contest
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.scouting import routine
-from polyarch.experiment.check.tally import summary
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop.tally import summary
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.contest import Contest
+from polyarch.experiment.check.strategies.scouting import routine
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim.agenda import no_collector
 

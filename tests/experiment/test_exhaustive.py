@@ -10,9 +10,10 @@ import pytest
 import polyarch as pa
 from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture, Job, Node, Operation, Verdict, oneway, rpc
-from polyarch.experiment.check import exhaustive, search
-from polyarch.experiment.check.exhaustive import Enumeration, exhaust
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.exhaustive import exhaustive
+from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
 from polyarch.experiment.errors import BadUse
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv

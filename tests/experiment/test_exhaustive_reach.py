@@ -6,10 +6,10 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Architecture, Job, Node, Operation, Refused, Verdict, oneway, parameter, rpc
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.exhaustive import Enumeration, exhaust
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
 from polyarch.jobs.kv import KeyValue, Kv
 
 

@@ -7,10 +7,11 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Architecture, Failure, Job, Node, Operation, Verdict, oneway, parameter, rpc
-from polyarch.experiment.check import exhaustive, search
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.exhaustive import Enumeration, exhaust
-from polyarch.experiment.check.schedule import Order, Setting
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Order, Setting
+from polyarch.experiment.check.strategies.exhaustive import exhaustive
+from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
 from polyarch.runtimes.sim.agenda import no_collector
 
 

@@ -10,15 +10,15 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment import catalogue
-from polyarch.experiment.check import search
-from polyarch.experiment.check.adversary import DRAWN_EVERY, adversary_of, attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.expiries import Expiries
-from polyarch.experiment.check.nemesis import RANDOM_FAULTS
-from polyarch.experiment.check.periods import periods_of
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.scouting import routine
-from polyarch.experiment.check.tally import summary
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop.tally import summary
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.expiries import Expiries
+from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.periods import periods_of
+from polyarch.experiment.check.strategies.scouting import routine
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv, Value
 

@@ -5,7 +5,7 @@ import itertools
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check.execute import perform
+from polyarch.experiment.check.simulated.execute import perform
 
 
 class Desk(pa.Node):

@@ -7,13 +7,14 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import search, stage
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import STUCK, perform
-from polyarch.experiment.check.gaps import long_gaps
-from polyarch.experiment.check.moments import implied, lasting, moment_of
-from polyarch.experiment.check.nemesis import RANDOM_FAULTS
-from polyarch.experiment.check.schedule import Schedule, Setting
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.shrinking.gaps import long_gaps
+from polyarch.experiment.check.simulated.execute import STUCK, perform
+from polyarch.experiment.check.simulated.moments import implied, lasting, moment_of
+from polyarch.experiment.check.simulated.schedule import Schedule, Setting
+from polyarch.experiment.check.strategies import stage
+from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.kernel import Kernel

@@ -1,10 +1,10 @@
 """The search sees replies, refusals and leaders in protocols that have only one-way messages."""
 
 import polyarch as pa
-from polyarch.experiment.check import stale
-from polyarch.experiment.check.adversary import Adversary, attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies import stale
+from polyarch.experiment.check.strategies.adversary import Adversary, attempt
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
 
@@ -99,7 +99,7 @@ def test_a_message_is_answered_by_a_copy_of_an_older_reply_and_that_replays(monk
 def test_a_process_restarts_when_it_has_replied(monkeypatch):
     asked = set()
     monkeypatch.setattr(
-        "polyarch.experiment.check.amnesia.Amnesia.strikes", lambda _, name, __: asked.add(name)
+        "polyarch.experiment.check.strategies.amnesia.Amnesia.strikes", lambda _, name, __: asked.add(name)
     )
     for seed in range(6):
         attempt(setting("crash"), seed)

@@ -6,9 +6,9 @@ import itertools
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.adversary import attempt
 
 
 class Shard(pa.Node):

@@ -8,8 +8,8 @@ from small_systems import Draw, Well
 import polyarch as pa
 from polyarch.core import Done, Refused, rpc
 from polyarch.core.system import NO_EXCEPTION, Verdict
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.search import check
+from polyarch.experiment.check.loop.search import check
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.results.run import Operations, exit_code, worst
 from polyarch.experiment.trial.aggregate import never_done, outage_of
 from polyarch.experiment.trial.trial import Question, run

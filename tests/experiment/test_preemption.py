@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from polyarch.core import Node, rpc
-from polyarch.experiment.check import plots, suspension, themes
-from polyarch.experiment.check.adversary import DRAWN_EVERY, adversary_of, attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.nemesis import RANDOM_FAULTS
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies import plots, suspension, themes
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.kernel import Kernel
 

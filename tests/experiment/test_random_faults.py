@@ -12,11 +12,11 @@ from polyarch.architectures.agreement.raft import Raft, RaftStore
 from polyarch.architectures.client_server.single_server import SingleServer
 from polyarch.core import Random, Refused
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check.adversary import DRAWN_EVERY
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.nemesis import ONCE_LED, RANDOM_FAULTS, FaultGenerator
-from polyarch.experiment.check.schedule import Setting, draw
-from polyarch.experiment.check.search import check, load, remake, replay
+from polyarch.experiment.check.loop.search import check, load, remake, replay
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY
+from polyarch.experiment.check.strategies.nemesis import ONCE_LED, RANDOM_FAULTS, FaultGenerator
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.session import SimSession

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.settings import resolve

@@ -3,8 +3,8 @@
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Schedule, Setting
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Schedule, Setting
 from polyarch.faults.spec import Fault
 
 

@@ -8,13 +8,13 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Operation
-from polyarch.experiment.check import rivals
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import SIMULATOR, perform
-from polyarch.experiment.check.moments import moment_of, tied
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.scouting import routine
-from polyarch.experiment.check.search import Example
+from polyarch.experiment.check.loop.search import Example
+from polyarch.experiment.check.simulated.execute import SIMULATOR, perform
+from polyarch.experiment.check.simulated.moments import moment_of, tied
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
+from polyarch.experiment.check.strategies import rivals
+from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.scouting import routine
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv
 from polyarch.report import story

@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 
 from polyarch.core import Operation, Random
-from polyarch.experiment.check import themes
-from polyarch.experiment.check.adversary import adversary_of
-from polyarch.experiment.check.casts import casts_of, narrowed
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.moments import implied
-from polyarch.experiment.check.nemesis import RANDOM_FAULTS
-from polyarch.experiment.check.rush import Rush
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.moments import implied
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies import themes
+from polyarch.experiment.check.strategies.adversary import adversary_of
+from polyarch.experiment.check.strategies.casts import casts_of, narrowed
+from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.rush import Rush
 from polyarch.faults.spec import Fault
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

@@ -9,12 +9,12 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Operation
-from polyarch.experiment.check import candidates
-from polyarch.experiment.check.candidates import Candidates, Exhausted
-from polyarch.experiment.check.execute import STUCK, perform
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.search import check
-from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
+from polyarch.experiment.check.loop.search import check
+from polyarch.experiment.check.shrinking import candidates
+from polyarch.experiment.check.shrinking.candidates import Candidates, Exhausted
+from polyarch.experiment.check.shrinking.shrink import ShrinkingStopped, shrink
+from polyarch.experiment.check.simulated.execute import STUCK, perform
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.faults.spec import Fault
 
 

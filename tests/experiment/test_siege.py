@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check.adversary import DRAWN_EVERY, adversary_of, attempt
-from polyarch.experiment.check.aftermath import HANGS
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.search import check
-from polyarch.experiment.check.siege import Siege
+from polyarch.experiment.check.loop.search import check
+from polyarch.experiment.check.rules.aftermath import HANGS
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.siege import Siege
 from polyarch.faults.spec import Fault
 
 

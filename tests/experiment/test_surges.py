@@ -12,13 +12,14 @@ import pytest
 
 import polyarch as pa
 from polyarch.architectures.agreement.raft import RaftStore
-from polyarch.experiment.check import adversary, search, stage, stopwatch, surges
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.moments import implied
-from polyarch.experiment.check.nemesis import RANDOM_FAULTS
-from polyarch.experiment.check.schedule import Routine, Setting
-from polyarch.experiment.check.sizes import sizes_of
+from polyarch.experiment.check.loop import search, stopwatch
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.moments import implied
+from polyarch.experiment.check.simulated.schedule import Routine, Setting
+from polyarch.experiment.check.strategies import adversary, stage, surges
+from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.sizes import sizes_of
 from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

@@ -6,10 +6,11 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check import search, stage, surges
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies import stage, surges
+from polyarch.experiment.check.strategies.adversary import attempt
 from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

@@ -5,12 +5,12 @@ import itertools
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check.adversary import attempt
-from polyarch.experiment.check.execute import perform
-from polyarch.experiment.check.moments import tied
-from polyarch.experiment.check.nemesis import RANDOM_FAULTS
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.search import explore
+from polyarch.experiment.check.loop.search import explore
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.moments import tied
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
+from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
 from polyarch.faults.spec import Fault
 
 

@@ -8,7 +8,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.cli.main import performed
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.trial.trial import Trial
 from polyarch.runtimes import open_session
 

@@ -9,7 +9,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment import catalogue
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results import profile, run, stored
 

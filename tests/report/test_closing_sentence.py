@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from tests.report.test_true_stories import crash, late, slow_disk
 from tests.report.test_view import SCHEDULES
 
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.faults.spec import Fault
 from polyarch.report.closing_sentence import headlined, history
 from polyarch.report.fault_sentences import FaultSentences

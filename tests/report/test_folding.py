@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from polyarch.core import Refused
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.results.evidence import broken, readable
 from polyarch.faults.spec import Fault
 from polyarch.report import story

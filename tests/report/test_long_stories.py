@@ -6,10 +6,10 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Operation
-from polyarch.experiment.check import search
-from polyarch.experiment.check.execute import SIMULATOR, Violation
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.search import Example
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop.search import Example
+from polyarch.experiment.check.simulated.execute import SIMULATOR, Violation
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.jobs.kv import KeyValue, Kv
 from polyarch.report import story
 

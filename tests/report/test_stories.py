@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from polyarch.experiment.check.moments import tied
+from polyarch.experiment.check.simulated.moments import tied
 from polyarch.faults.spec import KINDS, Fault
 from polyarch.report.checks import failing_at_most
 from polyarch.report.fault_sentences import FaultSentences, wrapped

@@ -6,10 +6,10 @@ import pytest
 
 import polyarch as pa
 from polyarch.core import Operation, Refused
-from polyarch.experiment.check.execute import SIMULATOR, Violation
-from polyarch.experiment.check.moments import tied
-from polyarch.experiment.check.schedule import Order, PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.search import Example
+from polyarch.experiment.check.loop.search import Example
+from polyarch.experiment.check.simulated.execute import SIMULATOR, Violation
+from polyarch.experiment.check.simulated.moments import tied
+from polyarch.experiment.check.simulated.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv
 from polyarch.report import story

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from polyarch.core.system import Verdict
-from polyarch.experiment.check import search
+from polyarch.experiment.check.loop import search
 from polyarch.experiment.recording.format import (
     CALL,
     Disturbance,

@@ -35,8 +35,7 @@ if TYPE_CHECKING:
     from polyarch.api.verifying import verify
     from polyarch.deploy.plan import Exported
     from polyarch.diagnosis.diagnose import Diagnosis
-    from polyarch.experiment.check.history import Verified
-    from polyarch.experiment.check.search import CheckRecord, Replay
+    from polyarch.experiment.check.loop.search import CheckRecord, Replay
     from polyarch.experiment.errors import BadUse
     from polyarch.experiment.results.choice import Choice
     from polyarch.experiment.results.profile import Profile
@@ -45,6 +44,7 @@ if TYPE_CHECKING:
     from polyarch.experiment.studies.scale import Scale
     from polyarch.experiment.studies.sweep import Sweep
     from polyarch.experiment.studies.transparency import Transparency
+    from polyarch.experiment.verify.history import Verified
 
 __all__ = [
     "BadUse",
@@ -98,19 +98,19 @@ _HOMES = {
     "replay": "api.checking",
     "verify": "api.verifying",
     "BadUse": "experiment.errors",
-    "CheckRecord": "experiment.check.records",
+    "CheckRecord": "experiment.check.loop.records",
     "Choice": "experiment.results.choice",
     "Comparison": "experiment.results.run",
     "Diagnosis": "diagnosis.record",
     "Exported": "deploy.plan",
     "Placed": "experiment.studies.placement",
     "Profile": "experiment.results.profile",
-    "Replay": "experiment.check.records",
+    "Replay": "experiment.check.loop.records",
     "RunRecord": "experiment.results.run",
     "Scale": "experiment.studies.scale",
     "Sweep": "experiment.studies.sweep",
     "Transparency": "experiment.studies.transparency",
-    "Verified": "experiment.check.history",
+    "Verified": "experiment.verify.history",
 }
 """The module of each name, but for the awaitable functions."""
 

@@ -13,10 +13,10 @@ from polyarch.api.background import Progress
 from polyarch.core.job import Job
 from polyarch.core.parameters import field_of
 from polyarch.core.system import Architecture
-from polyarch.experiment.check import search
-from polyarch.experiment.check.exhaustive import Enumeration, exhaust
-from polyarch.experiment.check.search import CheckRecord, Replay
-from polyarch.experiment.check.tally import Tally
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop.search import CheckRecord, Replay
+from polyarch.experiment.check.loop.tally import Tally
+from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import naming_the_schedule
 from polyarch.experiment.recording.format import Recording

@@ -20,8 +20,8 @@ from polyarch.api.background import Progress
 from polyarch.api.checking import check_time, say_unrecorded
 from polyarch.core import Job
 from polyarch.experiment import catalogue
-from polyarch.experiment.check import search
-from polyarch.experiment.check.schedule import Setting
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import naming_the_schedule
 from polyarch.experiment.recording.format import Recording, command_line

@@ -17,12 +17,12 @@ from typing import Any, TextIO
 import msgspec
 
 from polyarch.core import Job, Verdict
-from polyarch.experiment.check import search
-from polyarch.experiment.check.execute import SIMULATOR, Result, perform
-from polyarch.experiment.check.schedule import Schedule, Setting, typed
-from polyarch.experiment.check.search import Example, FoundViolation
-from polyarch.experiment.check.shrink import ShrinkingStopped, shrink
-from polyarch.experiment.check.tally import Tally, Tried, summary
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop.search import Example, FoundViolation
+from polyarch.experiment.check.loop.tally import Tally, Tried, summary
+from polyarch.experiment.check.shrinking.shrink import ShrinkingStopped, shrink
+from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
+from polyarch.experiment.check.simulated.schedule import Schedule, Setting, typed
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import by_kind
 from polyarch.experiment.workers.pool import spread_out

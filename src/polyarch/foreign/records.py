@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any, Literal
 
 from polyarch.core import Done, Record, Verdict
-from polyarch.experiment.check.search import CheckRecord, Replay
+from polyarch.experiment.check.loop.search import CheckRecord, Replay
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Operations, exit_code
 from polyarch.faults.spec import Fault

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from polyarch.core import Random
-from polyarch.experiment.check.schedule import PlannedVisit, Schedule, Setting, draw
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting, draw
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim.options import parse_latency
 

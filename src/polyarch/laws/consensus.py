@@ -17,8 +17,8 @@ from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.blocks.stores.replicas import REGISTER, Command, Replica
 from polyarch.core import Failure, Timeout
 from polyarch.core.control import Experimenter
-from polyarch.experiment.check.schedule import Setting
-from polyarch.experiment.check.search import explore
+from polyarch.experiment.check.loop.search import explore
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.jobs.kv import Kv
 from polyarch.laws.engine import (
     COMPUTED,

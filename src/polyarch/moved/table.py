@@ -154,4 +154,12 @@ core.messages:iterate_messages -> moved.restored
 own_systems.sandbox.server:receive -> own_systems.sandbox.commands
 own_systems.sandbox.server:send -> own_systems.sandbox.commands
 core.system:Parameter,field_of,parameter -> core.parameters
+experiment.check.schedule -> experiment.check.simulated.schedule
+experiment.check.nemesis -> experiment.check.strategies.nemesis
+experiment.check.execute -> experiment.check.simulated.execute
+experiment.check.shrink -> experiment.check.shrinking.shrink
+experiment.check.search -> experiment.check.loop.search
+experiment.check.history -> experiment.verify.history
+experiment.check.escapes -> experiment.check.diagnostics.escapes
+experiment.check.records -> experiment.check.loop.records
 """

@@ -14,11 +14,7 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
-from polyarch.experiment.check.aftermath import HANGS
-from polyarch.experiment.check.execute import STUCK
-from polyarch.experiment.check.moments import lasting
-from polyarch.experiment.check.nemesis import CLIENT_CRASH, CLIENT_SKEW
-from polyarch.experiment.check.search import (
+from polyarch.experiment.check.loop.search import (
     CheckRecord,
     Example,
     Replay,
@@ -28,6 +24,10 @@ from polyarch.experiment.check.search import (
     with_classes,
     with_parameters,
 )
+from polyarch.experiment.check.rules.aftermath import HANGS
+from polyarch.experiment.check.simulated.execute import STUCK
+from polyarch.experiment.check.simulated.moments import lasting
+from polyarch.experiment.check.strategies.nemesis import CLIENT_CRASH, CLIENT_SKEW
 from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.evidence import broken

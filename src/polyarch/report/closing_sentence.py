@@ -13,9 +13,9 @@ from collections.abc import Sequence
 import msgspec
 
 from polyarch.core import Architecture, Job
-from polyarch.experiment.check import search
-from polyarch.experiment.check.gaps import long_gaps
-from polyarch.experiment.check.moments import LASTING, is_of_one_message
+from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.shrinking.gaps import long_gaps
+from polyarch.experiment.check.simulated.moments import LASTING, is_of_one_message
 from polyarch.experiment.recording.format import ANSWER, Run, in_words
 from polyarch.faults.spec import Fault
 from polyarch.report.fault_sentences import FaultSentences, sentences_for, slows_one_flush

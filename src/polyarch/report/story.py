@@ -13,10 +13,10 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Done, Job
-from polyarch.experiment.check.execute import Result
-from polyarch.experiment.check.gaps import long_gaps
-from polyarch.experiment.check.moments import LASTING, in_a_sentence, is_of_one_message
-from polyarch.experiment.check.search import Example, replay
+from polyarch.experiment.check.loop.search import Example, replay
+from polyarch.experiment.check.shrinking.gaps import long_gaps
+from polyarch.experiment.check.simulated.execute import Result
+from polyarch.experiment.check.simulated.moments import LASTING, in_a_sentence, is_of_one_message
 from polyarch.experiment.results.evidence import readable
 from polyarch.faults.spec import Fault
 from polyarch.report import folding, story_messages, story_surges

@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from polyarch.core import Done
-from polyarch.experiment.check.execute import Result
-from polyarch.experiment.check.script import Surge
+from polyarch.experiment.check.simulated.execute import Result
+from polyarch.experiment.check.simulated.script import Surge
 from polyarch.report.figures import counted
 from polyarch.report.story_lines import Event
 from polyarch.report.story_watcher import Message

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from polyarch.core import Done, Job
-from polyarch.experiment.check.execute import Result
+from polyarch.experiment.check.simulated.execute import Result
 from polyarch.report.folding import Bearing
 from polyarch.report.story_messages import is_client
 from polyarch.report.story_watcher import Message, known_as

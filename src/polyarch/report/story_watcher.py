@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from polyarch.core.errors import in_words
-from polyarch.experiment.check.execute import Result
-from polyarch.experiment.check.moments import OF_ONE_MESSAGE, moment_of
+from polyarch.experiment.check.simulated.execute import Result
+from polyarch.experiment.check.simulated.moments import OF_ONE_MESSAGE, moment_of
 from polyarch.report.fault_sentences import outages
 from polyarch.report.story_lines import Event
 from polyarch.report.story_losses import lost_writes

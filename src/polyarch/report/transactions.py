@@ -9,8 +9,8 @@ from rich.text import Text
 
 from polyarch.checkers.list_append import Anomaly
 from polyarch.core.printable import printable
-from polyarch.experiment.check.transactions import VerifiedTransactions
 from polyarch.experiment.results.base import as_text, page, parts
+from polyarch.experiment.verify.transactions import VerifiedTransactions
 from polyarch.report.figures import counted
 
 

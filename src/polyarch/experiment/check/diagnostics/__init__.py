@@ -1,0 +1,1 @@
+"""Reports shared state and code that was never reached.  Nothing here chooses a schedule."""

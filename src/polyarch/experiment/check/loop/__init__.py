@@ -1,0 +1,1 @@
+"""The search loop, its records and its saved files."""

@@ -1,0 +1,1 @@
+"""Judges a simulated run: invariants, eventual promises and progress."""

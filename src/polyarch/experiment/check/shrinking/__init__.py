@@ -1,0 +1,1 @@
+"""Reduces a failing schedule for as long as it breaks the same promise."""

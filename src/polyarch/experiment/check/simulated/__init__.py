@@ -1,0 +1,1 @@
+"""Simulated schedules, and how one is executed."""

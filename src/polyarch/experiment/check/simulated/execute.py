@@ -1,0 +1,552 @@
+"""Performs one schedule on the simulator, and checks the result.
+
+During the run the invariants are checked repeatedly.  After the load all faults are healed, the system must
+work again, and the history seen by the clients is judged.  The first violation ends the run.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import operator
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from typing import Any
+
+import msgspec
+
+from polyarch.core import (
+    Architecture,
+    Done,
+    Failure,
+    Job,
+    Random,
+    Timeout,
+    Verdict,
+    Visit,
+    settle,
+)
+from polyarch.core.control import Experimenter
+from polyarch.core.convergence import CONVERGE
+from polyarch.core.errors import failure_from_wire
+from polyarch.core.job import ALL_BACK
+from polyarch.core.relay import choices
+from polyarch.core.system import NO_EXCEPTION, RECOVERY
+from polyarch.core.tasks import Future, Task
+from polyarch.core.unawaited import asking
+from polyarch.core.wire import BASE
+from polyarch.experiment.check.rules.aftermath import HANGS, REFUSED, Aftermath, Tries
+from polyarch.experiment.check.rules.final_questions import UNANSWERED, all_verdicts, final_verdicts
+from polyarch.experiment.check.rules.invariants import texts_in
+from polyarch.experiment.check.rules.vigil import Vigil
+from polyarch.experiment.check.simulated.aims import Aims
+from polyarch.experiment.check.simulated.given import clients_hit, giving_way, is_given, kinds_for_user
+from polyarch.experiment.check.simulated.moments import (
+    OF_ONE_MESSAGE,
+    Ambush,
+    Arrivals,
+    implied,
+    is_of_one_flush,
+    lasting,
+    meddled,
+    moment_of,
+)
+from polyarch.experiment.check.simulated.result import Result as Result
+from polyarch.experiment.check.simulated.result import Violation as Violation
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule
+from polyarch.experiment.check.simulated.script import Plan, Script
+from polyarch.experiment.check.simulated.timers import idle_steps
+from polyarch.experiment.check.strategies.exhaustive.stepper import Stepper
+from polyarch.experiment.check.strategies.nemesis import UNSYNCED, waits
+from polyarch.experiment.check.strategies.subjects import NewSubjects, new_subjects_in, subject_of
+from polyarch.experiment.results.evidence import without_made_up_times
+from polyarch.experiment.trial.judge import allowed, examine, with_grace
+from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
+from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
+from polyarch.runtimes.hints import expect
+from polyarch.runtimes.sim.agenda import ns
+from polyarch.runtimes.sim.links import REVISION
+from polyarch.runtimes.sim.network import Network, PerLink
+from polyarch.runtimes.sim.options import parse_latency
+from polyarch.runtimes.sim.session import SimSession
+
+SIMULATOR = REVISION
+_HEALING = 60.0  # seconds within which a healed system must be ready again
+_UNREADY = "works again when all is healed"
+STUCK = (_UNREADY, UNANSWERED, HANGS, REFUSED)
+"""The properties that a system violates by not recovering."""
+_ENDLESS = (
+    10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
+)
+_LOSING = ("crash", "power")  # faults for which it matters how many processes they strike
+_DRAINING = 0.2  # further seconds for each operation of a surge, whose backlog may remain
+_STEP = 0.1  # seconds between two checks of the invariants
+
+
+def perform(
+    schedule: Schedule,
+    *,
+    made: tuple[Architecture, Job] | None = None,
+    watch: Callable[[SimSession], None] | None = None,
+    hashed: bool = True,
+    simulator: int = SIMULATOR,
+    adversary: Callable[[Performance], None] | None = None,
+    patience: float = 1.0,
+    aftermath: Callable[[Performance], Tries | None] | None = None,
+) -> Result:
+    """Perform a schedule on the simulator, and check the result.
+
+    ``made``: the architecture and the job, if they already exist.  ``watch`` is called with the session
+    before it runs.  ``hashed``: whether the result has a trace hash, which a search does not need.
+    ``simulator``: the revision of the simulator to behave as.  ``adversary`` is called when the load begins,
+    and may add faults and visits from then on; the result's schedule contains them.  ``patience``: a factor
+    for the time that a healed system has to recover.  ``aftermath`` chooses what is tried after the audit."""
+    architecture, job = made or schedule.make()
+    if schedule.order is not None:  # its faults only describe its deviations
+        adversary = adversary or Stepper(schedule.order).begin
+        schedule = msgspec.structs.replace(schedule, faults=())
+    plan = Plan(schedule, job)
+    if simulator < 16:  # which ignored an operation's kind
+        plan.name_of = operator.attrgetter("name")
+    latency = parse_latency(schedule.latency)
+    at_once = type(architecture).ready is Architecture.ready and type(job).prepare is Job.prepare
+    session = SimSession(
+        architecture,
+        seed=schedule.seed,
+        network=Network(latency=PerLink(latency, Random(schedule.seed)) if schedule.per_link else latency),
+        detailed=False,
+        links=True,
+        clients=schedule.clients,
+        disk_sync=schedule.disk_sync,
+        beside_clients=[Script(plan=given(plan))],
+        hold_starts=at_once and simulator >= 15 and schedule.order is None,
+    )
+    session.kernel.legacy, session.kernel.tardy = simulator == 1, simulator <= 2
+    session.kernel.revision = simulator
+    session.kernel.punctual = simulator >= 4
+    session.kernel.unconnected = set() if simulator >= 5 else None
+    session.kernel.forgetful = simulator >= 6 and schedule.direct and schedule.order is None
+    if not hashed:
+        session.kernel.trace = None
+    try:
+        if watch is not None:
+            watch(session)
+        run = Performance(schedule, architecture, job, session, plan, adversary, patience)
+        session.kernel.progress = run.limit
+        if schedule.vigilant and run.has_invariants:
+            session.kernel.between = Vigil(run, _STEP).look
+        try:
+            result = run.result(session.perform(run.experiment))
+        except _EndlessError:
+            run.endless()
+            return run.result(None)
+        if not result.violations and (aftermath or schedule.aftermath):
+            tries = aftermath(run) if aftermath else Tries(schedule.aftermath, schedule.excused)
+            try:
+                return Aftermath(run, tries).added_to(result, perform) if tries else result
+            except _EndlessError:
+                result.undecided.append(HANGS)
+        return result
+    finally:
+        session.kernel.between = None
+        session.close()
+        expect(0.0, float)  # the hint would keep the whole run in memory
+
+
+class _EndlessError(Exception):
+    pass
+
+
+class Performance:
+    """The state of a run in progress."""
+
+    def __init__(
+        self, schedule: Schedule, architecture: Architecture, job: Job, session: SimSession, plan: Plan,
+        adversary: Callable[[Performance], None] | None, patience: float = 1.0,
+    ) -> None:  # fmt: skip
+        self.adversary, self.patience = adversary, patience
+        self.schedule = schedule
+        self.architecture = architecture
+        self.job = job
+        self.session = session
+        self.control = session.control
+        self.plan, plan.route, plan.is_over = plan, self._route, lambda: session.kernel.now >= self.end
+        self.seen: dict[Any, Any] = {}
+        self.violations: list[Violation] = []
+        self.waived: dict[str, bool] = {}
+        self.telling: list[bool] = []
+        """For each verdict, whether it was promised and had evidence."""
+        self.tested: dict[str, bool] = {}
+        """For each of the job's rules, whether it had evidence."""
+        self.final: Sequence[Verdict] = ()
+        """Those of the job's final questions."""
+        self.faults = list(schedule.faults)
+        self.visits = list(schedule.visits)
+        self.begin = self.end = 0
+        """The times of the load in ns."""
+        self.over = False
+        """Whether the load has ended before its time."""
+        self._missed = {place for place, fault in enumerate(self.faults) if moment_of(fault)}
+        """The places of the faults whose moments have not come, or that gave way to the user's."""
+        self._given = [place for place, fault in enumerate(self.faults) if is_given(fault)]
+        self._injections: list[Task] = []
+        self._undone: dict[int, Future[None]] = {}
+        self._speeds: dict[tuple[str, str], list[int]] = {}
+        """For each disk or core that was slowed, its usual time and those of the faults that last."""
+        self._slowest = 1.0
+        """The speed of the slowest clock so far."""
+        self._scripts: list[Any] = []
+        kind = type(architecture)
+        self.has_invariants = kind.invariants is not Architecture.invariants
+        self.processes = [session.kernel.processes[p.name] for p in session.system.processes()]
+        self._aims = Aims(session, architecture, self.processes, schedule.seed)
+
+    async def experiment(self, x: Experimenter) -> Any:
+        schedule, plan = self.schedule, self.plan
+        self.x = x
+        await self.architecture.ready(x)
+        await asking(self.job.prepare, x.client)
+        begin = plan.begin = x.now
+        if schedule.order is None:  # otherwise it ends with its operations
+            expect(schedule.duration, lambda: self.session.kernel.now * 1e-9 - begin)
+        self._begin_load()
+        while self.session.starts:  # now that faults can meet their first messages and flushes
+            self.session.starts.pop(0).resume()
+        while (
+            (left := begin + self.schedule.duration - x.now) > 0.0 and not self.violations and not self.over
+        ):
+            step = _STEP * idle_steps(self.session.kernel, self.begin, self.end, _STEP, self.has_invariants)
+            await x.sleep(step if left > step else max(1e-6, left))  # at least one tick of the clock
+            self.look()
+        if self.violations:
+            return None
+        await settle(*self._injections)
+
+        async def finish_scripts() -> None:
+            if schedule.direct:
+                await self.scripts_end()
+            else:
+                await settle(*self._scripts)
+            if self.session.kernel.revision < 6:  # which did not wait for delayed messages
+                x.delayed_until = 0.0
+            self.look()
+
+        names = [process.name for process in self.processes]
+        # A timer keeps the speed at which it was set, however briefly its clock was slow.
+        x.patience = self.patience / (self._slowest if self.session.kernel.revision >= 12 else 1.0)
+        look = functools.partial(
+            examine, x, self.architecture, self.job, paused=names, crashed=names,
+            skewed=names if schedule.clocks_jump else (), ready_within=_HEALING, pass_or_fail=True,
+            before_wait=finish_scripts, before_audit=self._close,
+        )  # fmt: skip
+        grace = 2 * sum(lasting(self.faults)) * (self.session.kernel.revision >= 13 and not schedule.order)
+        surged = len(plan.history) if schedule.backlog else sum(surge.operations for surge in plan.surges)
+        grace += _DRAINING * surged
+        try:
+            found = await with_grace(x, look, grace)
+        except Failure as failure:
+            return self._violated(UNANSWERED, str(failure))
+        if found.missing is not None:
+            healing = allowed(x, self.architecture, _HEALING)
+            return self._violated(_UNREADY, f"not ready {healing:g} s later")
+        self.look()
+        for verdict in found.verdicts:
+            self._judged(verdict)
+            if verdict.name == CONVERGE and verdict.holds is not None:
+                self.tested[CONVERGE] = True
+        asks = type(self.job).finally_ask is not Job.finally_ask
+        if asks and not self.violations and self.session.kernel.revision >= 20:
+            within = allowed(x, self.architecture, RECOVERY) + grace
+            self.final = await final_verdicts(x, self.job, plan.history, within, self.would_promise)
+            self.look()
+        return found.audit
+
+    def _judged(self, verdict: Verdict) -> None:
+        self.telling.append(self._promises(verdict.name) and (verdict.holds is not None or verdict.undecided))
+        if verdict.holds is False:
+            self._violated(verdict.name, verdict.detail)
+
+    async def scripts_end(self) -> None:
+        for script in self._scripts:
+            if not script.done:  # a task of another node cannot be awaited
+                script.watch((over := self.x.future()).set)
+                await over
+
+    async def _close(self) -> None:
+        """Read what wide surges have changed, and make the schedule's closing visits."""
+        if unread := self._new_subjects().unread:
+            within = allowed(self.x, self.architecture, RECOVERY)
+            self.script(0, lambda script: script.reread(0, unread, within))
+            await self.scripts_end()
+            if (last := self.plan.history[-1]).outcome != "ok":
+                why = f"{subject_of(last)!r} was written, but cannot be read for {within:g} s: {last.detail}"
+                raise failure_from_wire(last.code, why, last.failed)
+        for visit in self.schedule.closing:
+            self.script(visit.client, lambda script: script.follow(visit.client, (visit,)))  # noqa: B023
+            await self.scripts_end()
+
+    def _new_subjects(self) -> NewSubjects:
+        return new_subjects_in(self.job, self.plan.history) if self.plan.surges else NewSubjects()
+
+    def _route(self, client: int, server: str) -> None:
+        node: Any = self.session.kernel.directory[f"client-{client}"].node
+        node.servers = (server,) if server else choices(self.session.system.client)
+
+    def _begin_load(self) -> None:
+        kernel, schedule = self.session.kernel, self.schedule
+        self.begin, self.end = kernel.now, kernel.now + ns(schedule.duration)
+        for place, fault in enumerate(schedule.faults):
+            if place not in self._missed:
+                self._inject(place, fault)
+        if self._missed:
+            kernel.meddle = Ambush(kernel, schedule.faults, self.begin, self.end, self.strike).meddle
+        for client in sorted(self.plan.visits):
+            self._let_perform(client)
+        if self.adversary is not None:
+            self.adversary(self)
+
+    def _let_perform(self, client: int) -> None:
+        if self.schedule.direct:
+            self.script(client, lambda script: script.perform(client))
+        else:
+            self._scripts.append(self.x.spawn(_ask(self.x, _script_of(client), client)))
+
+    def script(self, client: int, work: Callable[[Any], Coroutine[Any, Any, None]]) -> None:
+        env = self.session.kernel.directory[_script_of(client)]
+        self._scripts.append(task := Task(env, work(env.node)))
+        task.resume()
+
+    def scripts_are_done(self) -> bool:
+        return all(script.done for script in self._scripts)
+
+    def free_clients(self) -> list[int]:
+        """The idle clients whose processes run."""
+        directory = self.session.kernel.directory
+        return [client for client in self.plan.idle if directory[_script_of(client)].up]
+
+    def visit(self, client: int, operations: Visit, server: str = "", further: Iterable[Visit] = ()) -> None:
+        """Let an idle client begin a visit now.  ``further``: its surge, which is noted as it is made."""
+        visit = PlannedVisit(client, (self.session.kernel.now - self.begin) / 1e9, operations, server)
+        surge = self.plan.noted(len(self.visits), further) if further else ()
+        self.visits.append(visit)
+        self.script(client, lambda script: script.improvise(visit, surge))
+
+    def strike(self, place: int, fault: Fault, arrivals: Arrivals, *, open_ended: bool = False) -> Arrivals:
+        """The moment of a fault has come.  Returns when the message of that moment arrives.  ``open_ended``:
+        ``lift`` may end it early."""
+        if open_ended:
+            self._undone[place] = self.x.future()
+        self.faults[place : place + 1] = [fault]
+        self._missed.discard(place)
+        if fault.kind in OF_ONE_MESSAGE and fault.text:  # otherwise it concerns a link
+            return meddled(fault, arrivals, self.end, self.session.kernel.unconnected)
+        if is_of_one_flush(fault):  # which begins when this returns
+            begin = self.plan.begin
+            self._injections.append(
+                self.x.spawn(self._slow(fault, begin, begin + self.schedule.duration, None))
+            )
+        else:
+            self._inject(place, fault)
+        return arrivals
+
+    def open_ended(self, *kinds: str) -> list[int]:
+        """The places of the faults of these kinds that ``lift`` may still end."""
+        return [place for place in self._undone if self.faults[place].kind in kinds]
+
+    def lift(self, place: int) -> None:
+        """End an open-ended fault now, if it still lasts."""
+        fault, now = self.faults[place], (self.session.kernel.now - self.begin) / 1e9
+        if fault.end is not None and fault.start < now < fault.end:
+            self.faults[place] = msgspec.structs.replace(fault, end=now)
+            self._undone.pop(place).set(None)
+
+    def finish(self, earliest: float) -> None:
+        """End the load soon, but not before ``earliest`` seconds of it, by which all faults must be over."""
+        duration = round(max(earliest, (self.session.kernel.now - self.begin) * 1e-9 + _STEP) + 0.001, 3)
+        if duration < self.schedule.duration:
+            self.schedule = msgspec.structs.replace(self.schedule, duration=duration)
+            self.end = self.begin + ns(duration)
+
+    def prolong(self, nanoseconds: int) -> None:
+        """End the load later."""
+        self.end += nanoseconds
+        self.schedule = msgspec.structs.replace(self.schedule, duration=(self.end - self.begin) / 1e9)
+
+    def _inject(self, place: int, fault: Fault) -> None:
+        begin = self.plan.begin
+        self._injections.append(self.x.spawn(self._do(place, fault, begin, begin + self.schedule.duration)))
+
+    def limit(self, seconds: float) -> None:
+        """Called periodically by the kernel."""
+        if self.session.kernel.events > _ENDLESS:
+            raise _EndlessError
+
+    def endless(self) -> None:
+        seconds = self.session.kernel.now * 1e-9 - self.plan.begin
+        found = f"{_ENDLESS:,} events in {seconds:g} s"
+        self.violations[:] = [Violation("nodes do not keep each other busy for ever", found, seconds)]
+
+    async def _do(self, place: int, fault: Fault, begin: float, end: float) -> None:
+        """Inject a fault at its time, after a check of the invariants, because the fault may hide a
+        violation."""
+        x = self.x
+        await x.sleep(begin + fault.start - x.now)
+        if waits(fault):
+            fault = self.faults[place] = await self._aims.at_its_moment(x, fault, begin, end)
+        if x.now >= end:
+            return
+        self.look()
+        if {LEADER, OTHERS, UNSYNCED}.intersection(fault.sources):
+            fault = self.faults[place] = self._aims.aimed(fault)
+        if self._given and self.session.kernel.revision >= 10:
+            if (rest := giving_way(fault, [self.faults[at] for at in self._given])) is None:
+                self._missed.add(place)
+                return
+            fault = self.faults[place] = rest
+        clients = clients_hit(fault, self.schedule.clients) if fault.kind == "crash" else {}
+        if fault.kind == "crash" and (fault.amount or clients):
+            for name in fault.sources:
+                await x.control.crash(name, kept=fault.amount)  # type: ignore[call-arg]
+        for client in clients.values():
+            for script in self._scripts:
+                if script.env.address == _script_of(client):
+                    script.cancel()
+            self.plan.crashed(client, x.now - begin)
+        if fault.kind == "drift":
+            await self._drift(fault, begin, end, self._undone.get(place))
+        elif fault.kind in ("slow_disk", "slow_core"):
+            await self._slow(fault, begin, end, self._undone.get(place))
+        elif fault.kind == "operate":
+            await self.architecture.operate(x, Random(int(fault.amount)))
+        else:
+            await inject(x, fault, begin, end, self.session.system, undone=self._undone.get(place))
+        for client in clients.values():
+            if client in self.plan.visits and self.session.kernel.directory[_script_of(client)].up:
+                self._let_perform(client)
+
+    async def _drift(self, fault: Fault, begin: float, end: float, undone: Future[None] | None) -> None:
+        """Make clocks run faster or slower for a while.  They are set right only after the load."""
+        control, kernel = self.x.control, self.session.kernel
+
+        async def run_at(speed: float) -> None:
+            for name in fault.sources:
+                clock, now = kernel.processes[name].spec, kernel.now * 1e-9
+                await control.skew(name, offset=now * (clock.drift - speed) + clock.offset, drift=speed)
+
+        self._slowest = min(self._slowest, fault.amount)
+        await run_at(fault.amount)
+        await self._over(fault, begin, end, undone)
+        await run_at(1.0)
+        if kernel.revision < 7:  # which set them right at once
+            for name in fault.sources:
+                await control.skew(name)
+        else:  # a timer keeps the speed at which it was set, so the audit waits for those of up to a second
+            self.x.delayed_until = max(self.x.delayed_until, self.x.now + 1 / fault.amount - 1)
+
+    async def _slow(self, fault: Fault, begin: float, end: float, undone: Future[None] | None) -> None:
+        """Make flushes, or messages, slow on a machine."""
+        what = "flush_ns" if fault.kind == "slow_disk" else "cost_ns"
+        machines = [self.session.kernel.processes[name] for name in fault.sources]
+        usual = [getattr(machine.spec, what) for machine in machines]
+        revision = self.session.kernel.revision
+        decisive = max if revision >= 10 else operator.itemgetter(-1)  # which could make a machine faster
+        for machine, before in zip(machines, usual):
+            (speeds := self._speeds.setdefault((machine.name, what), [before])).append(ns(fault.amount))
+            machine.change(**{what: decisive(speeds)})
+        await self._over(fault, begin, end, undone)
+        # A cost of 1 ns makes later messages queue behind those that still wait for the core.
+        least = int(what == "cost_ns" and not self.session.kernel.legacy)
+        for machine, before in zip(machines, usual):
+            (speeds := self._speeds[machine.name, what]).pop(speeds.index(ns(fault.amount), 1))
+            overlaps = revision >= 9  # earlier, two such faults could leave it slow
+            machine.change(**{what: max(decisive(speeds) if overlaps else before, least)})
+
+    async def _over(self, fault: Fault, begin: float, end: float, undone: Future[None] | None = None) -> None:
+        until = end if fault.end is None else min(end, begin + fault.end)
+        left = max(0.0, until - self.x.now)
+        with contextlib.suppress(Timeout):
+            await (self.x.sleep(left) if undone is None else undone.within(left))
+
+    def look(self) -> None:
+        """Check the invariants, and that no node has raised an unexpected exception."""
+        if self.violations:
+            return
+        for _, where, error in self.session.kernel.bugs:
+            if where != EXPERIMENTER:
+                self._violated(NO_EXCEPTION, describe_bug(where, error))
+                return
+        if self.has_invariants:
+            said = self.architecture.invariants(self.control.nodes(), self.seen)
+            for text in texts_in(said, self.architecture):
+                kind, _, detail = text.partition(": ")
+                self._violated(kind, detail)
+                if self.violations:  # one that was waived must not hide the next
+                    return
+
+    def _violated(self, kind: str, detail: str) -> None:
+        """Record a violation, if the property was promised."""
+        if self._promises(kind):
+            self.violations.append(
+                Violation(kind, without_made_up_times(detail), self.x.now - self.plan.begin)
+            )
+        else:
+            self.waived[kind] = True
+
+    def _promises(self, kind: str) -> bool:
+        """Whether a property is promised under the schedule's faults; if not, it is recorded as waived."""
+        if not (promised := self.would_promise(kind)):
+            self.waived.setdefault(kind, False)
+        return promised
+
+    def would_promise(self, kind: str) -> bool:
+        kinds = [(named, f) for f in self.faults for named in kinds_for_user(f, self.schedule.clients)]
+        faults = [*(named for named, _ in kinds), *implied(self.faults)]
+        faults += [f"{named}:{','.join(f.sources)}@{f.start}" for named, f in kinds if named in _LOSING]
+        if kind == ALL_BACK and "operate" in faults:
+            return False
+        return not self.schedule.waivers or self.architecture.promises(kind, faults)
+
+    def result(self, audit: Any) -> Result:
+        """Judge the history, if there was no violation before."""
+        kernel, plan = self.session.kernel, self.plan
+        undecided, tested = [], self.tested
+        now = kernel.now * 1e-9 - plan.begin
+        history = [
+            *plan.history,
+            *(
+                Done(client, plan.name_of(o), o.arguments, start, start, now, "info", None, "running")
+                for client, o, start in plan.open.values()
+            ),
+        ]
+        trace_hash = ""
+        if kernel.trace is not None:
+            outcomes = [(d.client, d.name, d.outcome, repr(d.value)) for d in history]
+            kernel.note(msgspec.msgpack.encode(outcomes))
+            trace_hash = kernel.trace_hash
+        if not self.violations:
+            for verdict in all_verdicts(self.job, history, audit, self.final):
+                tested[verdict.name] = verdict.holds is not None or verdict.undecided
+                self._judged(verdict)
+                if verdict.undecided and self._promises(verdict.name):
+                    undecided.append(verdict.name)
+        if self.has_invariants:  # they have names only when they are violated
+            self.telling.append(self.would_promise("its invariants hold"))
+        faults = tuple(fault for place, fault in enumerate(self.faults) if place not in self._missed)
+        for place, surge in plan.further.items():
+            self.visits[place] = msgspec.structs.replace(self.visits[place], surge=tuple(surge))
+        schedule = msgspec.structs.replace(self.schedule, faults=faults, visits=tuple(self.visits))
+        planned = self.schedule if self.adversary is None else schedule
+        return Result(
+            schedule, history, self.violations, undecided, tested, audit, planned, plan.begin,
+            kernel.events, trace_hash, [*plan.numbered, *(BASE + place for place in plan.open)], self.waived,
+            plan.chained, surges=plan.surges, judged=len(history), new=self._new_subjects(),
+            moot=bool(self.telling) and not any(self.telling),
+        )  # fmt: skip
+
+
+@functools.cache
+def _script_of(client: int) -> str:
+    return f"script-{client}" if client else "script"
+
+
+async def _ask(x: Experimenter, address: str, number: int) -> None:
+    await x.at(address, Script).perform(number)

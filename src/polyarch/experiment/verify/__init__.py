@@ -1,0 +1,1 @@
+"""``polyarch verify``: checks histories that were recorded elsewhere."""
