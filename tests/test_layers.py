@@ -116,9 +116,19 @@ MAY_IMPORT = {
     ],
     # Programs in other languages are an architecture, with jobs and a search of their own
     "foreign": ["core", "checkers", "jobs", "faults", "runtimes", "experiment", "foreign"],
-    "stores": ["core", "checkers", "components.base", "supervise", "own_systems", "experiment", "stores"],
+    "stores": [
+        "core",
+        "faults",
+        "checkers",
+        "components.base",
+        "supervise",
+        "own_systems",
+        "experiment",
+        "stores",
+    ],
     "diagnosis": [
         "core",
+        "faults",
         "components.base",
         "components.ledger",
         "measure",
@@ -161,6 +171,7 @@ MAY_IMPORT = {
     # L5
     "api": [
         "core",
+        "faults",
         "stores",
         "runtimes.hints",
         "own_systems",
@@ -174,7 +185,18 @@ MAY_IMPORT = {
     # L6: evidence runs its comparisons through the API, as a user would
     "evidence": ["core", "runtimes.base", "experiment", "laws", "machines", "report", "api", "evidence"],
     # L7
-    "cli": ["core", "laws", "runtimes", "experiment", "report", "api", "evidence", "cli", "machines"],
+    "cli": [
+        "core",
+        "faults",
+        "laws",
+        "runtimes",
+        "experiment",
+        "report",
+        "api",
+        "evidence",
+        "cli",
+        "machines",
+    ],
 }
 """Package (the longest name that fits counts): what it may import, with everything below it."""
 
