@@ -203,7 +203,7 @@ def compare(
 
     def work(tell: Progress | None) -> Comparison | Sweep:
         if vary is not None:
-            watched = [(reporting(questions, tell), pace) for questions, pace in every]
+            watched = [(reporting(those, tell), timing) for those, timing in every]
             return in_words(
                 lambda: sweep(axis, watched, unaffected=unaffected),
                 lambda found: complete(held_against(expected, found), figure),
