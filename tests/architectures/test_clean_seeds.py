@@ -17,14 +17,8 @@ from polyarch.core import Operation
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop.search import explore
 from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
-from polyarch.experiment.check.simulated.schedule import (
-    RANDOM_FAULTS,
-    PlannedVisit,
-    Schedule,
-    Setting,
-    draw,
-    typed,
-)
+from polyarch.experiment.check.simulated.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, typed
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.faults.spec import Fault
 
 SEEDS = int(os.environ.get("POLYARCH_SEEDS", "10"))

@@ -13,7 +13,8 @@ from polyarch.architectures.tiers.three_tier import ThreeTier
 from polyarch.blocks.stores.distributed_tables import DistributedTables
 from polyarch.core import Job
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Question, Trial, run

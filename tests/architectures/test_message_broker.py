@@ -10,7 +10,8 @@ from surviving import survived
 
 from polyarch.architectures.messaging.message_broker import MessageBroker
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import BadFault

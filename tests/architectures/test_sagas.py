@@ -6,7 +6,8 @@ from polyarch.architectures.agreement.sagas import Sagas
 from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.bank import CONSERVED, BankJob

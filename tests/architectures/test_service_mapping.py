@@ -11,7 +11,8 @@ from polyarch.architectures.clusters.service_mapping import Cache, Mapping, Repl
 from polyarch.core import Failure, System, gather
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.kv import LINEARIZABLE, Kv, Value
 from polyarch.runtimes.sim.session import SimSession

@@ -29,7 +29,8 @@ from polyarch.core import (
 from polyarch.core.control import Experimenter
 from polyarch.core.http import failure_of
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.jobs.session import NOTHING_LOST, SessionJob, SessionLost

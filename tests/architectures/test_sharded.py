@@ -13,7 +13,8 @@ from polyarch.architectures.data.sharded.regions import Map, Region, Span, evenl
 from polyarch.core import Refused, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.trial.trial import Question
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv

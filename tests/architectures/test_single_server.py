@@ -13,7 +13,8 @@ from polyarch.blocks.stores.values import Values
 from polyarch.core import Job, Refused, System, Timeout, rpc, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.simulated.execute import Result, perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.trial.trial import Question
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.kv import Kv

@@ -14,7 +14,8 @@ from polyarch.blocks.stores.accounts import UNOPENED, Aborted
 from polyarch.core import Refused, System, Timeout, settle
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.simulated.execute import Result, perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.trial.trial import Question, run
 from polyarch.faults.spec import Fault
 from polyarch.jobs.bank import BankJob, Receipt, Statement

@@ -10,7 +10,8 @@ from polyarch.architectures.tiers.two_tier import Desk, Form, Server, Split, Two
 from polyarch.core import BadArguments
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.trial.trial import Question
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.network import Constant, Network

@@ -17,15 +17,17 @@ from polyarch.core import Operation, Random
 from polyarch.experiment.check.loop.search import check, explore, load, replay
 from polyarch.experiment.check.shrinking import candidates
 from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.moments import BRIEF, in_a_sentence, is_of_one_message
-from polyarch.experiment.check.simulated.schedule import PlannedVisit, Routine, Schedule, Setting, draw
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Routine, Schedule, Setting
+from polyarch.experiment.check.simulated.subjects import probes_of
 from polyarch.experiment.check.strategies import stale, themes
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
 from polyarch.experiment.check.strategies.news import News
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.check.strategies.quorums import Quorums
-from polyarch.experiment.check.strategies.scouting import heartbeats, routine
-from polyarch.experiment.check.strategies.subjects import probes_of
+from polyarch.experiment.check.strategies.support.profile import heartbeats, routine
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.faults.spec import Fault
 from polyarch.jobs.bank import BankJob
 from polyarch.jobs.broadcast import Broadcast

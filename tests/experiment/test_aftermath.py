@@ -10,7 +10,7 @@ from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.rules.aftermath import HANGS, REFUSED, TRIES
 from polyarch.experiment.check.simulated import execute
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Setting, typed
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
 

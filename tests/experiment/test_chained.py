@@ -11,7 +11,7 @@ from polyarch.experiment.check.loop.search import replay, violation
 from polyarch.experiment.check.shrinking.shrink import shrink
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

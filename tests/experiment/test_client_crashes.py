@@ -7,7 +7,7 @@ import pytest
 import polyarch as pa
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Setting, typed
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions

@@ -11,9 +11,10 @@ from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.loop.tally import summary
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
 from polyarch.experiment.check.strategies.contest import Contest
-from polyarch.experiment.check.strategies.scouting import routine
+from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim.agenda import no_collector
 

@@ -10,9 +10,9 @@ from polyarch.core.wire import encode
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies import custody
-from polyarch.experiment.check.strategies.adversary import attempt
 from polyarch.experiment.check.strategies.copies import Marks, contains
-from polyarch.experiment.check.strategies.scouting import routine
+from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.support.profile import routine
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.commit import Commit

@@ -8,8 +8,8 @@ import polyarch as pa
 from polyarch.core import Architecture, Job, Node, Operation, Refused, Verdict, oneway, parameter, rpc
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import attempt
 from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs.kv import KeyValue, Kv
 
 

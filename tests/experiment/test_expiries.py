@@ -13,12 +13,13 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.loop.tally import summary
 from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
 from polyarch.experiment.check.strategies.expiries import Expiries
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.strategies.periods import periods_of
-from polyarch.experiment.check.strategies.scouting import routine
+from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
@@ -200,7 +201,7 @@ def test_they_are_rare_if_heartbeats_make_waiting_costly():
 def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried():
     record = pa.check(Registry, seeds=30, workers=1)
     assert (record.exit_code, record.periods_s) == (0, (7200.0, 86400.0))
-    assert "Faults outlasted what seem to be times in your code: 2 hours, 1 day." in record.text()
+    assert "Faults outlasted these timers and time_scales: 2 hours, 1 day." in record.text()
     assert "Not injected: a clock jump as long as these" in record.text()
     assert "clock jump" not in pa.check(EntityCache, seeds=10, workers=1).text()
     assert pa.check(Registry, seeds=10, workers=1, random="all,-lasting").periods_s is None
@@ -286,13 +287,13 @@ def test_a_seed_has_the_same_schedule_while_lines_are_watched():
 
 def test_a_time_that_no_fault_has_outlasted_is_named():
     record = pa.check(Weekly, seeds=10, workers=1)
-    assert "Not outlasted by a fault, if these are times in your code: 7 days" in record.text()
+    assert "Not outlasted by a fault: 7 days" in record.text()
 
 
 def test_an_all_clear_says_if_nodes_read_clocks_but_show_no_long_time():
     record = pa.check(Leases, seeds=60, workers=1)
     assert record.periods_s == ()
-    assert "No time of 5 s or more was seen in your code" in record.text()
+    assert "no timer of 5 s or more was seen" in record.text()
 
 
 def test_a_very_long_expression_is_passed_over(tmp_path):

@@ -10,11 +10,11 @@ import polyarch as pa
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.shrinking.gaps import long_gaps
 from polyarch.experiment.check.simulated.execute import STUCK, perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.moments import implied, lasting, moment_of
 from polyarch.experiment.check.simulated.schedule import Schedule, Setting
 from polyarch.experiment.check.strategies import stage
-from polyarch.experiment.check.strategies.adversary import attempt
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.kernel import Kernel
@@ -135,7 +135,7 @@ def test_an_all_clear_names_a_timer_that_no_schedule_has_outlasted():
     record = pa.check(Expiring, seconds=20 * 86400.0, timer=True, seeds=20, workers=1)
     assert (record.exit_code, record.timer_not_awaited.node) == (0, "server-0")
     assert "Not waited for: a timer of 480 hours in server-0" in words(record)
-    assert f"and lulls in {record.schedules_with_lulls} schedules" in words(record)
+    assert f"and long waits in {record.schedules_with_lulls} schedules" in words(record)
 
 
 def test_a_slow_clock_does_not_make_a_timer_look_longer():

@@ -4,7 +4,8 @@ import polyarch as pa
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies import stale
-from polyarch.experiment.check.strategies.adversary import Adversary, attempt
+from polyarch.experiment.check.strategies.adversary import Adversary
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
 

@@ -8,7 +8,7 @@ import pytest
 import polyarch as pa
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 
 
 class Shard(pa.Node):

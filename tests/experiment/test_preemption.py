@@ -7,10 +7,11 @@ import pytest
 
 from polyarch.core import Node, rpc
 from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies import plots, suspension, themes
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.kernel import Kernel
 

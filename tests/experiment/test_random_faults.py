@@ -14,9 +14,10 @@ from polyarch.core import Random, Refused
 from polyarch.core.control import Experimenter
 from polyarch.experiment.check.loop.search import check, load, remake, replay
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.fault_kinds import ONCE_LED, RANDOM_FAULTS
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY
-from polyarch.experiment.check.strategies.nemesis import ONCE_LED, RANDOM_FAULTS, FaultGenerator
+from polyarch.experiment.check.strategies.timed_faults import FaultGenerator, draw
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.sim.session import SimSession

@@ -13,8 +13,8 @@ from polyarch.experiment.check.simulated.execute import SIMULATOR, perform
 from polyarch.experiment.check.simulated.moments import moment_of, tied
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.strategies import rivals
-from polyarch.experiment.check.strategies.adversary import attempt
-from polyarch.experiment.check.strategies.scouting import routine
+from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv
 from polyarch.report import story

@@ -8,12 +8,12 @@ import pytest
 
 from polyarch.core import Operation, Random
 from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.moments import implied
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies import themes
 from polyarch.experiment.check.strategies.adversary import adversary_of
 from polyarch.experiment.check.strategies.casts import casts_of, narrowed
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
 from polyarch.experiment.check.strategies.rush import Rush
 from polyarch.faults.spec import Fault
 

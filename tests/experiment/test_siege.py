@@ -10,7 +10,8 @@ from polyarch.experiment.check.loop.search import check
 from polyarch.experiment.check.rules.aftermath import HANGS
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of, attempt
+from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.check.strategies.siege import Siege
 from polyarch.faults.spec import Fault
 

@@ -14,11 +14,11 @@ import polyarch as pa
 from polyarch.architectures.agreement.raft import RaftStore
 from polyarch.experiment.check.loop import search, stopwatch
 from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.moments import implied
 from polyarch.experiment.check.simulated.schedule import Routine, Setting
 from polyarch.experiment.check.strategies import adversary, stage, surges
-from polyarch.experiment.check.strategies.adversary import attempt
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.check.strategies.sizes import sizes_of
 from polyarch.jobs.kv import Kv
 
@@ -192,9 +192,9 @@ def test_an_overflow_is_found_without_faults_and_shrinks_to_its_size(tmp_path):
     assert 400 <= sum(1 + len(visit.surge) for visit in visits) < 430
     text = record.text()
     assert "operations in a row" in text
-    assert "… the surge since" in text
+    assert "… the burst since" in text
     assert "passed without" not in text
-    assert "lull" not in text.partition("Found with")[0]
+    assert "wait at" not in text.partition("Found with")[0]
     assert len(text.splitlines()) < 150
     assert pa.replay(record.violation.file).exact
 
@@ -213,7 +213,7 @@ def test_an_all_clear_says_how_far_the_surges_went_and_what_was_beyond_them():
     assert "count changes: 30,000" in " ".join(record.text().split())
     record = pa.check(Observers, seeds=40, workers=1)
     assert record.most_in_surges > 400
-    assert f"had surges, with up to {record.most_in_surges:,} operations" in record.text()
+    assert f"had bursts of changes, with up to {record.most_in_surges:,} operations" in record.text()
 
 
 @pytest.mark.parametrize("kind", [Shipping, Observers])

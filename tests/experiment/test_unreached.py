@@ -11,7 +11,7 @@ from polyarch.experiment.check.diagnostics.own_code import functions_of
 from polyarch.experiment.check.diagnostics.unreached import Watch
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs.kv import Kv
 from polyarch.runtimes.loading import load_file
 

@@ -12,7 +12,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.settings.fault_kinds import simulated_kinds
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import setting

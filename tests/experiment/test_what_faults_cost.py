@@ -9,7 +9,7 @@ from polyarch.architectures.hybrid.peer_storage import PeerStorage
 from polyarch.blocks.coordination.work_units import Units
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import draw
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import setting
 from polyarch.jobs.archive import NO_FILE_LOST

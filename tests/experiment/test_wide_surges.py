@@ -10,7 +10,7 @@ from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies import stage, surges
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs.kv import Kv
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))

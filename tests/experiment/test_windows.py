@@ -7,10 +7,10 @@ import pytest
 import polyarch as pa
 from polyarch.experiment.check.loop.search import explore
 from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.moments import tied
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.strategies.adversary import attempt
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.faults.spec import Fault
 
 

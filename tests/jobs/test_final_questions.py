@@ -10,7 +10,7 @@ from polyarch.core.job import ALL_BACK
 from polyarch.experiment.check.rules.final_questions import UNANSWERED, all_verdicts
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import attempt
+from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.jobs import (
     broadcast,
     election,

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from polyarch.experiment.check.simulated.execute import perform
-from polyarch.experiment.check.simulated.schedule import draw
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import setting
 

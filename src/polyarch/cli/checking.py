@@ -15,7 +15,7 @@ from polyarch import api
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.summary import check_summary
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.runtimes.hints import say
 
 _LOG_EVERY = 10.0  # seconds

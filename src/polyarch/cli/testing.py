@@ -11,8 +11,8 @@ import pytest
 
 from polyarch.core import Architecture, Job
 from polyarch.experiment.check.loop.search import CheckRecord, check, command, load
+from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.nemesis import RANDOM_FAULTS
 from polyarch.report.exhaustive import escapes
 from polyarch.report.story import diagram, tell
 

@@ -11,7 +11,8 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from polyarch.core import Random
-from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting, draw
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim.options import parse_latency
 

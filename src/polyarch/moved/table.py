@@ -155,7 +155,9 @@ own_systems.sandbox.server:receive -> own_systems.sandbox.commands
 own_systems.sandbox.server:send -> own_systems.sandbox.commands
 core.system:Parameter,field_of,parameter -> core.parameters
 experiment.check.schedule -> experiment.check.simulated.schedule
-experiment.check.nemesis -> experiment.check.strategies.nemesis
+experiment.check.simulated.schedule:draw -> experiment.check.strategies.timed_faults
+experiment.check.nemesis:RANDOM_FAULTS,waits -> experiment.check.simulated.fault_kinds
+experiment.check.nemesis -> experiment.check.strategies.timed_faults
 experiment.check.execute -> experiment.check.simulated.execute
 experiment.check.shrink -> experiment.check.shrinking.shrink
 experiment.check.search -> experiment.check.loop.search

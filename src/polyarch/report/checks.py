@@ -26,8 +26,8 @@ from polyarch.experiment.check.loop.search import (
 )
 from polyarch.experiment.check.rules.aftermath import HANGS
 from polyarch.experiment.check.simulated.execute import STUCK
+from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, CLIENT_SKEW
 from polyarch.experiment.check.simulated.moments import lasting
-from polyarch.experiment.check.strategies.nemesis import CLIENT_CRASH, CLIENT_SKEW
 from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.evidence import broken
@@ -53,7 +53,7 @@ _COLOURS = {
 def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[RenderableType]:
     cores = counted(record.cores, "core")
     speed = f" ({record.seeds_per_s:g} schedules/s on {cores})" if record.seeds_per_s else ""
-    lulls = f", and lulls in {counted(n, 'schedule')}" if (n := record.schedules_with_lulls) else ""
+    lulls = f", and long waits in {counted(n, 'schedule')}" if (n := record.schedules_with_lulls) else ""
     length = "" if lulls else f" of up to {record.duration_s:g} s"
     tried = (
         f"{counted(record.seeds_tried, 'schedule')}{length} with "
@@ -67,7 +67,7 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         yield f"Found with seed {found.seed}, after {tried}."
         if found.shrunk_events < found.events:
             surged = sum(len(visit.surge) for visit in found.example.schedule.visits)
-            surge = ", counting a surge as one" * bool(surged)
+            surge = ", counting a burst as one" * bool(surged)
             yield f"Reduced from {found.events} operations and faults to {found.shrunk_events}{surge}."
             if found.shrunk_events + surged > _LONG and not record.interrupted:
                 yield f"Some may only set the timing. --seed {found.seed + 1} may find a shorter failure."
@@ -193,7 +193,7 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
     if record.schedules_with_lulls:
         fault = f", and a fault up to {_long(record.longest_fault_s)}" if record.longest_fault_s else ""
         longest = f"up to {_long(record.longest_s)} instead of {record.duration_s:g} s"
-        yield f"With lulls (long waits), a schedule lasted {longest}{fault}."
+        yield f"With long waits, a schedule lasted {longest}{fault}."
     yield from _periods(record)
     if timer := record.timer_not_awaited:
         yield f"[yellow]Not waited for[/]: a timer of {_long(timer.seconds)} in {escape(timer.node)}"
@@ -202,30 +202,30 @@ def _lulls(record: CheckRecord) -> Iterator[str]:
 def _periods(record: CheckRecord) -> Iterator[str]:
     periods, longest = record.periods_s or (), record.longest_fault_s
     if passed := ", ".join(_exactly(seconds) for seconds in periods if seconds < longest):
-        yield f"Faults outlasted what seem to be times in your code: {passed}."
+        yield f"Faults outlasted these timers and time_scales: {passed}."
     if longer := ", ".join(_exactly(seconds) for seconds in periods if seconds >= longest):
-        yield f"[yellow]Not outlasted[/] by a fault, if these are times in your code: {longer}"
+        yield f"[yellow]Not outlasted[/] by a fault: {longer}"
     if periods and record.faults_injected.get("skew"):
         yield "[yellow]Not injected[/]: a clock jump as long as these times"
     if record.periods_s == ():
         yield (
-            "No time of 5 s or more was seen in your code, so no wait was aimed at one. "
-            "The timeouts of calls do not count."
+            "The nodes read clocks, but no timer of 5 s or more was seen. To aim waits at a lease or an "
+            "expiry, name its seconds in the architecture's time_scales."
         )
 
 
 def _surges(record: CheckRecord) -> Iterator[str]:
     if count := record.schedules_with_surges:
-        yield f"{counted(count, 'schedule')} had surges, with up to {record.most_in_surges:,} operations."
+        yield f"{counted(count, 'schedule')} had bursts of changes, with up to {record.most_in_surges:,} operations."
     if record.most_subjects:
-        yield f"Surges wrote and read up to {counted(record.most_subjects, 'new key')}."
+        yield f"Bursts wrote and read up to {counted(record.most_subjects, 'new key')}."
     elif record.most_subjects == 0:
         yield "[yellow]Not tried[/]: any keys beyond the job's own"
     if seeds := record.seeds_given_up:
-        yield f"[yellow]Given up[/]: {counted(len(seeds), 'schedule')} whose surges took too long"
+        yield f"[yellow]Given up[/]: {counted(len(seeds), 'schedule')} whose bursts took too long"
         yield f"  To wait for one, add: --seed {seeds[0]} --seeds 1"
     if sizes := "; ".join(f"{size:,}" for size in record.sizes_not_passed):
-        yield f"[yellow]Not passed[/] by a surge, if these numbers in your code count changes: {sizes}"
+        yield f"[yellow]Not passed[/] by a burst, if these parameters count changes: {sizes}"
 
 
 def _never_ran(record: CheckRecord) -> Iterator[RenderableType]:

@@ -50,7 +50,7 @@ def headlined(example: search.Example, made: tuple[Architecture, Job]) -> Run:
     sentences = dataclasses.replace(sentences, names={**sentences.names, **process_names(run)})
     headline = error.told(history(faults, sentences) if faults else "")
     if surged := sum(surge.operations for surge in result.surges):
-        headline += f" The schedule has {counted(surged, 'operation')} in surges."
+        headline += f" The schedule has {counted(surged, 'operation')} in bursts."
     for since, until in long_gaps(schedule)[: not surged]:
         if until - since > LASTING and 0 < since < seen * 1e-6:
             headline += f" Before that, {until - since:,.0f} s passed without a new operation."

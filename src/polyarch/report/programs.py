@@ -15,7 +15,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from polyarch.experiment.check.loop.search import CheckRecord
-from polyarch.experiment.check.strategies.nemesis import UNSYNCED, waits
+from polyarch.experiment.check.simulated.fault_kinds import UNSYNCED, waits
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import never

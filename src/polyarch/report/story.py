@@ -17,6 +17,7 @@ from polyarch.experiment.check.loop.search import Example, replay
 from polyarch.experiment.check.shrinking.gaps import long_gaps
 from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.moments import LASTING, in_a_sentence, is_of_one_message
+from polyarch.experiment.check.simulated.revisions import Since
 from polyarch.experiment.results.evidence import readable
 from polyarch.faults.spec import Fault
 from polyarch.report import folding, story_messages, story_surges
@@ -41,7 +42,9 @@ def tell(example: Example, made: tuple[Architecture, Job]) -> Story:
     result = replay(example, made, watch=watcher)
     conflict = list(result.conflict(made[1]))
     sentences = sentences_for(result.schedule, made[0])
-    drifted = example.simulator >= 7 and any(fault.kind == "drift" for fault in result.schedule.faults)
+    drifted = example.simulator >= Since.DRIFTED_CLOCKS_STAY_WRONG and any(
+        fault.kind == "drift" for fault in result.schedule.faults
+    )
     events = _events(watcher, result, made[1], conflict, sentences, drifted and result.schedule.clocks_jump)
     used = dict.fromkeys(name for e in events for name in (e.source, e.target) if name)
     clients = sorted(filter(story_messages.is_client, used))
@@ -124,7 +127,7 @@ def _summary(
     lines += [sentences.line(fault) for fault in _in_order(result)] or ["no faults"]
     lulls = [(since, until - since) for since, until in long_gaps(s)[::-1] if until - since > LASTING]
     lines += [
-        f"lull at {at:.4f} s: no operation begins for {seconds:,.0f} s"
+        f"wait at {at:.4f} s: no operation begins for {seconds:,.0f} s"
         for at, seconds in lulls
         if not result.surges
     ]

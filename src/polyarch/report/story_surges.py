@@ -23,7 +23,7 @@ Period = tuple[float, float]
 def sentence(surge: Surge) -> str:
     """For the lines above a diagram."""
     operations = counted(surge.operations, "operation")
-    return f"surge at {surge.since:.4f} s: client {surge.client} makes {operations} in a row"
+    return f"burst at {surge.since:.4f} s: client {surge.client} makes {operations} in a row"
 
 
 def middles(result: Result, conflict: Sequence[Done]) -> list[Period]:
@@ -62,7 +62,7 @@ def lines(history: Sequence[Done], periods: Sequence[Period]) -> Iterator[Event]
     for since, until in periods:
         names = Counter(done.name for done in history if since <= done.start < until)
         counts = ", ".join(f"{count:,} {name}" for name, count in names.most_common())
-        yield Event(until - 1e-9, "several", f"… the surge since {since:.4f}: {counts}", count=names.total())
+        yield Event(until - 1e-9, "several", f"… the burst since {since:.4f}: {counts}", count=names.total())
 
 
 def _within(time: float, periods: Sequence[Period]) -> bool:

@@ -24,9 +24,9 @@ from polyarch.core.parameters import field_of
 from polyarch.core.redaction import remember
 from polyarch.core.system import MOST_NODES
 from polyarch.experiment import catalogue
+from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH
 from polyarch.experiment.check.simulated.given import for_all_clients
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.nemesis import CLIENT_CRASH
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.checks import one_line as one_line
 from polyarch.experiment.settings.fault_kinds import simulated_kinds, words_of

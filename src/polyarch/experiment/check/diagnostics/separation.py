@@ -25,8 +25,8 @@ from polyarch.experiment.check.loop.stopwatch import TooSlow, limited
 from polyarch.experiment.check.simulated.result import Result
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.simulated.script import Script
-from polyarch.experiment.check.strategies.adversary import attempt, size_for
-from polyarch.experiment.check.strategies.scouting import routine
+from polyarch.experiment.check.strategies.presets import attempt, size_for
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.runtimes.loading import is_users
 from polyarch.runtimes.sim.session import before_boot
 

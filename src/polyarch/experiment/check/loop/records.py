@@ -92,7 +92,7 @@ class CheckRecord(ResultRecord):
     seeds_given_up: tuple[int, ...] = ()
     """Those whose surges took too much processor time.  They do not count as tried."""
     sizes_not_passed: tuple[int, ...] = ()
-    """The numbers in the user's code that may be sizes, and are larger."""
+    """The values of parameters that may be sizes, and are larger."""
     never_ran: tuple[Unreached, ...] = ()
     """The parts of the user's nodes that no schedule reached, if none failed."""
     no_promise_tested: bool = False
@@ -102,7 +102,7 @@ class CheckRecord(ResultRecord):
     last_failures: dict[str, str] = {}
     """For each kind of operation that never succeeded, how its last attempt failed."""
     periods_s: tuple[float, ...] | None = None
-    """The numbers in the user's code that were taken for long times, and that schedules were aimed at.  Empty
+    """The long timers that were seen and the declared ``time_scales``, at which waits were aimed.  Empty
     if its nodes read clocks, but it shows none."""
     decides_once: bool = False
     """Whether the system seems to, so that many schedules were short contests for its decision."""

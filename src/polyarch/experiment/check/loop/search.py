@@ -36,14 +36,17 @@ from polyarch.experiment.check.rules.slips import slips
 from polyarch.experiment.check.rules.suspects import endings
 from polyarch.experiment.check.shrinking.shrink import ShrinkingStopped, shrink
 from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
+from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Schedule, Setting, not_tolerated, typed
-from polyarch.experiment.check.strategies.adversary import attempt, size_for
-from polyarch.experiment.check.strategies.client_crashes import clients_crash
-from polyarch.experiment.check.strategies.contest import decides_once
-from polyarch.experiment.check.strategies.expiries import periods_for
-from polyarch.experiment.check.strategies.nemesis import CLIENT_CRASH, RANDOM_FAULTS
-from polyarch.experiment.check.strategies.scouting import routine
-from polyarch.experiment.check.strategies.sizes import sizes_of
+from polyarch.experiment.check.strategies.presets import (
+    attempt,
+    clients_crash,
+    decides_once,
+    periods_for,
+    size_for,
+    sizes_for,
+)
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.recording.format import Run, Violated, assembled
 from polyarch.experiment.recording.sim import Recorder
@@ -199,7 +202,7 @@ def record_of(
     """The record of a check that began at a time of ``time.monotonic``."""
     a, j, longest = setting.architecture, setting.job, max(setting.duration, tally.longest)
     watch = tally.watch if found is None else None
-    sizes = sizes_of(a.system()) if watch else ()
+    sizes = sizes_for(setting) if watch else ()
     own = bool(watch and tally.seeds) and sizes is not None
     known = {*setting.kinds, *tally.faults, *_left_out(setting)}
     known |= {"operate"} if type(a).operate is Architecture.operate else set()

@@ -19,7 +19,7 @@ from polyarch.core.system import RECOVERY
 from polyarch.experiment.check.simulated.moments import without_digits
 from polyarch.experiment.check.simulated.result import Doubt, Result, Violation
 from polyarch.experiment.check.simulated.schedule import PlannedVisit
-from polyarch.experiment.check.strategies.subjects import kind_of
+from polyarch.experiment.check.simulated.subjects import kind_of
 from polyarch.experiment.trial.judge import allowed
 
 HANGS, REFUSED = "operations are answered when all is healed", "no operation is refused for ever"

@@ -20,7 +20,7 @@ from polyarch.core.system import Outcome
 from polyarch.experiment.check.diagnostics.own_code import is_own_class, own_nodes
 from polyarch.experiment.check.rules.misnamed import RULES, Misnamed
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.subjects import name_of
+from polyarch.experiment.check.simulated.subjects import name_of
 
 _OUTCOMES = ("ok", "fail", "info", "failed", "unknown")
 _OF_OPERATIONS = {"arguments", "ok", "outcome"}

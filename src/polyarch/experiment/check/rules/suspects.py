@@ -16,10 +16,9 @@ from polyarch.experiment.check.rules.aftermath import ANY_REFUSAL, TRIES, Tries,
 from polyarch.experiment.check.simulated.execute import Performance
 from polyarch.experiment.check.simulated.moments import lasting
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Setting
+from polyarch.experiment.check.simulated.subjects import name_of, subject, subject_of, subjects
 from polyarch.experiment.check.simulated.timers import long_timers
-from polyarch.experiment.check.strategies.lulls import bustle_of
-from polyarch.experiment.check.strategies.scouting import routine
-from polyarch.experiment.check.strategies.subjects import name_of, subject, subject_of, subjects
+from polyarch.experiment.check.strategies.support.profile import bustle_of, routine
 
 _PAUSES = (0.0, 0.05, 0.2, 0.6, 2.0, 5.0, 10.0)  # seconds before each try, apart from the long ones
 _LONG = (0.25, 0.25, 0.5)  # of the long wait

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from polyarch.core import Job, Visit
 from polyarch.experiment.check.simulated.result import Result
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule
-from polyarch.experiment.check.strategies.subjects import (
+from polyarch.experiment.check.simulated.subjects import (
     kind_of,
     probes_of,
     reads_elsewhere,

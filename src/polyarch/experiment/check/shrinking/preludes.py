@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from polyarch.core import Operation
 from polyarch.experiment.check.simulated.result import Result
 from polyarch.experiment.check.simulated.schedule import PlannedVisit
-from polyarch.experiment.check.strategies.subjects import name_of
+from polyarch.experiment.check.simulated.subjects import name_of
 
 _READY = 1.0  # seconds in which a system has formed
 _BACK = (1, 2, 4, 8, 16, 32, 64, 128, 256)  # the numbers of visits that are left as they are

@@ -22,10 +22,10 @@ from polyarch.experiment.check.shrinking.gaps import lengths, long_gaps, shorten
 from polyarch.experiment.check.shrinking.narrowing import fewer_reads, new_subjects, without
 from polyarch.experiment.check.shrinking.preludes import preludes
 from polyarch.experiment.check.simulated.execute import STUCK, Result, perform
+from polyarch.experiment.check.simulated.fault_kinds import waits
 from polyarch.experiment.check.simulated.moments import is_of_one_message, moment_of
 from polyarch.experiment.check.simulated.schedule import Schedule
-from polyarch.experiment.check.strategies.nemesis import waits
-from polyarch.experiment.check.strategies.subjects import probes_of
+from polyarch.experiment.check.simulated.subjects import probes_of
 from polyarch.faults.spec import Fault
 
 

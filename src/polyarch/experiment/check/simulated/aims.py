@@ -11,7 +11,7 @@ import msgspec
 from polyarch.core import Architecture, Record
 from polyarch.core.control import Experimenter
 from polyarch.core.tasks import Future
-from polyarch.experiment.check.strategies.nemesis import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED
+from polyarch.experiment.check.simulated.fault_kinds import ONCE_ANOTHER_LEADS, ONCE_UNSYNCED, UNSYNCED
 from polyarch.faults.spec import Fault, resolve_leader
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.nodes import unsynced

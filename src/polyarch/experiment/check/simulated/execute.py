@@ -39,6 +39,7 @@ from polyarch.experiment.check.rules.final_questions import UNANSWERED, all_verd
 from polyarch.experiment.check.rules.invariants import texts_in
 from polyarch.experiment.check.rules.vigil import Vigil
 from polyarch.experiment.check.simulated.aims import Aims
+from polyarch.experiment.check.simulated.fault_kinds import UNSYNCED, waits
 from polyarch.experiment.check.simulated.given import clients_hit, giving_way, is_given, kinds_for_user
 from polyarch.experiment.check.simulated.moments import (
     OF_ONE_MESSAGE,
@@ -52,12 +53,12 @@ from polyarch.experiment.check.simulated.moments import (
 )
 from polyarch.experiment.check.simulated.result import Result as Result
 from polyarch.experiment.check.simulated.result import Violation as Violation
+from polyarch.experiment.check.simulated.revisions import Since
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule
 from polyarch.experiment.check.simulated.script import Plan, Script
+from polyarch.experiment.check.simulated.subjects import NewSubjects, new_subjects_in, subject_of
 from polyarch.experiment.check.simulated.timers import idle_steps
 from polyarch.experiment.check.strategies.exhaustive.stepper import Stepper
-from polyarch.experiment.check.strategies.nemesis import UNSYNCED, waits
-from polyarch.experiment.check.strategies.subjects import NewSubjects, new_subjects_in, subject_of
 from polyarch.experiment.results.evidence import without_made_up_times
 from polyarch.experiment.trial.judge import allowed, examine, with_grace
 from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
@@ -105,7 +106,7 @@ def perform(
         adversary = adversary or Stepper(schedule.order).begin
         schedule = msgspec.structs.replace(schedule, faults=())
     plan = Plan(schedule, job)
-    if simulator < 16:  # which ignored an operation's kind
+    if simulator < Since.OPERATIONS_HAVE_KINDS:
         plan.name_of = operator.attrgetter("name")
     latency = parse_latency(schedule.latency)
     at_once = type(architecture).ready is Architecture.ready and type(job).prepare is Job.prepare
@@ -118,13 +119,16 @@ def perform(
         clients=schedule.clients,
         disk_sync=schedule.disk_sync,
         beside_clients=[Script(plan=given(plan))],
-        hold_starts=at_once and simulator >= 15 and schedule.order is None,
+        hold_starts=at_once and simulator >= Since.FAULTS_MEET_THE_FIRST_START and schedule.order is None,
     )
-    session.kernel.legacy, session.kernel.tardy = simulator == 1, simulator <= 2
+    session.kernel.legacy = simulator < Since.MESSAGES_ARE_FIXED_WHEN_SENT
+    session.kernel.tardy = simulator < Since.LATE_MESSAGES_TIME_OUT
     session.kernel.revision = simulator
-    session.kernel.punctual = simulator >= 4
-    session.kernel.unconnected = set() if simulator >= 5 else None
-    session.kernel.forgetful = simulator >= 6 and schedule.direct and schedule.order is None
+    session.kernel.punctual = simulator >= Since.QUEUED_CALLS_TIME_OUT
+    session.kernel.unconnected = set() if simulator >= Since.LATE_REQUESTS_OUTLIVE_RESTARTS else None
+    session.kernel.forgetful = (
+        simulator >= Since.RANDOM_NUMBERS_GO_BY_TIME and schedule.direct and schedule.order is None
+    )
     if not hashed:
         session.kernel.trace = None
     try:
@@ -226,19 +230,22 @@ class Performance:
                 await self.scripts_end()
             else:
                 await settle(*self._scripts)
-            if self.session.kernel.revision < 6:  # which did not wait for delayed messages
+            if self.session.kernel.revision < Since.AUDIT_AWAITS_LATE_MESSAGES:
                 x.delayed_until = 0.0
             self.look()
 
         names = [process.name for process in self.processes]
         # A timer keeps the speed at which it was set, however briefly its clock was slow.
-        x.patience = self.patience / (self._slowest if self.session.kernel.revision >= 12 else 1.0)
+        x.patience = self.patience / (
+            self._slowest if self.session.kernel.revision >= Since.GRACE_FOR_SLOW_CLOCKS else 1.0
+        )
         look = functools.partial(
             examine, x, self.architecture, self.job, paused=names, crashed=names,
             skewed=names if schedule.clocks_jump else (), ready_within=_HEALING, pass_or_fail=True,
             before_wait=finish_scripts, before_audit=self._close,
         )  # fmt: skip
-        grace = 2 * sum(lasting(self.faults)) * (self.session.kernel.revision >= 13 and not schedule.order)
+        lenient = self.session.kernel.revision >= Since.GRACE_FOR_LASTING_FAULTS and not schedule.order
+        grace = 2 * sum(lasting(self.faults)) * lenient
         surged = len(plan.history) if schedule.backlog else sum(surge.operations for surge in plan.surges)
         grace += _DRAINING * surged
         try:
@@ -254,7 +261,7 @@ class Performance:
             if verdict.name == CONVERGE and verdict.holds is not None:
                 self.tested[CONVERGE] = True
         asks = type(self.job).finally_ask is not Job.finally_ask
-        if asks and not self.violations and self.session.kernel.revision >= 20:
+        if asks and not self.violations and self.session.kernel.revision >= Since.FINAL_QUESTIONS:
             within = allowed(x, self.architecture, RECOVERY) + grace
             self.final = await final_verdicts(x, self.job, plan.history, within, self.would_promise)
             self.look()
@@ -397,7 +404,7 @@ class Performance:
         self.look()
         if {LEADER, OTHERS, UNSYNCED}.intersection(fault.sources):
             fault = self.faults[place] = self._aims.aimed(fault)
-        if self._given and self.session.kernel.revision >= 10:
+        if self._given and self.session.kernel.revision >= Since.GIVEN_FAULTS_PREVAIL:
             if (rest := giving_way(fault, [self.faults[at] for at in self._given])) is None:
                 self._missed.add(place)
                 return
@@ -436,7 +443,7 @@ class Performance:
         await run_at(fault.amount)
         await self._over(fault, begin, end, undone)
         await run_at(1.0)
-        if kernel.revision < 7:  # which set them right at once
+        if kernel.revision < Since.DRIFTED_CLOCKS_STAY_WRONG:
             for name in fault.sources:
                 await control.skew(name)
         else:  # a timer keeps the speed at which it was set, so the audit waits for those of up to a second
@@ -448,7 +455,7 @@ class Performance:
         machines = [self.session.kernel.processes[name] for name in fault.sources]
         usual = [getattr(machine.spec, what) for machine in machines]
         revision = self.session.kernel.revision
-        decisive = max if revision >= 10 else operator.itemgetter(-1)  # which could make a machine faster
+        decisive = max if revision >= Since.GREATEST_SLOWDOWN_COUNTS else operator.itemgetter(-1)
         for machine, before in zip(machines, usual):
             (speeds := self._speeds.setdefault((machine.name, what), [before])).append(ns(fault.amount))
             machine.change(**{what: decisive(speeds)})
@@ -457,7 +464,7 @@ class Performance:
         least = int(what == "cost_ns" and not self.session.kernel.legacy)
         for machine, before in zip(machines, usual):
             (speeds := self._speeds[machine.name, what]).pop(speeds.index(ns(fault.amount), 1))
-            overlaps = revision >= 9  # earlier, two such faults could leave it slow
+            overlaps = revision >= Since.SLOWDOWNS_OVERLAP  # earlier, two such faults could leave it slow
             machine.change(**{what: max(decisive(speeds) if overlaps else before, least)})
 
     async def _over(self, fault: Fault, begin: float, end: float, undone: Future[None] | None = None) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 from collections.abc import Sequence
 from typing import Any
 
@@ -11,8 +12,11 @@ import msgspec
 from polyarch.core import Done, Job, Record, Visit
 from polyarch.experiment.check.simulated.schedule import Schedule
 from polyarch.experiment.check.simulated.script import Surge
+from polyarch.experiment.check.simulated.subjects import NewSubjects
 from polyarch.experiment.check.simulated.timers import LongTimer
-from polyarch.experiment.check.strategies.subjects import NewSubjects
+from polyarch.runtimes.hints import say
+
+_say_once = functools.cache(say)
 
 
 class Violation(Record):
@@ -62,9 +66,9 @@ class Result:
     chained: dict[tuple[int, float], Visit] = dataclasses.field(default_factory=dict)
     """What has become of each visit of a chained schedule, by its client and its time."""
     timer: LongTimer | None = None
-    """The longest that an adversary has seen running."""
+    """The longest that a strategy has seen running."""
     blows: int | None = None
-    """How often its fault has come, if it was a siege."""
+    """How often its fault has come, if it repeats one."""
     surges: Sequence[Surge] = ()
     new: NewSubjects = NewSubjects()  # noqa: RUF009
     moot: bool = False
@@ -72,11 +76,18 @@ class Result:
     judged: int | None = None
     """How much of the history came before the aftermath."""
     doubt: Doubt | None = None
+    strategy: str = ""
+    """The name of the one that has made the schedule."""
 
     def conflict(self, job: Job) -> Sequence[Done]:
         """The operations that the violation rests on, as far as they are known."""
         known = self.violations and self.judged in (None, len(self.history))
-        return job.conflict(self.history, self.audit) if known else ()
+        try:
+            return tuple(job.conflict(self.history, self.audit)) if known else ()
+        except Exception as error:  # the hook only explains a violation, and must never hide it
+            if self.audit is not None:  # a run that ended early has none
+                _say_once(f"{type(job).__name__}.conflict raised {type(error).__name__}: {error}")
+            return ()
 
     def spelled_out(self) -> Result:
         """The same, with a schedule that has the visits as they were made, whatever the job becomes."""

@@ -1,4 +1,4 @@
-"""A schedule: a record that completely determines a simulated run, and how to draw one from a seed.
+"""A schedule: a record that completely determines a simulated run.
 
 The clients' operations, the faults and the links are all explicit in the record, so that parts can be removed
 (``shrink.py``) and the rest saved in a file.  ``execute.py`` runs it.
@@ -8,20 +8,19 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
-from polyarch.core import Architecture, Done, Job, Operation, Random, Record, Refused, System, Visit
+from polyarch.core import Architecture, Done, Job, Operation, Record, Refused, System, Visit
 from polyarch.core.messages import schema_of
 from polyarch.core.relay import choices
+from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, RANDOM_FAULTS, UNSYNCED
 from polyarch.experiment.check.simulated.given import client_processes
 from polyarch.experiment.check.simulated.moments import is_of_one_message
-from polyarch.experiment.check.strategies.nemesis import CLIENT_CRASH, RANDOM_FAULTS, UNSYNCED, FaultGenerator
 from polyarch.faults.spec import KINDS, LEADER, OTHERS, Fault
 from polyarch.runtimes.base import EXPERIMENTER
-from polyarch.runtimes.hints import expect
 from polyarch.runtimes.loading import ImportPath
 
 LINKS = ("1ms", "0.5ms-2ms", "exp:3ms")
@@ -155,7 +154,7 @@ class Routine(NamedTuple):
 
 @dataclasses.dataclass
 class Setting:
-    """The settings for ``draw``, the same for all seeds."""
+    """The settings of a search, the same for all seeds."""
 
     architecture: Architecture
     job: Job
@@ -170,6 +169,8 @@ class Setting:
     """As in ``Schedule``."""
     spares_clients: bool = False
     """Whether they never crash, even if they use disks."""
+    strategies: Sequence[str] = ()
+    """The names of those that make the schedules; all if it is empty."""
 
     def __post_init__(self) -> None:
         self.named = (
@@ -193,6 +194,13 @@ class Setting:
         self.kinds = [kind for kind in self.kinds if kind not in spared]
         self.spares_clients |= CLIENT_CRASH in self.architecture.faults_not_tolerated
 
+    def made_for(self, schedule: Schedule) -> tuple[Architecture, Job]:
+        """The architecture and the job, with the parameters that one of its schedules has."""
+        architecture = self.architecture
+        if schedule.architecture != self.named[0]:
+            architecture = type(architecture)(**schedule.architecture.values)
+        return architecture, self.job
+
     def calm(self, duration: float, visits: tuple[PlannedVisit, ...]) -> Schedule:
         """A schedule of one client, without faults."""
         return Schedule(*self.named, 0, duration, 1, LINKS[0], DISKS[0], (), visits, direct=True)
@@ -212,55 +220,16 @@ class Setting:
         addresses."""
         return {name: value for name, value in vars(self).items() if name != "system"}
 
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self.system = System()
+        self.architecture.build(self.system)
+
 
 def not_tolerated(architecture: Architecture) -> tuple[str, ...]:
     """The kinds of faults that it is spared unless they are named.  A torn write comes with a crash."""
     kinds = architecture.faults_not_tolerated
     return (*kinds, "torn") if "crash" in kinds else tuple(kinds)
-
-
-def draw(setting: Setting, seed: int) -> Schedule:
-    """The schedule for a seed."""
-    expect(setting.duration, lambda: 0.0)  # drawing a long schedule also takes long
-    random = Random(seed).fork("schedule")
-    architecture, job = setting.named
-    generator = FaultGenerator(
-        random.fork("faults"), setting.kinds, setting.processes, setting.clients, setting.duration
-    )
-    faults = (*setting.faults, *generator.faults())
-    return Schedule(
-        architecture,
-        job,
-        seed,
-        setting.duration,
-        setting.clients,
-        random.choice(LINKS),
-        random.choice(DISKS),
-        faults,
-        tuple(_visits(setting, faults, random.fork("visits"))),
-        waivers=setting.waivers,
-        clocks_jump="skew" in setting.kinds,
-    )
-
-
-def _visits(setting: Setting, faults: Sequence[Fault], random: Random) -> Iterator[PlannedVisit]:
-    """Clients that pause between their visits.  Half of the visits are at random times, half shortly after a
-    fault has begun or ended, when errors are most likely.  Or nearly all come in a crowd after one of a few
-    faults, so that many clients can observe a brief error."""
-    visits, duration = setting.job.visits(random.fork("job")), setting.duration
-    moments = [t for f in faults for t in (f.start, f.end) if t is not None and 0 < t < duration]
-    soon, often = random.choice((0.05, 0.2, 0.5)), 0.5
-    if random.chance(0.4):
-        moments, often = random.sample(moments, min(len(moments), 1 + random.below(4))), 0.9
-    times = []
-    for _ in range(max(1, round(duration * setting.rate / setting.job.mean_visit))):
-        at = random.between(0.0, duration)
-        if moments and random.chance(often):
-            at = random.choice(moments) + random.exponential(soon)
-        if at < duration:
-            times.append(round(at, 6))
-    for at, visit in zip(sorted(times), visits):
-        yield PlannedVisit(random.below(setting.clients), at, visit)
 
 
 def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:

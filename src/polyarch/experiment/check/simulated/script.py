@@ -13,7 +13,7 @@ from polyarch.core import Broken, Done, Failure, Job, Node, Operation, Visit, rp
 from polyarch.core.tasks import Task, running_task
 from polyarch.core.wire import BASE
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule
-from polyarch.experiment.check.strategies.subjects import name_of
+from polyarch.experiment.check.simulated.subjects import name_of
 
 
 class Surge(NamedTuple):

@@ -29,7 +29,7 @@ from polyarch.core.errors import of_a_copy
 from polyarch.experiment.check.rules.suspects import aftermath_of
 from polyarch.experiment.check.simulated.execute import Performance, Result, perform
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name
-from polyarch.experiment.check.simulated.schedule import Setting, draw
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.amnesia import Amnesia
 from polyarch.experiment.check.strategies.birth import Birth
 from polyarch.experiment.check.strategies.clients import Doze, Steps, spread
@@ -46,13 +46,14 @@ from polyarch.experiment.check.strategies.relay import Relay
 from polyarch.experiment.check.strategies.replies import Replies
 from polyarch.experiment.check.strategies.rivals import Rivals
 from polyarch.experiment.check.strategies.rush import Rush, is_a_rush
-from polyarch.experiment.check.strategies.scouting import heartbeats
 from polyarch.experiment.check.strategies.shifts import shifts
 from polyarch.experiment.check.strategies.siege import Siege, is_a_siege
 from polyarch.experiment.check.strategies.stage import Stage, surge_size
 from polyarch.experiment.check.strategies.stale import Stale
+from polyarch.experiment.check.strategies.support.profile import heartbeats
 from polyarch.experiment.check.strategies.takeover import Takeover
 from polyarch.experiment.check.strategies.themes import FOG, Theme, theme_of
+from polyarch.experiment.check.strategies.timed_faults import draw
 from polyarch.experiment.check.strategies.ways import NEVER, Way
 from polyarch.runtimes.hints import expect
 from polyarch.runtimes.sim.agenda import ns

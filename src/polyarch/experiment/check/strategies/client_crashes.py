@@ -11,12 +11,12 @@ from collections.abc import Callable
 from typing import Any
 
 from polyarch.core import Random
+from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH
 from polyarch.experiment.check.simulated.moments import Arrivals, Key, value_name
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.clients import Steps, spread
-from polyarch.experiment.check.strategies.nemesis import CLIENT_CRASH
 from polyarch.experiment.check.strategies.plots import Event, Plots
-from polyarch.experiment.check.strategies.scouting import routine
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.experiment.check.strategies.ways import NEVER
 
 SHARE = 0.6

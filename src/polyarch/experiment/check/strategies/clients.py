@@ -13,7 +13,7 @@ from polyarch.core.messages import FOREVER_NS
 from polyarch.core.relay import choices
 from polyarch.experiment.check.simulated.execute import Performance
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.subjects import kind_of, probes_of, subject, subjects
+from polyarch.experiment.check.simulated.subjects import about, kind_of, probes_of, subject, subjects
 from polyarch.runtimes.sim.agenda import ns
 
 _SHARE = 0.7  # of the operations of a schedule of the full duration, which even the shortest one has
@@ -359,15 +359,3 @@ class Clients:
         for client in among:
             yield 0.0
             yield from self.wait(self.start(True, [client]), 2 * self.pace)
-
-
-def about(focus: str, visits: Iterator[Visit], also: Callable[[], bool] = bool) -> Iterator[Visit]:
-    """The visits that concern one subject, so that they conflict; others if these are too rare, or if
-    ``also`` says so."""
-    skipped = 0
-    for visit in visits:
-        skipped += 1
-        wanted = subject(visit) is None or any(focus in o.arguments for o in visit)
-        if wanted or skipped > 20 or also():
-            skipped = 0
-            yield visit

@@ -20,9 +20,9 @@ from polyarch.experiment.check.simulated.moments import Arrivals
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.clients import Doze, Pending, Steps
 from polyarch.experiment.check.strategies.plots import Event
-from polyarch.experiment.check.strategies.scouting import routine
 from polyarch.experiment.check.strategies.stage import Stage
 from polyarch.experiment.check.strategies.strays import Strays
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.experiment.check.strategies.themes import Theme
 from polyarch.experiment.check.strategies.ways import Way
 from polyarch.runtimes.sim.agenda import ns

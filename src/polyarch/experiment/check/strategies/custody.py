@@ -17,10 +17,10 @@ from typing import Any
 
 from polyarch.core.journal import Change
 from polyarch.core.wire import encode
+from polyarch.experiment.check.simulated.subjects import subject
 from polyarch.experiment.check.strategies.clients import Pending, Steps
 from polyarch.experiment.check.strategies.copies import Marks, contains, holders
 from polyarch.experiment.check.strategies.plots import Plots
-from polyarch.experiment.check.strategies.subjects import subject
 
 _TRIALS = 3  # in one schedule
 

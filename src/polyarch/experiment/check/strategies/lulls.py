@@ -16,6 +16,7 @@ from polyarch.experiment.check.simulated.timers import LongTimer, long_timers
 from polyarch.experiment.check.strategies.absences import Absence
 from polyarch.experiment.check.strategies.clients import Steps, spread
 from polyarch.experiment.check.strategies.outages import Outages
+from polyarch.experiment.check.strategies.support.profile import bustle_of
 from polyarch.runtimes.sim.agenda import ns
 
 _LENGTHS = (100_000.0, 8000.0, 700.0, 140.0, 70.0, 35.0, 18.0)
@@ -27,13 +28,7 @@ _BASE = 250  # the events that these cost
 _WORTH, _OF_TIMERS = 12.0, 250.0
 """The mean number of events for which each length makes a schedule wait; the second value: if a long timer
 runs.  An expiry may just as well compare clocks or count ticks."""
-_PER_TIMER = 5  # events when a long timer fires
 _SLOW = 25.0  # events per second below which a system's time constants are likely to be long
-
-
-def bustle_of(usual: Routine, timers: Sequence[LongTimer]) -> float:
-    """About how many events a second of a lull has."""
-    return usual.bustle + sum(_PER_TIMER / timer.seconds for timer in timers)
 
 
 def length_of(random: Random, usual: Routine, timers: Sequence[LongTimer]) -> float:

@@ -16,8 +16,8 @@ from polyarch.experiment.check.strategies.casts import narrowed
 from polyarch.experiment.check.strategies.clients import Doze, Steps, spread
 from polyarch.experiment.check.strategies.disturbances import KINDS, Disturbances
 from polyarch.experiment.check.strategies.plots import Event
-from polyarch.experiment.check.strategies.scouting import routine
 from polyarch.experiment.check.strategies.stage import Stage
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.experiment.check.strategies.themes import Theme
 
 _SHARE, _WITH_A_LEADER, _OF_AN_OWN_JOB = 0.125, 0.04, 0.4  # of the schedules

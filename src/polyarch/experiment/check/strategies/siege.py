@@ -18,8 +18,8 @@ from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.clients import Doze, Steps, spread, weighted
 from polyarch.experiment.check.strategies.lulls import ROOM
 from polyarch.experiment.check.strategies.plots import Event
-from polyarch.experiment.check.strategies.scouting import routine
 from polyarch.experiment.check.strategies.stage import Stage
+from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.experiment.check.strategies.themes import Theme
 from polyarch.experiment.check.strategies.ways import Way
 from polyarch.runtimes.sim.agenda import ns

@@ -14,17 +14,18 @@ from typing import Any
 from polyarch.core import Random
 from polyarch.experiment.check.rules.vigil import is_vigilant
 from polyarch.experiment.check.simulated.execute import Performance
+from polyarch.experiment.check.simulated.fault_kinds import CLIENT_SKEW
 from polyarch.experiment.check.simulated.moments import Arrivals, Key
 from polyarch.experiment.check.simulated.schedule import DISKS, LINKS, Schedule, Setting
 from polyarch.experiment.check.simulated.timers import LongTimer, long_timers
 from polyarch.experiment.check.strategies import client_crashes, operators
 from polyarch.experiment.check.strategies.clients import Clients, Steps, spread
-from polyarch.experiment.check.strategies.lulls import Lulls, bustle_of, length_of
-from polyarch.experiment.check.strategies.nemesis import CLIENT_SKEW, FaultGenerator
+from polyarch.experiment.check.strategies.lulls import Lulls, length_of
 from polyarch.experiment.check.strategies.scenarios import Scenarios
-from polyarch.experiment.check.strategies.scouting import heartbeats, routine
+from polyarch.experiment.check.strategies.support.profile import bustle_of, heartbeats, routine
 from polyarch.experiment.check.strategies.surges import Surges, size_of
 from polyarch.experiment.check.strategies.themes import Theme
+from polyarch.experiment.check.strategies.timed_faults import FaultGenerator
 from polyarch.experiment.check.strategies.ways import Way
 from polyarch.faults.spec import Fault
 from polyarch.runtimes.sim.agenda import ns

@@ -16,12 +16,12 @@ from typing import Any
 from polyarch.core import Random, Visit
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name, without_digits
 from polyarch.experiment.check.simulated.schedule import Routine
+from polyarch.experiment.check.simulated.subjects import elsewhere, kind_of, subject
 from polyarch.experiment.check.strategies.absences import Absence
 from polyarch.experiment.check.strategies.clients import Doze, Steps, spread
 from polyarch.experiment.check.strategies.lulls import ROOM, Lulls
 from polyarch.experiment.check.strategies.plots import Event
 from polyarch.experiment.check.strategies.scenarios import Scenarios
-from polyarch.experiment.check.strategies.subjects import elsewhere, kind_of, subject
 from polyarch.runtimes.sim.agenda import ns
 
 _WORTH = 45.0  # the mean number of changes in the first surge of a schedule

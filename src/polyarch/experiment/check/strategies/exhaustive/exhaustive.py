@@ -32,9 +32,8 @@ from polyarch.experiment.check.rules.aftermath import Tries
 from polyarch.experiment.check.rules.suspects import aftermath_of
 from polyarch.experiment.check.simulated.execute import Performance, Result, perform
 from polyarch.experiment.check.simulated.schedule import Order, PlannedVisit, Schedule, Setting
-from polyarch.experiment.check.strategies.clients import about
+from polyarch.experiment.check.simulated.subjects import about, name_of, probes_of, subject, subjects
 from polyarch.experiment.check.strategies.exhaustive.stepper import MOST_STEPS, Stepper
-from polyarch.experiment.check.strategies.subjects import name_of, probes_of, subject, subjects
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import never
 from polyarch.experiment.workers.pool import spread_out

@@ -29,6 +29,7 @@ from typing import Any
 
 from polyarch.core.messages import FOREVER_NS
 from polyarch.experiment.check.simulated.moments import BRIEF, Key, tied, value_name
+from polyarch.experiment.check.simulated.revisions import Since
 from polyarch.experiment.check.simulated.schedule import Order
 from polyarch.experiment.check.strategies.exhaustive.echoes import Echoes
 from polyarch.experiment.check.strategies.exhaustive.ticks import Ticks
@@ -104,10 +105,10 @@ class Stepper:
         self.histories, self.depths, self.sent = ([0] * len(self.names) for _ in range(3))
         self.wrapped, self.observer = kernel.wrap, kernel.observer
         kernel.wrap, kernel.meddle = self.wrap, self.meddle
-        self.timeless = kernel.revision < 7
+        self.timeless = kernel.revision < Since.STEPS_TAKE_TIME
         """Whether clocks stand still, and timers are ignored, as older saved schedules need."""
         kernel.lead = None if self.timeless else self.ticks
-        if kernel.revision >= 8:
+        if kernel.revision >= Since.STEPS_FOLLOW_TIMERS:
             self.woken += range(self.own)
         self.await_timers()
         if self.observer is not None:
@@ -305,7 +306,11 @@ class Stepper:
     def await_timers(self) -> None:
         """Until there is a step again, check the invariants whenever a timer has fired, as older saved
         schedules need."""
-        if self.run.has_invariants and self.kernel.revision >= 8 and self.kernel.between is None:
+        if (
+            self.run.has_invariants
+            and self.kernel.revision >= Since.STEPS_FOLLOW_TIMERS
+            and self.kernel.between is None
+        ):
             self.kernel.schedule(min(self.kernel.next, self.run.end), (self.glance,))
 
     def glance(self, event: tuple[Any, ...]) -> None:
@@ -421,7 +426,7 @@ class Stepper:
         self.last = process if process < self.own else -1
         if step.number >= 0:
             self.arrivals[step.number] = now - self.run.begin
-        if self.kernel.revision >= 17:
+        if self.kernel.revision >= Since.STEPS_SETTLE_AT_ONCE:
             self.armed = True
             self.kernel.schedule(now, (self.settle,))
         self.arm()

@@ -13,28 +13,18 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from polyarch.core.randomness import Random
+from polyarch.experiment.check.simulated.fault_kinds import (
+    OF_CLIENTS,
+    ONCE_ANOTHER_LEADS,
+    ONCE_LED,
+    ONCE_UNSYNCED,
+    UNSYNCED,
+)
 from polyarch.experiment.check.simulated.given import client_processes
+from polyarch.experiment.check.simulated.schedule import DISKS, LINKS, PlannedVisit, Schedule, Setting
 from polyarch.faults.spec import LEADER, OTHERS, Fault
+from polyarch.runtimes.hints import expect
 
-RANDOM_FAULTS = (
-    "crash", "torn", "pause", "partition", "loss", "delay", "duplicate", "reorder", "skew", "drift",
-    "operate", "slow_disk", "slow_core", "lasting",
-)  # fmt: skip
-"""Kinds of faults from which a seed chooses.  ``torn``: a crash that preserves a part of the unsynced data.
-``drift``: a clock that runs slower or faster.  ``operate``: a call of ``Architecture.operate``.
-``slow_disk`` and ``slow_core``: each flush, or each message, takes longer on a process's machine.
-``lasting``: one of the others lasts through a lull (``lulls.py``)."""
-CLIENT_CRASH, CLIENT_SKEW = OF_CLIENTS = "client_crash", "client_skew"
-"""Further kinds, which ``all`` does not name.  In a schedule they are a ``crash`` and a ``skew``."""
-ONCE_LED = "once led"
-"""As a fault's text, with its ``start`` as a delay: it begins this long after a process leads, if none does
-yet."""
-ONCE_ANOTHER_LEADS = "once another leads"
-"""Likewise, if a process leads: it waits for another leader."""
-UNSYNCED = "unsynced"
-"""In place of a process: one that has unsynced writes when the fault begins."""
-ONCE_UNSYNCED = "once unsynced"
-"""As a fault's text, with its ``start`` as a delay: it begins this long after there is such a process."""
 _MOST = 60  # approximate maximum of faults from patterns in one schedule
 _PATTERNS: dict[str, tuple[str, ...]] = {
     "storm": ("crash",),
@@ -52,11 +42,6 @@ _PATTERNS: dict[str, tuple[str, ...]] = {
 _MACHINES = {"slow_disk": (0.005, 0.4), "slow_core": (0.0001, 0.002), "delay": (0.001, 0.05)}
 """Slowness of some machines during a whole schedule: range in seconds, with which they can still do their
 work."""
-
-
-def waits(fault: Fault) -> bool:
-    """Whether it starts when a condition holds, not at a given time."""
-    return fault.text.startswith("once ")
 
 
 class FaultGenerator:
@@ -410,3 +395,47 @@ class FaultGenerator:
 
     def _single_operate(self, start: float, end: float) -> Iterator[Fault]:
         yield self._fault("operate", start, None, (), amount=self._number())
+
+
+def draw(setting: Setting, seed: int) -> Schedule:
+    """The schedule for a seed."""
+    expect(setting.duration, lambda: 0.0)  # drawing a long schedule also takes long
+    random = Random(seed).fork("schedule")
+    architecture, job = setting.named
+    generator = FaultGenerator(
+        random.fork("faults"), setting.kinds, setting.processes, setting.clients, setting.duration
+    )
+    faults = (*setting.faults, *generator.faults())
+    return Schedule(
+        architecture,
+        job,
+        seed,
+        setting.duration,
+        setting.clients,
+        random.choice(LINKS),
+        random.choice(DISKS),
+        faults,
+        tuple(_visits(setting, faults, random.fork("visits"))),
+        waivers=setting.waivers,
+        clocks_jump="skew" in setting.kinds,
+    )
+
+
+def _visits(setting: Setting, faults: Sequence[Fault], random: Random) -> Iterator[PlannedVisit]:
+    """Clients that pause between their visits.  Half of the visits are at random times, half shortly after a
+    fault has begun or ended, when errors are most likely.  Or nearly all come in a crowd after one of a few
+    faults, so that many clients can observe a brief error."""
+    visits, duration = setting.job.visits(random.fork("job")), setting.duration
+    moments = [t for f in faults for t in (f.start, f.end) if t is not None and 0 < t < duration]
+    soon, often = random.choice((0.05, 0.2, 0.5)), 0.5
+    if random.chance(0.4):
+        moments, often = random.sample(moments, min(len(moments), 1 + random.below(4))), 0.9
+    times = []
+    for _ in range(max(1, round(duration * setting.rate / setting.job.mean_visit))):
+        at = random.between(0.0, duration)
+        if moments and random.chance(often):
+            at = random.choice(moments) + random.exponential(soon)
+        if at < duration:
+            times.append(round(at, 6))
+    for at, visit in zip(sorted(times), visits):
+        yield PlannedVisit(random.below(setting.clients), at, visit)

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import collections
 import itertools
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from polyarch.core import Done, Job, Operation, Random, Visit
 from polyarch.core.messages import schema_of
+
+SAMPLE = 120
+"""The number of visits among which probes are looked for."""
 
 
 def subject(visit: Visit) -> str | None:
@@ -35,9 +38,14 @@ def kind_of(visit: Visit) -> tuple[str, ...]:
     return tuple(map(name_of, visit))
 
 
-def probes_of(job: Job) -> list[Visit]:
+def probes_of(job: Job, random: Random | None = None) -> list[Visit]:
+    """The probes of one stream of visits.  They must not be added to another, in which the same order may
+    have another price."""
+    return probes_in(list(itertools.islice(job.visits(random or Random(0)), SAMPLE)))
+
+
+def probes_in(sample: Sequence[Visit]) -> list[Visit]:
     """Visits that the job itself repeats word for word: its reads, as a rule.  They can be added anywhere."""
-    sample = list(itertools.islice(job.visits(Random(0)), 120))
     by_name: dict[tuple[str, ...], list[Visit]] = collections.defaultdict(list)
     for visit in sample:
         by_name[kind_of(visit)].append(visit)
@@ -94,3 +102,15 @@ def new_subjects_in(job: Job, history: Sequence[Done]) -> NewSubjects:
             is_read[about] = done.name in names
     unread = [one for about, read in reads.items() if is_read.get(about) is False for one in read]
     return NewSubjects(unread, sum(is_read.values()), sum(done.name in names for _, done in new))
+
+
+def about(focus: str, visits: Iterator[Visit], also: Callable[[], bool] = bool) -> Iterator[Visit]:
+    """The visits that concern one subject, so that they conflict; others if these are too rare, or if
+    ``also`` says so."""
+    skipped = 0
+    for visit in visits:
+        skipped += 1
+        wanted = subject(visit) is None or any(focus in o.arguments for o in visit)
+        if wanted or skipped > 20 or also():
+            skipped = 0
+            yield visit

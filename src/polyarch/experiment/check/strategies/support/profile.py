@@ -12,6 +12,7 @@ from polyarch.experiment.check.rules.aftermath import Tries
 from polyarch.experiment.check.simulated.execute import Performance, perform
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name, without_digits
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Routine, Setting
+from polyarch.experiment.check.simulated.timers import LongTimer
 from polyarch.experiment.check.strategies.casts import casts_of
 from polyarch.experiment.check.strategies.copies import Marks, holders
 from polyarch.experiment.check.strategies.finality import finality_of
@@ -21,6 +22,7 @@ from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.events import on_wake
 
+_PER_TIMER = 5  # events when a long timer fires
 _SECONDS = 3.0
 _REGULAR = 3  # messages on one link
 _VISITS, _APART = 8, 0.04  # after the idle seconds
@@ -137,3 +139,8 @@ def _unmarked(job: Job) -> int | None:
 def heartbeats(setting: Setting) -> tuple[float, ...]:
     """The periods of its heartbeats, from the shortest."""
     return tuple(sorted(routine(setting).heartbeats.values()))
+
+
+def bustle_of(usual: Routine, timers: Sequence[LongTimer]) -> float:
+    """About how many events a second of waiting has."""
+    return usual.bustle + sum(_PER_TIMER / timer.seconds for timer in timers)

@@ -1,0 +1,1 @@
+"""What the strategies that watch a run have in common."""
