@@ -77,3 +77,9 @@ def test_logical_clocks_tick_and_take_in_what_they_are_told() -> None:
     assert before((0, 1), (0, 2))
     assert not before((0, 1), (0, 1))
     assert not before((1, 0), (0, 1))
+
+
+def test_a_cycle_of_events_is_a_violation() -> None:
+    events = Event(0, 1, "receive", "m", 0, 1, (1,)), Event(0, 2, "send", "m", 0, 2, (2,))
+    (verdict,) = Ordering().check([], Happenings(events))
+    assert (verdict.name, verdict.holds) == ("no event happened before itself", False)

@@ -83,7 +83,10 @@ class Ordering(Job):
         told = audit if isinstance(audit, Happenings) else msgspec.convert(audit, Happenings)
         # Sort by Lamport time: the omitted events then happened before none of the others.
         events = sorted(told.events, key=lambda e: (e.lamport, e.process, e.number))[: self.most]
-        past = happened_before(events)
+        try:
+            past = happened_before(events)
+        except ValueError as cycle:
+            return [Verdict("no event happened before itself", False, str(cycle))]
         ordered = wrong_lamport = wrong_vector = 0
         lamport = vector = ""
         for i, a in enumerate(events):
@@ -146,7 +149,7 @@ def happened_before(events: Sequence[Event]) -> list[int]:
             if missing:
                 stack += missing
                 if len(stack) > 2 * len(events):
-                    raise ValueError("an event happened before itself")
+                    raise ValueError(f"the causes of {_named(events[start])} form a cycle")
                 continue
             stack.pop()
             bits = 0
@@ -157,7 +160,7 @@ def happened_before(events: Sequence[Event]) -> list[int]:
 
 
 def _smaller(a: tuple[int, ...], b: tuple[int, ...]) -> bool:
-    return a != b and all(x <= y for x, y in zip(a, b, strict=True))
+    return a != b and len(a) == len(b) and all(x <= y for x, y in zip(a, b))
 
 
 def _named(e: Event) -> str:
