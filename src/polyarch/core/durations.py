@@ -1,11 +1,11 @@
-"""The grammar of durations in options and faults: ``500ns``, ``250us``, ``1.5ms``, ``0.2s``, or seconds."""
+"""The grammar of durations in options and faults: ``500ns``, ``250us``, ``1.5ms``, ``2min``, or seconds."""
 
 from __future__ import annotations
 
 import math
 import re
 
-_UNITS = {"s": 1.0, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
+_UNITS = {"s": 1.0, "ms": 1e-3, "us": 1e-6, "ns": 1e-9, "min": 60.0, "h": 3600.0}
 NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:e-?\d+)?"
 """A regular expression for the number in a duration, without a sign."""
 UNIT = "|".join(_UNITS)
