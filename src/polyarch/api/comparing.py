@@ -163,7 +163,11 @@ def compare(
                     "--isolation takes one value when combined with --vary; or use --vary isolation=…"
                 )
             vary, isolation = f"isolation={isolation}", None
-        conditions = Conditions.among(locals())
+        conditions = Conditions(
+            on=on, seed=seed, duration=duration, rate=rate, clients=clients, faults=faults, churn=churn,
+            trace=trace, speedup=speedup, latency=latency, bandwidth=bandwidth, handler_cost=handler_cost,
+            disk_sync=disk_sync, per_process=per_process, place=place, isolation=isolation, profile=profile,
+        )  # fmt: skip
         gaps: dict[str, str] | None = None
         system = ""
         if isinstance(job, str | Path) and is_system(str(job)):
@@ -269,7 +273,11 @@ def scale(
             parameters["replicated"], _, nodes = nodes.partition("=")
     on = on or "sim"
     with one_line():
-        conditions = Conditions.among(locals())
+        conditions = Conditions(
+            on=on, seed=seed, duration=duration, clients=clients, latency=latency, bandwidth=bandwidth,
+            handler_cost=handler_cost, disk_sync=disk_sync, per_process=per_process, place=place,
+            isolation=isolation, profile=profile,
+        )  # fmt: skip
         integer("rounds", rounds, most=1000)
         parameter, questions = scaling(architecture, job, nodes, of, conditions, parameters)
         first = next(iter(questions.values()))
@@ -309,7 +317,7 @@ def place(
     Each placement is simulated for ``duration`` seconds with the same operations, ``rate`` per second.
     """
     with one_line():
-        conditions = Conditions.among(locals(), on="sim")
+        conditions = Conditions(on="sim", seed=seed, rate=rate, duration=duration)
         question = resolve.question(architecture, job, conditions, parameters)
         return _place(*reporting([question], progress))
 
@@ -333,7 +341,7 @@ def transparency(
         wanted = resolve.job(job)
         asked = ComparisonRequest(
             job=wanted, contestants=contestants(wanted.kind, architectures),
-            conditions=Conditions.among(locals()),
+            conditions=Conditions(on=on, seed=seed, duration=duration, rate=rate),
             parameters=parameters, rounds=1, kills=False, saturate=False,
         )  # fmt: skip
         return performed(lambda tell: _transparency(asked, tell or (lambda *_: None)), on, progress)

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Self
 
 from polyarch.experiment.errors import BadUse
 
@@ -24,11 +23,6 @@ class DiagnosisOptions:
     save_fix: str | Path | None
     junit: str | Path | None
     summary: str | Path | None
-
-    @classmethod
-    def among(cls, values: Mapping[str, Any]) -> Self:
-        """Its options among others."""
-        return cls(**{field.name: values[field.name] for field in dataclasses.fields(cls)})
 
     def refuse(self) -> None:
         """``BadUse`` if one is given, for a run without a diagnosis."""

@@ -94,7 +94,15 @@ def run(
     ``junit`` and ``summary`` (Markdown, appended) are files for the page of a CI.
     """
     with one_line():
-        conditions = Conditions.among(locals())
+        conditions = Conditions(
+            on=on, seed=seed, duration=duration, rate=rate, clients=clients, faults=faults, churn=churn,
+            trace=trace, speedup=speedup, latency=latency, bandwidth=bandwidth, handler_cost=handler_cost,
+            disk_sync=disk_sync, per_process=per_process, place=place, isolation=isolation, profile=profile,
+        )  # fmt: skip
+        diagnosing = DiagnosisOptions(
+            quick=quick, parts=parts, fault_kinds=fault_kinds, time_limit=time_limit, traffic=traffic,
+            baseline=baseline, fix=fix, save_fix=save_fix, junit=junit, summary=summary,
+        )  # fmt: skip
         question = resolve.question(architecture, job, conditions, parameters)
         check_file("--record", record)
         own = resolve.is_own(question.architecture) and question.runtime != "sim"
@@ -105,11 +113,11 @@ def run(
             from polyarch.api.examining import Examination
             from polyarch.diagnosis.baseline import expectations
 
-            asked = Examination.among(locals())
+            asked = Examination(**vars(diagnosing))
             asked.check(question, examined=examined)
             of_findings, expect = expectations(expect) if examined else ([], expect)
         else:
-            DiagnosisOptions.among(locals()).refuse()
+            diagnosing.refuse()
         wanted = targets.parse(expect, type(question.job), [type(question.architecture)])
     line = command_line("run", *question.arguments, options=conditions, parameters=parameters)
 
@@ -160,7 +168,7 @@ def calibrate(
     from polyarch.experiment.studies import calibration
 
     with one_line():
-        conditions = Conditions.among(locals(), on="local")
+        conditions = Conditions(on="local", seed=seed, per_process=per_process)
         question = resolve.question(architecture, job, conditions, parameters)
         if not busy:
             calibration.check_quiet()

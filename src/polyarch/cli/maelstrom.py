@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import dataclasses
 import re
 import shlex
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 import cyclopts
 from cyclopts import Parameter as Option
@@ -66,17 +67,33 @@ def routed(tokens: list[str]) -> list[str]:
     return [*before, f"--words={shlex.join(tokens[at + 1 :])}"] if tokens[at + 1 :] else before
 
 
-def _answer(ask: Any, *given: Any, of: dict[str, Any], without: tuple[str, ...] = ()) -> int:
-    """Call the API with a command's own arguments."""
-    shown = {name: of[name] for name in ("json", "report", "full", "parameters") if name in of}
-    rest = {name: value for name, value in of.items() if name not in (*shown, "words", "workload", *without)}
-    return answer(ask, *given, options=rest, **shown)
-
-
 @maelstrom.default
 def without_command() -> int:
     """Test a program in any language that speaks Maelstrom's protocol."""
     raise BadUse("maelstrom needs a command, such as test; see polyarch maelstrom --help")
+
+
+@Option(name="*")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class SingleTest:
+    """The options of ``maelstrom test``."""
+
+    node_count: Nodes = 5
+    time_limit: Duration = 60.0
+    rate: Rate = 5.0
+    concurrency: Annotated[str, Option(help="Clients: a number, or 2n for two per node.")] = "1n"
+    latency: Annotated[float, Option(help="Mean latency between nodes, in milliseconds.")] = 0.0
+    latency_dist: Annotated[
+        Literal["constant", "uniform", "exponential"], Option(help="Its distribution.")
+    ] = "constant"
+    nemesis: Annotated[str, Option(help="partition: cut the network at random.")] = ""
+    nemesis_interval: Annotated[float, Option(help="Mean seconds between changes of the network.")] = 10.0
+    availability: Annotated[
+        str | None, Option(help="Fraction of operations that must succeed, or 'total'.")
+    ] = None
+    seed: options.Seed = 0
+    on: On = "sim"
+    folder: Folder = "failing"
 
 
 @maelstrom.command(name="test")
@@ -84,25 +101,10 @@ def run_test(
     *arguments: Annotated[str, Option(help="Arguments for the program.")],
     bin: Annotated[str, Option(help="The program that runs one node.")],
     workload: Workload = "lin-kv",
-    node_count: Nodes = 5,
-    time_limit: Duration = 60.0,
-    rate: Rate = 5.0,
-    concurrency: Annotated[str, Option(help="Clients: a number, or 2n for two per node.")] = "1n",
-    latency: Annotated[float, Option(help="Mean latency between nodes, in milliseconds.")] = 0.0,
-    latency_dist: Annotated[
-        Literal["constant", "uniform", "exponential"], Option(help="Its distribution.")
-    ] = "constant",
-    nemesis: Annotated[str, Option(help="partition: cut the network at random.")] = "",
-    nemesis_interval: Annotated[float, Option(help="Mean seconds between changes of the network.")] = 10.0,
-    availability: Annotated[
-        str | None, Option(help="Fraction of operations that must succeed, or 'total'.")
-    ] = None,
+    test: SingleTest = SingleTest(),
     log_stderr: Annotated[bool, Option(show=False, negative=())] = False,
     log_net_send: Annotated[bool, Option(show=False, negative=())] = False,
     log_net_recv: Annotated[bool, Option(show=False, negative=())] = False,
-    seed: options.Seed = 0,
-    on: On = "sim",
-    folder: Folder = "failing",
     json: options.Json = None,
     report: options.Report = None,
     words: Words = "",
@@ -113,42 +115,48 @@ def run_test(
     Further options, where the workload has them: --topology, --consistency-models, --key-count,
     --max-txn-length, --max-writes-per-key, --settle.
     """
-    given = dict(locals())
-    logs = [given.pop(name) for name in ("log_stderr", "log_net_send", "log_net_recv")]
-    given["log"] = any(logs)
+    given = {**vars(test), "log": log_stderr or log_net_send or log_net_recv}
     command = [bin if "/" in bin or not Path(bin).exists() else f"./{bin}", *arguments, *shlex.split(words)]
-    return _answer(api.run_test, command, workload, of=given, without=("arguments", "bin"))
+    return answer(
+        api.run_test, command, workload, options=given, parameters=parameters, json=json, report=report
+    )
+
+
+@Option(name="*")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class ProgramSearch:
+    """The options of ``check`` for a program."""
+
+    nodes: Nodes = 5
+    seeds: Annotated[int | None, Option(help="Schedules to try.  [default: 100; unlimited with --time]")] = (
+        None
+    )
+    time: Annotated[
+        float | None, Option(help="Stop starting new schedules after this many seconds of real time.")
+    ] = None
+    seed: Annotated[int, Option(help="The first seed.")] = 0
+    duration: Duration = 10.0
+    clients: Annotated[int | None, Option(help="Number of clients.  [default: one per node, at least 5]")] = (
+        None
+    )
+    rate: Rate = 10.0
+    latency: Latency = None
+    faults: Faults = ()
+    random: Annotated[
+        str, Option(help=f"Random faults: all, none, all,-KIND, or some of {', '.join(api.FAULTS)}.")
+    ] = ",".join(api.DEFAULT_FAULTS)
+    shrink: Annotated[int, Option(help="Maximum number of runs for shrinking a failure.")] = 150
+    on: On = "sim"
+    folder: Folder = "failing"
+    workers: Annotated[int | None, Option(help="Number of parallel workers.  [default: one per core]")] = None
+    record: options.Recorded = None
 
 
 @maelstrom.command
 def check(
     *,
     workload: Workload,
-    nodes: Nodes = 5,
-    seeds: Annotated[
-        int | None, Option(help="Schedules to try.  [default: 100; unlimited with --time]")
-    ] = None,
-    time: Annotated[
-        float | None, Option(help="Stop starting new schedules after this many seconds of real time.")
-    ] = None,
-    seed: Annotated[int, Option(help="The first seed.")] = 0,
-    duration: Duration = 10.0,
-    clients: Annotated[
-        int | None, Option(help="Number of clients.  [default: one per node, at least 5]")
-    ] = None,
-    rate: Rate = 10.0,
-    latency: Latency = None,
-    faults: Faults = (),
-    random: Annotated[
-        str, Option(help=f"Random faults: all, none, all,-KIND, or some of {', '.join(api.FAULTS)}.")
-    ] = ",".join(api.DEFAULT_FAULTS),
-    shrink: Annotated[int, Option(help="Maximum number of runs for shrinking a failure.")] = 150,
-    on: On = "sim",
-    folder: Folder = "failing",
-    workers: Annotated[
-        int | None, Option(help="Number of parallel workers.  [default: one per core]")
-    ] = None,
-    record: options.Recorded = None,
+    search: ProgramSearch = ProgramSearch(),
     json: options.Json = None,
     report: options.Report = None,
     words: Words = "",
@@ -159,8 +167,15 @@ def check(
     Further options, where the workload has them: --topology, --availability, --consistency-models,
     --key-count, --max-txn-length, --max-writes-per-key, --settle, --patience.
     """
-    given = dict(locals())
-    return _answer(api.check, shlex.split(words), workload, of=given)
+    return answer(
+        api.check,
+        shlex.split(words),
+        workload,
+        options=vars(search),
+        parameters=parameters,
+        json=json,
+        report=report,
+    )
 
 
 @maelstrom.command
@@ -179,20 +194,28 @@ def replay(
     return answer(api.replay, file, shlex.split(words), options=given, json=json, report=report)
 
 
+@Option(name="*")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class ProgramLoad:
+    """The options of ``run`` for a program."""
+
+    nodes: Nodes = 5
+    duration: Duration = 10.0
+    rate: Annotated[float | None, Option(help="Operations per second.  [default: 10]")] = None
+    clients: Annotated[int | None, Option(help="Closed loop: clients with one operation in flight.")] = None
+    latency: Latency = None
+    faults: Faults = ()
+    seed: options.Seed = 0
+    on: On = "sim"
+    record: options.Recorded = None
+    expect: options.Expect = ()
+
+
 @maelstrom.command
 def run(
     *,
     workload: Workload,
-    nodes: Nodes = 5,
-    duration: Duration = 10.0,
-    rate: Annotated[float | None, Option(help="Operations per second.  [default: 10]")] = None,
-    clients: Annotated[int | None, Option(help="Closed loop: clients with one operation in flight.")] = None,
-    latency: Latency = None,
-    faults: Faults = (),
-    seed: options.Seed = 0,
-    on: On = "sim",
-    record: options.Recorded = None,
-    expect: options.Expect = (),
+    load: ProgramLoad = ProgramLoad(),
     json: options.Json = None,
     report: options.Report = None,
     full: options.Full = False,
@@ -200,8 +223,32 @@ def run(
     **parameters: options.Parameters,
 ) -> int:
     """Measure messages and latencies: ``polyarch run --workload NAME -- COMMAND``."""
-    given = dict(locals())
-    return _answer(api.run, shlex.split(words), workload, of=given)
+    return answer(
+        api.run,
+        shlex.split(words),
+        workload,
+        options=vars(load),
+        parameters=parameters,
+        json=json,
+        report=report,
+        full=full,
+    )
+
+
+@Option(name="*")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class ProgramContest:
+    """The options of ``compare`` for a program."""
+
+    nodes: Nodes = 5
+    duration: Annotated[float | None, Option(help="Seconds of load per measurement.")] = None
+    rate: Annotated[float | None, Option(help="Operations per second.")] = None
+    latency: Latency = None
+    faults: options.Faults = ()
+    rounds: Annotated[int, Option(help="Number of interleaved rounds.")] = 3
+    kills: Annotated[bool, Option(help="Kill one process of each role, and measure the outage.")] = False
+    seed: options.Seed = 0
+    expect: options.Expect = ()
 
 
 @maelstrom.command
@@ -212,15 +259,7 @@ def compare(
         Option(name=("--workload", "-w"), help="Only lin-kv has architectures to compare with."),
     ] = "lin-kv",
     others: Annotated[tuple[str, ...], Option(name="--architectures", show=False, negative=())] = (),
-    nodes: Nodes = 5,
-    duration: Annotated[float | None, Option(help="Seconds of load per measurement.")] = None,
-    rate: Annotated[float | None, Option(help="Operations per second.")] = None,
-    latency: Latency = None,
-    faults: options.Faults = (),
-    rounds: Annotated[int, Option(help="Number of interleaved rounds.")] = 3,
-    kills: Annotated[bool, Option(help="Kill one process of each role, and measure the outage.")] = False,
-    seed: options.Seed = 0,
-    expect: options.Expect = (),
+    contest: ProgramContest = ProgramContest(),
     json: options.Json = None,
     report: options.Report = None,
     full: options.Full = False,
@@ -228,6 +267,14 @@ def compare(
     **parameters: options.Parameters,
 ) -> int:
     """Compare a store with Polyarch's: ``polyarch compare kv raft -- COMMAND``."""
-    given = dict(locals())
     rivals = (*architectures, *others) or "raft"
-    return _answer(api.compare, shlex.split(words), rivals, of=given, without=("architectures", "others"))
+    return answer(
+        api.compare,
+        shlex.split(words),
+        rivals,
+        options=vars(contest),
+        parameters=parameters,
+        json=json,
+        report=report,
+        full=full,
+    )

@@ -99,7 +99,7 @@ def run_(
                 raise BadUse(f"--{name.replace('_', '-')} cannot be combined with --serve")
 
         def served(chosen: dict[str, str]) -> int:
-            conditions = Conditions.among({**vars(load), "on": load.on or "local", **chosen})
+            conditions = Conditions(**{**vars(load), "on": load.on or "local", **chosen})
             return serve_(
                 resolve.question(architecture, job, conditions, parameters), port, load.duration, json
             )
