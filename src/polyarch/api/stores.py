@@ -100,7 +100,7 @@ def check_system(
     def of_a_system(where: str) -> SystemCheck:
         from polyarch.diagnosis.exploring import Plan
         from polyarch.diagnosis.schedules import PROMISES
-        from polyarch.experiment.studies.outage import WAYS
+        from polyarch.faults.kinds import USUAL_FOR_APPLICATIONS as WAYS
 
         with one_line():
             options = dict(others)

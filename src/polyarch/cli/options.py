@@ -9,6 +9,8 @@ from typing import Annotated, Any, Literal
 
 from cyclopts import Parameter as Option
 
+from polyarch.faults.kinds import FAULTS, WRITTEN
+
 
 def _integer(_: Any, tokens: Sequence[Any]) -> int:
     word = tokens[0].value
@@ -19,6 +21,7 @@ def _integer(_: Any, tokens: Sequence[Any]) -> int:
 
 
 _Int = Option(converter=_integer, n_tokens=1)
+_EXAMPLES = ", ".join(f"{name}:{FAULTS[name].example}" for name in WRITTEN)
 
 Arch = Annotated[str, Option(help="A name from polyarch list, or a Python file (./mine.py).")]
 JobName = Annotated[str, Option(help="A name from polyarch list, or a Python file (./mine.py).")]
@@ -27,9 +30,7 @@ Faults = Annotated[
     tuple[str, ...],
     Option(
         name="--fault",
-        help="KIND:WHAT@START-END, such as crash:server-0@2-4, crash:leader@2-4, pause:any:logic@1-2, "
-        "power:broker@2-4, partition:a-0|a-1@1-3, loss:10%@0-5, delay:20ms:web>logic@0-5, skew:a-1:0.5@1-3; "
-        "also duplicate, reorder, mute and load.  Repeatable.",
+        help=f"KIND:WHAT@START-END, such as {_EXAMPLES}.  Repeatable.",
         negative=(),
         show_default=False,
     ),

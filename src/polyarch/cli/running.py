@@ -17,6 +17,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.options import profile as read_profile
+from polyarch.faults.kinds import OF_PROGRAMS, USUAL_FOR_APPLICATIONS
 
 
 @Option(name="*", group="Your own system")
@@ -27,7 +28,11 @@ class Examination:
     parts: Annotated[str, Option(help="Break only these services: redis,db.", show_default=False)] = ""
     fault_kinds: Annotated[
         str,
-        Option(help="Fault kinds to inject: any of crash,pause,delay,partition,mute.", show_default=False),
+        Option(
+            help=f"Fault kinds to inject: any of {', '.join(OF_PROGRAMS)}.  "
+            f"[default: {','.join(USUAL_FOR_APPLICATIONS)}]",
+            show_default=False,
+        ),
     ] = ""
     time_limit: Annotated[
         str | None, Option(help="Stop starting new experiments after this time.  [default: 30min]")

@@ -17,7 +17,8 @@ from polyarch.diagnosis.costs import repeated_writes, service_of
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.stores import Loss, Stores, loss_of
 from polyarch.diagnosis.subject import awaited
-from polyarch.experiment.studies.outage import DOING, WAYS, Outage, Repair
+from polyarch.experiment.studies.outage import Outage, Repair, break_process
+from polyarch.faults.kinds import FAULTS
 from polyarch.own_systems.description import Service, members_with
 from polyarch.own_systems.sandbox.messages import Ended
 
@@ -121,7 +122,7 @@ class Breaker:
         outage = _Outage(frozenset(), self.usual)
         seen = Observed(part, process, way, outage, peers=self.peers(part), consumers=self.consumers)
         seen.careless = self.reach.careless(part) if part in self.consumers and way == "crash" else ""
-        self.trial.phase(f"{DOING[way]} {process}")
+        self.trial.phase(f"{FAULTS[way].words.doing} {process}")
         self.trial.perform(lambda x: self._experiment(x, seen))
         return seen
 
@@ -152,7 +153,7 @@ class Breaker:
             await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
         seen.reached = seen.process in await self._until_whole(x)
         await self._fault(x, seen)
-        muted = await self._exchanges() if seen.way == "mute" else []
+        muted = await self._exchanges() if FAULTS[seen.way].answers_only else []
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
         outage.end = x.now
         if seen.recovered:
@@ -193,7 +194,7 @@ class Breaker:
         if seen.way == "crash":
             seen.before = await awaited(self.stores.watched(seen.part))
         seen.outage.kill = x.now
-        repair = await WAYS[seen.way](x.control, seen.process)
+        repair = await break_process(x.control, seen.process, seen.way)
         seen.outage.struck = x.now
         return repair
 
@@ -246,7 +247,7 @@ class Breaker:
         while x.now < outage.struck + limit:
             tried = [done for done in self._recent() if done.intended >= outage.struck]
             failing = (self.prover.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
-            if seen.peers and seen.way in ("crash", "pause", "partition"):
+            if seen.peers and FAULTS[seen.way].isolates:
                 if not failing:
                     await x.sleep(max(self.usual.values(), default=0.0))  # so that these successes count
                     return

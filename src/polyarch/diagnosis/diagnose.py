@@ -30,10 +30,11 @@ from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.users import Scripted, Users
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
-from polyarch.experiment.studies.outage import WAYS, card_of
+from polyarch.experiment.studies.outage import card_of
 from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
+from polyarch.faults.kinds import FAULTS, USUAL_FOR_APPLICATIONS
 from polyarch.own_systems.description import is_dashboard
 from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, Audit, is_confirmed
 from polyarch.runtimes.base import SessionError
@@ -52,7 +53,7 @@ class Scope:
 
     parts: Sequence[str] = ()
     """The services to break; none: all."""
-    ways: Sequence[str] = tuple(WAYS)
+    ways: Sequence[str] = USUAL_FOR_APPLICATIONS
     only: Sequence[tuple[str, str]] = ()
     """The pairs of part and way, if not all of them."""
     seconds: float = math.inf
@@ -157,7 +158,7 @@ class Examiner:
             for way in scope.ways
             for part in parts
             if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
-            and (way in ("crash", "pause") or part in wired)
+            and (FAULTS[way].process or part in wired)
             and (way == scope.ways[0] or part in reached or part not in wired)
         ]  # fmt: skip
 

@@ -15,8 +15,9 @@ from polyarch.core.records import Record
 from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.subject import awaited
-from polyarch.experiment.studies.outage import WAYS, Outage, Repair
+from polyarch.experiment.studies.outage import Outage, Repair
 from polyarch.experiment.trial.spec import Question
+from polyarch.faults.kinds import OF_PROGRAMS
 from polyarch.own_systems.system import OwnSystem
 
 __all__ = ["PROMISES", "Fault", "Saved", "Scheduler", "draw", "is_cache", "load_schedule", "rebased"]
@@ -89,7 +90,7 @@ def load_schedule(file: Path) -> Saved:
         raise ValueError(f"{file} is not a file of polyarch check: {error}") from None
     if unknown := [name for name in (saved.promise, *saved.promises) if name not in PROMISES]:
         raise ValueError(f"{file}: unknown promise {unknown[0]!r}")
-    if unknown := [fault.way for fault in saved.faults if fault.way not in WAYS]:
+    if unknown := [fault.way for fault in saved.faults if fault.way not in OF_PROGRAMS]:
         raise ValueError(f"{file}: unknown fault {unknown[0]!r}")
     times = [time for fault in saved.faults for time in (fault.start, fault.seconds)]
     if not 0 < len(saved.faults) <= _MOST_FAULTS or not all(0 <= time <= _LONGEST for time in times):

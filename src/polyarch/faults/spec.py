@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import difflib
-import math
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import lru_cache, partial
@@ -20,18 +19,15 @@ from polyarch.core.control import Control
 from polyarch.core.durations import parse_duration, split_range
 from polyarch.core.messages import schema_of
 from polyarch.core.system import Process
+from polyarch.faults.kinds import FAULTS, WRITTEN
 
-_OF_CONNECTIONS = ("partition", "mute", "loss", "delay")
-"""Faults that can also affect connections of foreign protocols."""
-KINDS = (
-    "crash", "power", "pause", "partition", "mute", "loss", "delay", "duplicate", "reorder", "skew", "load",
-)  # fmt: skip
+KINDS = WRITTEN
 CLIENT = "client"
 LEADER = "leader"
 """Represents the process that leads when the fault begins."""
 OTHERS = "others"
 """Represents all processes except the leader."""
-_OF_PROCESSES = ("crash", "power", "pause", "skew")
+_OF_PROCESSES = (*(name for name in KINDS if FAULTS[name].process), "skew")
 _EXAMPLE = "such as crash:server-0@2-4, partition:a-0|a-1@1-3 or loss:0.1@0-5"
 _BEST = "best:"
 _AT_ONCE = 8
@@ -52,7 +48,7 @@ class Fault(Record):
     """For a link fault, the receivers."""
     both_ways: bool
     amount: float
-    """Probability, or seconds; for ``load``, a factor."""
+    """In the unit of its kind, such as a probability or seconds."""
     start: float
     end: float | None
     text: str
@@ -94,7 +90,7 @@ def doable(fault: Fault, system: System, runtime: str, duration: float) -> Fault
     """The fault as this runtime can inject it; ``BadFault`` if it cannot.  On ``local`` the links of real
     components are connections, on which nothing can be duplicated or reordered.  A fault that a component
     does not support is refused if it names the component; a fault for all processes skips it."""
-    reason = ""
+    reason, kind = "", FAULTS[fault.kind]
     if fault.start >= duration:
         reason = f"it starts at {fault.start:g} s, but the load ends after {duration:g} s"
     elif fault.best and not all(_telling(p.nodes) for p in _sources(fault, system)):
@@ -104,11 +100,15 @@ def doable(fault: Fault, system: System, runtime: str, duration: float) -> Fault
             f"a program that is killed on {runtime} loses nothing that it has written, because the kernel "
             "keeps its pages; only a simulation can cut the power: use --on sim"
         )
-    elif runtime != "sim" and fault.kind not in ("crash", "pause"):
+    elif ("sim" if runtime == "sim" else "nodes") not in kind.places and (
+        runtime == "sim" or any(role.component is None for role in system.roles.values())
+    ):
+        reason = f"{kind.name} works only on the real programs of a Compose file or a Procfile"
+    elif runtime != "sim" and not kind.process:
         real = {
             f"{r.name}-0": type(r.component).__name__
             for r in system.roles.values()
-            if r.component is not None and not (r.component.wired and fault.kind in _OF_CONNECTIONS)
+            if r.component is not None and not (r.component.wired and "programs" in kind.places)
         }
         everything = {p.name for p in system.processes()} | {CLIENT}
         sides = [side for side in (fault.sources, fault.targets) if set(side) != everything]
@@ -156,10 +156,10 @@ def _read(text: str) -> _Written:
     start, end = _seconds(begin), None if finish is None else _seconds(finish)
     if end is not None and end <= start:
         raise BadFault(f"it ends ({end:g} s) before it starts ({start:g} s)")
-    if end is None and kind not in ("crash", "power"):
+    if end is None and FAULTS[kind].process != "kill":
         raise BadFault(f"{kind} needs an end: {head}@{begin}-END")
     best = what.startswith(_BEST)
-    if best and kind not in ("crash", "power", "pause"):
+    if best and not FAULTS[kind].process:
         raise BadFault("best: applies only to crash, power and pause")
     return _Written(kind, *_meaning(kind, what.removeprefix(_BEST)), start, end, text, best)
 
@@ -173,15 +173,15 @@ def _meaning(kind: str, what: str) -> tuple[str, str, bool, float]:
     if kind in _OF_PROCESSES:
         return what, "", False, 0.0
     if kind == "load":
-        return "", "", False, _factor(what)
-    if kind == "mute":
-        return what, "*", False, 1.0
+        return "", "", False, _amount(kind, what)
+    if FAULTS[kind].answers_only:
+        return what, "*", False, FAULTS[kind].amount
     if kind == "partition":
         if "|" not in what and ">" not in what:
             raise BadFault("a partition has two sides: partition:A|B@1-3, or A>B to cut one way")
         return (*_link(what), 1.0)
     amount, _, link = what.partition(":")
-    value = _seconds(amount) if kind == "delay" else _probability(amount)
+    value = _amount(kind, amount)
     return (*_link(link or "*>*"), value)
 
 
@@ -207,7 +207,8 @@ class _Words:
         kind = fault.kind
         what, best = self._best(fault.sources) if fault.best else (fault.sources, 0)
         link, alone = kind not in (*_OF_PROCESSES, "load"), kind in ("crash", "pause", "skew")
-        sources = () if kind == "load" else self._names(what, link=link and kind != "mute", alone=alone)
+        sends = link and not FAULTS[kind].answers_only
+        sources = () if kind == "load" else self._names(what, link=sends, alone=alone)
         targets = self._names(fault.targets, link=True) if link else ()
         if sources == targets and len(sources) == 1:
             raise BadFault(f"both sides are the same: {sources[0]}")
@@ -287,22 +288,13 @@ def _seconds(word: str, *, signed: bool = False) -> float:
         raise BadFault(str(error)) from None
 
 
-def _probability(word: str) -> float:
-    match = re.fullmatch(r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(%?)", word)
-    value = float(match[1]) / (100 if match[2] else 1) if match else math.inf
-    if not 0 <= value <= 1:
-        raise BadFault(f"{word!r} is not a probability; write 0.1 or 10%")
-    return value
-
-
-def _factor(word: str) -> float:
-    match = re.fullmatch(r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)x?", word)
-    value = float(match[1]) if match else 0.0
-    if not 0.001 <= value <= 1000:
-        raise BadFault(
-            f"{word!r} is not a factor from 0.001 to 1000; write load:5x@2-4 for five times the load"
-        )
-    return value
+def _amount(kind: str, word: str) -> float:
+    unit = FAULTS[kind].unit
+    assert unit is not None
+    try:
+        return unit.read(word)
+    except ValueError as error:
+        raise BadFault(str(error)) from None
 
 
 async def inject(
@@ -335,7 +327,7 @@ async def inject(
         if leader is None:
             return ()
         fault = _aimed(fault, leader, system)
-    if system is not None and fault.kind in ("crash", "power", "pause", "partition"):
+    if system is not None and FAULTS[fault.kind].isolates:
         apart = _nodes_in(fault.targets, system) if fault.kind == "partition" else None
         x.strike(_nodes_in(fault.sources, system), apart)
     rules: list[int] = []
@@ -349,10 +341,7 @@ async def inject(
         for name in fault.sources:
             await control.skew(name, offset=fault.amount)
     else:
-        what = {"loss" if fault.kind == "partition" else fault.kind: fault.amount}
-        rules.append(await control.disturb(fault.sources, fault.targets, **what))
-        if fault.both_ways:
-            rules.append(await control.disturb(fault.targets, fault.sources, **what))
+        rules = await disturb(control, fault)
     last = end if fault.end is None else min(end, begin + fault.end)
     if undone is None:
         await _until(x, last)
@@ -373,6 +362,15 @@ async def inject(
     if fault.kind == "delay":  # delays that overlap add up
         x.delayed_until = max(x.delayed_until, x.now) + fault.amount
     return fault.sources
+
+
+async def disturb(control: Control, fault: Fault) -> list[int]:
+    """Put a link fault in force.  Returns the numbers of its rules."""
+    what = {FAULTS[fault.kind].link or fault.kind: fault.amount}
+    rules = [await control.disturb(fault.sources, fault.targets, **what)]
+    if fault.both_ways:
+        rules.append(await control.disturb(fault.targets, fault.sources, **what))
+    return rules
 
 
 def lasts(fault: Fault, duration: float) -> bool:

@@ -17,6 +17,7 @@ from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.shrinking.gaps import long_gaps
 from polyarch.experiment.check.simulated.moments import LASTING, is_of_one_message
 from polyarch.experiment.recording.format import ANSWER, Run, in_words
+from polyarch.faults.kinds import FAULTS
 from polyarch.faults.spec import Fault
 from polyarch.report.fault_sentences import FaultSentences, sentences_for, slows_one_flush
 from polyarch.report.figures import counted, several
@@ -25,12 +26,6 @@ from polyarch.report.view.telling import process_names
 
 _FEW = 3
 """The most faults that are named one by one."""
-_NOUNS = {
-    "power": "power failure", "mute": "period of lost answers", "loss": "period of message loss",
-    "delay": "period of delay", "duplicate": "period of duplication", "reorder": "period of reordering",
-    "skew": "clock error", "drift": "clock error", "slow_disk": "disk slowdown",
-    "slow_core": "processor slowdown", "load": "load change", "operate": "operator action",
-}  # fmt: skip
 _MESSAGES = {"loss": "lost message", "reorder": "late message", "duplicate": "duplicated message"}
 
 
@@ -82,7 +77,7 @@ def _noun(fault: Fault) -> str:
         return _MESSAGES[fault.kind]
     if fault.kind == "partition" and not fault.both_ways:
         return "one-way partition"
-    return "slow disk flush" if slows_one_flush(fault) else _NOUNS.get(fault.kind, fault.kind)
+    return "slow disk flush" if slows_one_flush(fault) else FAULTS[fault.kind].noun
 
 
 def _count(count: int, noun: str) -> str:

@@ -9,13 +9,12 @@ from polyarch.diagnosis.costs import RequestCost
 from polyarch.diagnosis.findings import PHRASES
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
 from polyarch.experiment.results.run import BlastRadius
+from polyarch.faults.kinds import FAULTS
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
 from polyarch.report.service_map import service_map
 from polyarch.report.verdict import targets
 
-WAYS = {"crash": "killed", "pause": "paused", "delay": "slow", "partition": "cut off", "mute": "muted"}
-"""The column title for each way to break a part."""
 _BAR = 28
 _LINE = 68
 """Characters for the four columns of a request's steps in a terminal of 80 columns."""
@@ -213,7 +212,7 @@ def failures_grid(found: Diagnosis) -> Grid:
         rows.append([role, *(cells.get(way, Cell("-", "quiet")) for way in ways)])
     rate = found.run.rate_per_s or 0.0
     title = f"What happens when a part is broken for {found.down_s:g} s, at {rate:.3g} requests/s"
-    return Grid(title, ["part", *(WAYS[way] for way in ways)], rows, words=True)
+    return Grid(title, ["part", *(FAULTS[way].words.label for way in ways)], rows, words=True)
 
 
 def outcome(card: BlastRadius, found: Diagnosis) -> Cell:

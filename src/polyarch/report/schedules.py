@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any
 
 from rich.console import RenderableType
 
@@ -20,6 +19,7 @@ from polyarch.experiment.recording.format import (
     Violated,
 )
 from polyarch.experiment.results.base import as_text, page, parts, write
+from polyarch.faults.kinds import FAULTS
 from polyarch.report.diagnosis import costs_document
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, several
@@ -28,14 +28,6 @@ from polyarch.report.stores import verdicts_grid
 from polyarch.report.table import shown
 from polyarch.report.view.page import write_recording
 
-_EVENTS: dict[str, tuple[str, str, Any]] = {
-    "crash": ("{} is killed", "{} runs again", "crash"),
-    "pause": ("{} is paused", "{} continues", "pause"),
-    "delay": ("{} answers late", "{} answers in time again", "delay"),
-    "partition": ("{} is cut off", "{} can be reached again", "partition"),
-    "mute": ("{} works, but its answers are lost", "the answers of {} arrive again", "loss"),
-}
-"""For each way to break a process: its beginning, its end, and its kind in a recording."""
 _PAGE_CACHE = "A kill keeps the page cache, so a missing fsync does not show."
 
 
@@ -45,9 +37,11 @@ def _name(process: str) -> str:
 
 def _story(violation: Violation) -> Grid:
     lines = [
-        (at, words.format(_name(fault.process)))
+        (at, words)
         for fault in violation.faults
-        for at, words in zip((fault.start, fault.start + fault.seconds), _EVENTS[fault.way])
+        for at, words in zip(
+            (fault.start, fault.start + fault.seconds), FAULTS[fault.way].clauses(_name(fault.process))
+        )
     ]
     if failed := [request for request in violation.requests if request.outcome != "ok"]:
         first, last = (pick(failed, key=lambda request: request.end) for pick in (min, max))
@@ -125,12 +119,10 @@ def _recording(record: SystemCheck, violation: Violation) -> Recording:
     places = list(dict.fromkeys((*record.services, *(_name(fault.process) for fault in violation.faults))))
     faults = []
     for fault in violation.faults:
-        kind, who = _EVENTS[fault.way][2], places.index(_name(fault.process)) + 1
-        others = [at for at in range(len(places) + 1) if at != who and kind not in ("crash", "pause")]
+        kind, who = FAULTS[fault.way], places.index(_name(fault.process)) + 1
+        others = [at for at in range(len(places) + 1) if at != who and kind.link]
         times = micros(fault.start), micros(fault.start + fault.seconds)
-        faults.append(
-            Disturbance(kind, (who,), tuple(others), *times, {"loss": 1.0, "delay": 0.2}.get(kind, 0.0))
-        )
+        faults.append(Disturbance(kind.recorded_as, (who,), tuple(others), *times, kind.amount))
     end, finding = max((*columns.end, *(fault.end or 0 for fault in faults))), violation.finding
     run = Run(
         Path(record.system).name, "check", record.on, 0, record.command, {}, end, None, None,

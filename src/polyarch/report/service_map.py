@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.record import Diagnosis, Finding, Part
 from polyarch.experiment.results.run import BlastRadius
+from polyarch.faults.kinds import FAULTS
 from polyarch.report import wiring
 from polyarch.report.charts import drawing, text
 from polyarch.report.document import Cell, Picture
@@ -23,10 +24,8 @@ _EFFECTS = {
     "lost": "data lost", "twice": "done twice", "stuck": "stuck", "down": "errors", "slow": "slow",
     "risk": "at risk",
 }  # fmt: skip
-_FAULTS = {
-    "crash": "killed", "pause": "paused", "delay": "delayed", "partition": "cut off", "mute": "muted",
-    "replace": "replaced",
-}  # fmt: skip
+_FAULTS = {name: kind.words.label for name, kind in FAULTS.items()}
+_FAULTS |= {"replace": "replaced", "delay": "delayed"}  # "slow" is an effect here
 _KEY = (
     "Each service shows its worst finding. Red: data is lost or duplicated, or the system does not recover. "
     "Orange: requests fail. Yellow: slow, or at risk. Green: every experiment passed. Dashed: no verdict. "

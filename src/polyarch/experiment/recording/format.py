@@ -11,7 +11,7 @@ import gzip
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import msgspec
 
@@ -20,6 +20,7 @@ from polyarch.core.redaction import redacted, without_secrets
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.results.stored import RECORDING
+from polyarch.faults.kinds import FAULTS, WRITTEN
 
 CALL, ANSWER, FAILURE, ONEWAY = range(4)
 """Kinds of messages."""
@@ -79,7 +80,7 @@ class Operations(Record):
 class Disturbance(Record, omit_defaults=True):
     """A fault as it was injected."""
 
-    kind: Literal["crash", "pause", "partition", "loss", "delay", "duplicate", "reorder", "skew", "load"]
+    kind: str
     who: tuple[int, ...]
     """The affected processes; for a fault of links, the senders."""
     to: tuple[int, ...] = ()
@@ -88,7 +89,11 @@ class Disturbance(Record, omit_defaults=True):
     end: int | None = None
     """When it was healed (a crashed process runs again); None: it lasted until the end of the load."""
     amount: float = 0.0
-    """A probability, or seconds; for the load, a factor."""
+    """In the unit of its kind, such as a probability or seconds."""
+
+    def __post_init__(self) -> None:
+        if self.kind not in WRITTEN or FAULTS[self.kind].recorded_as != self.kind:
+            raise ValueError(f"unknown fault {self.kind[:40]!r}")
 
 
 class Leads(Record, array_like=True):

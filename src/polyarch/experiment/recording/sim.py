@@ -26,6 +26,7 @@ from polyarch.experiment.recording.format import (
     Sent,
     Taken,
 )
+from polyarch.faults.kinds import FAULTS
 from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.events import (
     Until,
@@ -54,7 +55,7 @@ _KINDS = {"call": CALL, "answer": ANSWER, "failure": FAILURE, "send": ONEWAY}
 _REQUESTS = frozenset({on_arrival, on_request})
 _ANSWERS = frozenset({on_answer, on_deep_answer, on_failure})
 _ONEWAYS = frozenset({on_oneway, on_oneway_arrival})
-_LINKS = ("loss", "delay", "duplicate", "reorder")
+_LINKS = tuple(name for name, kind in FAULTS.items() if kind.link and kind.unit)
 
 _Context = tuple[int, int, int]
 """The cause of an event: the message being handled, the first message of its exchange, and the number of the

@@ -15,11 +15,10 @@ from polyarch.experiment.results.run import BlastRadius
 from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.faults.kinds import FAULTS
 
 _STARTS = 40.0
 """Maximum seconds for the start of a process: a session waits for 30."""
-_SLOW = 0.2
-"""Delay in seconds of messages to and from a process that is slowed down."""
 
 _HOPE = 3.0
 """Seconds after which a system that has not recovered may be given up."""
@@ -29,50 +28,32 @@ _LULL = 1.0
 
 Hopeless = Callable[[], Awaitable[bool]]
 Repair = Callable[[], Awaitable[None]]
-Way = Callable[[Control, str], Awaitable[Repair]]
 
 
-async def _killed(control: Control, process: str) -> Repair:
-    await control.crash(process)
-    return lambda: control.restart(process)
+async def break_process(control: Control, process: str, way: str) -> Repair:
+    """Give a process, or all its links, a kind of fault.  Returns the function that repairs it."""
+    kind = FAULTS[way]
+    if kind.process == "kill":
+        await control.crash(process)
+        return lambda: control.restart(process)
+    if kind.process == "stop":
+        await control.pause(process)
+        return lambda: control.resume(process)
+    assert kind.link is not None
+    rules = [await control.disturb([process], None, **{kind.link: kind.amount})]
+    if not kind.answers_only:
+        rules.append(await control.disturb(None, [process], **{kind.link: kind.amount}))
+    return healing(control, rules)
 
 
-async def _paused(control: Control, process: str) -> Repair:
-    await control.pause(process)
-    return lambda: control.resume(process)
+def healing(control: Control, rules: Sequence[int]) -> Repair:
+    """The function that removes these rules from the links."""
 
+    async def heal() -> None:
+        for rule in rules:
+            await control.heal(rule)
 
-def _disturbed(
-    *, answers_only: bool = False, **disturbance: float
-) -> Callable[[Control, str], Awaitable[Repair]]:
-    async def disturb(control: Control, process: str) -> Repair:
-        rules = [await control.disturb([process], None, **disturbance)]
-        if not answers_only:
-            rules.append(await control.disturb(None, [process], **disturbance))
-
-        async def heal() -> None:
-            for rule in rules:
-                await control.heal(rule)
-
-        return heal
-
-    return disturb
-
-
-WAYS: dict[str, Way] = {
-    "crash": _killed,
-    "pause": _paused,
-    "delay": _disturbed(delay=_SLOW),
-    "partition": _disturbed(loss=1.0),
-    "mute": _disturbed(mute=1.0, answers_only=True),
-}
-"""The ways to break a process, by the names of ``--fault``: each returns the function that repairs it."""
-
-
-DOING = {
-    "crash": "killing", "pause": "pausing", "delay": "slowing down", "partition": "disconnecting",
-    "mute": "muting",
-}  # fmt: skip
+    return heal
 
 
 @dataclasses.dataclass
@@ -191,7 +172,7 @@ def broken(
     common: Collection[str] = (),
     opening: Collection[str] = (),
 ) -> BlastRadius:
-    """Break a process under load in one of the ``WAYS``, repair it, and measure the effect.  ``ignored``: the
+    """Break a process under load with a kind of fault, repair it, and measure the effect.  ``ignored``: the
     kinds of operation that never succeed anyway.  ``hopeless`` returns whether the system cannot recover by
     itself.  The ``common`` kinds must have been tried before it counts as harmless; those of them that are
     ``opening`` a visit, also before it counts as the end of everything."""
@@ -277,14 +258,14 @@ def _outage(
     outage = Outage(trial.question.job.expected_refusals, usual, pace.takeover)
     longest = pace.before_kill + pace.down + _STARTS + pace.patience
     load = Load(duration=longest, rate=rate, account=0, name=f"{way} {process}")
-    trial.phase(f"{DOING[way]} {process}")
+    trial.phase(f"{FAULTS[way].words.doing} {process}")
 
     async def experiment(x: Experimenter) -> LoadResult:
         clients = x.at("loadclient", LoadClient)
         task = x.spawn(clients.run(load))
         await x.sleep(pace.before_kill)
         outage.kill = x.now
-        repair = await WAYS[way](x.control, process)
+        repair = await break_process(x.control, process, way)
         outage.struck = x.now
         await x.sleep(pace.down)
         outage.restart = x.now

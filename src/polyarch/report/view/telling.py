@@ -18,6 +18,7 @@ import msgspec
 from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run, Violated
 from polyarch.experiment.results.evidence import broken
 from polyarch.experiment.trial.aggregate import silence
+from polyarch.faults.kinds import FAULTS, SECONDS
 from polyarch.report.view.misreads import claim
 
 _TOGETHER = 20_000
@@ -42,10 +43,6 @@ _NOUNS = ("broker", "coordinator", "front", "index", "monitor", "resource", "ser
 _VOTES = ("request_vote", "pre_vote", "election", "prepare")
 """Messages by which a process becomes a candidate in an election."""
 _WHEN = {"crash": "died", "pause": "was paused", "partition": "was cut off", "skew": "had a wrong clock"}
-_WHILE = {
-    "loss": "messages were lost", "delay": "messages were late", "duplicate": "messages came twice",
-    "reorder": "messages overtook each other",
-}  # fmt: skip
 
 
 @dataclasses.dataclass
@@ -213,9 +210,8 @@ class _Teller:
         """``when Raft's leader died``."""
         if incident.kind == "load":
             return f"under {incident.amount:g} times the load"
-        if incident.kind in ("loss", "delay", "duplicate", "reorder"):
-            share = f"{incident.amount:.0%} of the " if incident.kind != "delay" else ""
-            return f"while {share}{_WHILE[incident.kind]}"
+        if past := FAULTS[incident.kind].traffic[1]:
+            return f"while {past.format(amount=_amount(incident))}"
         name = f"{self._title()}'s leader" if incident.led and len(incident.who) == 1 else incident.name
         return f"when {_clause(name, _WHEN[incident.kind])}"
 
@@ -399,19 +395,17 @@ class _Teller:
         run, name = self.run, incident.name
         many = len(incident.who) > 1 and incident.kind != "partition"
         whom = f"{name}, the leader," if incident.led and not many else name
-        are, share = "are" if many else "is", f"{incident.amount:.0%}"
-        links = self._links(incident)
+        are = "are" if many else "is"
         begins = {
             "crash": f"{whom} {are} killed",
             "pause": f"{whom} {are} paused",
             "partition": f"{whom} is cut off from {self._named(self._sides(incident)[1])}",
             "skew": f"the clock of {name} is set wrong",
-            "loss": f"from now on {share} of the messages{links} are lost",
-            "delay": f"from now on messages{links} take {seconds(incident.amount * 1e6)} longer",
-            "duplicate": f"from now on {share} of the messages{links} arrive twice",
-            "reorder": f"from now on {share} of the messages{links} are overtaken by later ones",
             "load": f"the load changes to {incident.amount:g} times the usual rate",
         }
+        if present := FAULTS[incident.kind].traffic[0]:
+            effect = present.format(amount=_amount(incident), links=self._links(incident))
+            begins[incident.kind] = f"from now on {effect}"
         if incident.kind == "partition" and self._is_one_way(incident):
             senders, receivers = self._named(incident.who), self._named(incident.to)
             begins["partition"] = f"a one-way partition drops messages from {senders} to {receivers}"
@@ -579,3 +573,8 @@ def _median_between(values: Sequence[int]) -> tuple[int, int] | None:
         return None
     low = math.floor(n / 2 - 0.98 * math.sqrt(n))
     return values[max(0, low)], values[min(n - 1, n - 1 - low)]
+
+
+def _amount(incident: Incident) -> str:
+    unit = FAULTS[incident.kind].unit
+    return seconds(incident.amount * 1e6) if unit is None or unit is SECONDS else unit.show(incident.amount)
