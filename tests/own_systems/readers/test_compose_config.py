@@ -7,6 +7,8 @@ import os
 import pytest
 
 from polyarch.own_systems import read
+from polyarch.own_systems.sandbox.engine.connection import NotStarted
+from polyarch.own_systems.sandbox.engine.project import read_project
 
 FILE = """\
 services:
@@ -62,6 +64,13 @@ def test_what_compose_rejects_is_read_without_it_and_its_env_files_are_not_quote
     found = read(project(then="echo 'failed to read web.env: line 1: unexpected hunter2' >&2; exit 1"))
     assert found.services[0].environment["A"] == "ours"
     assert "(failed to read web.env: line 1)" in found.notes[0].text
+
+
+@pytest.mark.parametrize("complaint", ["line 2: unterminated quoted value", "Invalid template:"])
+def test_a_malformed_env_file_is_not_quoted_for_an_engine_either(project, complaint):
+    file = project(then=f"echo 'failed to read web.env: {complaint} hunter2' >&2; exit 1")
+    with pytest.raises(NotStarted, match=r"failed to read web.env: (line 2|Invalid template)$"):
+        read_project(file, os.environ)
 
 
 def test_it_can_be_turned_off(project):

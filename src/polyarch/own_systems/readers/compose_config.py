@@ -15,12 +15,16 @@ from polyarch.own_systems.readers.compose_values import as_text, command_words
 from polyarch.own_systems.readers.located_yaml import Map, Place, Text, place_of
 from polyarch.own_systems.sandbox.engine.connection import NotStarted, compose_program
 
-__all__ = ["Rejected", "composes_model", "located"]
+__all__ = ["Rejected", "ask_compose", "composes_model", "located"]
 
-_PATIENCE = 20
+_PATIENCE = 60
+_WARNING = re.compile(r'level=warning msg="(.*variable is not set.*?)"$', re.MULTILINE)
 _COMMANDS = ("command", "entrypoint")
-_QUOTING = re.compile(r"(failed to read .*?: line \d+).*")
-"""The rest of this complaint quotes an env file, which may hold passwords."""
+_QUOTING = re.compile(
+    r"((?i:failed to (?:read|load) .*?: (?:line \d+|invalid template)|unterminated quoted value"
+    r"|unexpected character)).*"
+)
+"""The rest of such a complaint quotes an env file, which may hold passwords."""
 _DEFAULTS = [("command", None), ("entrypoint", None), ("networks", {"default": None})]
 """What Compose adds to a service that does not say it."""
 
@@ -35,21 +39,41 @@ def composes_model(folder: Path, files: Sequence[Path], environment: Mapping[str
     if environment.get("POLYARCH_COMPOSE") == "off":
         return {}
     try:
-        command = [*compose_program(), *(word for file in files for word in ("-f", str(file.absolute())))]
+        compose_program()
     except (NotStarted, OSError):
         return {}
+    text = json.dumps(ask_compose(folder, files, environment)[0])
+    if "\\u0000" in text or "\\ufffd" in text:
+        raise Rejected("a value is not UTF-8 text")
+    return dict(json.loads(text.replace("$$", "$")))
+
+
+def ask_compose(
+    folder: Path,
+    files: Sequence[Path],
+    environment: Mapping[str, str],
+    changes: Mapping[str, Any] | None = None,
+) -> tuple[dict[str, Any], list[str]]:
+    """Compose's model, in which every dollar sign is doubled, and its warnings about variables.  ``changes``
+    to the services are applied after the files.  ``Rejected`` never quotes an env file."""
+    names = [*(str(file.absolute()) for file in files), *(["-"] if changes else [])]
+    command = [*compose_program(), *(word for name in names for word in ("-f", name))]
     try:
         done = subprocess.run(
-            [*command, "config", "--format", "json"], cwd=folder, stdin=subprocess.DEVNULL,
-            env=dict(environment), capture_output=True, text=True, errors="replace", timeout=_PATIENCE,
-        )  # fmt: skip
+            [*command, "config", "--format", "json"],
+            cwd=folder,
+            env=dict(environment),
+            input=json.dumps({"services": changes}).replace("$", "$$"),
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=_PATIENCE,
+        )
         if done.returncode:
             said = " ".join(line for line in done.stderr.splitlines() if "level=warning" not in line)
             said = _QUOTING.sub(r"\1", said).replace(f"{folder.absolute()}/", "")
-            raise Rejected(said.strip()[:200] or "it gave no reason")
-        if any(sign in done.stdout for sign in ("\\u0000", "\\ufffd", "\ufffd")):
-            raise Rejected("a value is not UTF-8 text")
-        return dict(json.loads(done.stdout.replace("$$", "$")))  # the model doubles every dollar sign
+            raise Rejected(said.strip()[:500] or "it gave no reason")
+        return dict(json.loads(done.stdout)), _WARNING.findall(done.stderr)
     except subprocess.TimeoutExpired:
         raise Rejected(f"it did not answer within {_PATIENCE} s") from None
     except (OSError, ValueError, TypeError) as error:

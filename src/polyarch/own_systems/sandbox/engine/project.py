@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import posixpath
 import re
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.own_systems.description import Description, Note, Project, Service, Volume
 from polyarch.own_systems.products import is_side_tool, product_of
+from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.located_yaml import Map, load
-from polyarch.own_systems.sandbox.engine.connection import NotStarted, compose_program
+from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
 from polyarch.own_systems.settings import FILE, read_settings, texts
 
@@ -27,8 +26,6 @@ _GOALS: dict[str, Literal["started", "healthy", "completed"]] = {
     "service_healthy": "healthy",
     "service_completed_successfully": "completed",
 }
-_PATIENCE = 60
-_WARNING = re.compile(r'level=warning msg="(.*variable is not set.*?)"$', re.MULTILINE)
 
 
 def local_programs(settings: Map) -> list[str]:
@@ -79,27 +76,14 @@ def _config(
     path: Path, environment: Mapping[str, str], overrides: Sequence[str], changes: Mapping[str, Any]
 ) -> tuple[dict[str, Any], list[str]]:
     """Compose's model of the project, and its warnings about variables."""
-    files = [str(file.absolute()) for file in (path, *overrides_of(path), *map(Path, overrides))]
+    files = [path, *overrides_of(path), *map(Path, overrides)]
     default = next((name for name in _DEFAULT_FILES if path.with_name(name).is_file()), "")
-    if changes:
-        files.append("-")
-    elif default == path.name and not overrides:
+    if default == path.name and not overrides and not changes:
         files = []  # Compose finds them, and follows COMPOSE_FILE
-    command = [*compose_program(), *(word for file in files for word in ("-f", file))]
     try:
-        done = subprocess.run(
-            [*command, "config", "--format", "json"], cwd=path.parent, env=dict(environment), text=True,
-            input=json.dumps({"services": changes}).replace("$", "$$"), capture_output=True, errors="replace",
-            timeout=_PATIENCE,
-        )  # fmt: skip
-    except subprocess.TimeoutExpired:
-        raise NotStarted(f"{path}: Compose could not read it within {_PATIENCE} s") from None
-    if done.returncode:
-        said = " ".join(line for line in done.stderr.splitlines() if "level=warning" not in line)
-        raise NotStarted(
-            f"{path}: Compose rejects it: {said.replace(f'{path.parent.absolute()}/', '')[:500]}"
-        )
-    return json.loads(done.stdout), _WARNING.findall(done.stderr)
+        return ask_compose(path.parent, files, environment, changes)
+    except Rejected as reason:
+        raise NotStarted(f"{path}: Compose rejects it: {reason}") from None
 
 
 def _places(files: Sequence[Path]) -> dict[str, dict[str, str]]:
