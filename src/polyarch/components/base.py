@@ -5,6 +5,8 @@ from __future__ import annotations
 import abc
 import asyncio
 import contextlib
+import functools
+import itertools
 import os
 import re
 import shutil
@@ -28,15 +30,34 @@ class ComponentError(Exception):
     """A component cannot be started; the message gives the reason in one line."""
 
 
-def find_program(name: str, how: str) -> Path:
-    """The program that a wheel installed beside this interpreter, or one on the PATH; ``how``: how to install
-    it."""
-    for folder in (Path(sys.executable).parent, Path(sysconfig.get_path("scripts"))):
-        if (folder / name).is_file():
-            return folder / name
-    if found := shutil.which(name):
-        return Path(found)
+_OLDEST = {"nats-server": (2, 11), "caddy": (2, 9)}
+"""The programs that also come in third parties' wheels, and their oldest suitable versions."""
+
+
+def find_program(name: str, how: str, path: str | None = None) -> Path:
+    """A suitable program on the PATH, or else the one that a wheel installed beside this interpreter.
+    ``how``: how to install it."""
+    beside = [os.path.dirname(sys.executable), sysconfig.get_path("scripts")]
+    folders = os.get_exec_path() if path is None else path.split(os.pathsep)
+    ours, others = (
+        [Path(found) for folder in some if (found := shutil.which(name, path=folder))]
+        for some in (beside, [folder for folder in folders if folder not in beside])
+    )
+    suitable = (one for one in others if name in _OLDEST and _version(one) >= _OLDEST[name])
+    if program := next(itertools.chain(suitable, ours, others), None):
+        return program
     raise ComponentError(f"{name} is not installed: {how}")
+
+
+@functools.cache
+def _version(program: Path) -> tuple[int, ...]:
+    """Empty if the program does not tell it."""
+    try:
+        said = subprocess.run([program, "--version"], capture_output=True, timeout=5).stdout
+    except (OSError, subprocess.TimeoutExpired):
+        return ()
+    found = re.search(rb"(\d+)\.(\d+)", said)
+    return tuple(map(int, found.groups())) if found else ()
 
 
 def installed_postgresql(path: str | None = None, oldest: int = 0) -> tuple[Path, int] | None:
@@ -44,6 +65,7 @@ def installed_postgresql(path: str | None = None, oldest: int = 0) -> tuple[Path
     PATH to search, by default this process's."""
     servers = {Path(os.path.realpath(found)) for found in [shutil.which("postgres", path=path)] if found}
     servers |= set(Path("/usr/lib/postgresql").glob("*/bin/postgres"))  # Debian's are not on the path
+    servers |= set(Path("/usr").glob("pgsql-*/bin/postgres"))  # nor are those for Red Hat
     found = []
     for server in servers:
         if (server.parent / "initdb").is_file():
