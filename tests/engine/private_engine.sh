@@ -3,6 +3,7 @@
 #
 # The engine has its own network, mounts, processes and data, and a registry on its loopback (127.0.0.1:5000).
 # The command stays outside and gets only the engine's socket, in DOCKER_HOST.  Everything ends with it.
+# The engine cannot see the files in the folder POLYARCH_TEST_UNSHARED, as if it were in a virtual machine.
 # Needs root, and Debian's docker.io or podman, docker-registry, iptables and iproute2.
 set -eu
 PATH=$PATH:/usr/sbin:/sbin
@@ -11,6 +12,7 @@ if [ "$1" = inside ]; then
     kind=$2 folder=$3 group=/$(basename "$3")
     ip link set lo up
     mount -t tmpfs none /run
+    mount -t tmpfs none "$folder/unshared"
     mount --make-rshared /
     # Mounted again, so that containers stay below the caller's own control groups.
     if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
@@ -50,11 +52,12 @@ fi
 [ "$(id -u)" = 0 ] || { echo "a private engine needs root" >&2; exit 1; }
 folder=$(mktemp -d -t engine-XXXXXX)
 chmod 711 "$folder"
+mkdir "$folder/unshared"
 exec {pipe}> >(exec unshare --net --mount --cgroup --pid --fork --kill-child --mount-proc \
     "$0" inside "$1" "$folder" > "$folder/log" 2>&1)
 engine=$!
 trap 'exec {pipe}>&-; wait $engine || true; rm -rf "$folder"' EXIT
-export DOCKER_HOST=unix://$folder/socket POLYARCH_TEST_ENGINE=$1
+export DOCKER_HOST=unix://$folder/socket POLYARCH_TEST_ENGINE=$1 POLYARCH_TEST_UNSHARED=$folder/unshared
 for _ in $(seq 600); do docker version > /dev/null 2>&1 && break; sleep 0.2; done
 docker version > /dev/null || { tail "$folder/log" >&2; exit 1; }
 shift

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
@@ -15,6 +16,7 @@ from polyarch.own_systems.readers.detect import described, is_compose_file
 from polyarch.own_systems.sandbox.engine.connection import NotStarted, find_engine
 from polyarch.own_systems.sandbox.engine.consent import refusals
 from polyarch.own_systems.sandbox.engine.project import local_programs
+from polyarch.own_systems.sandbox.interface import require_local_sandbox
 from polyarch.own_systems.settings import FILE, read_settings
 from polyarch.own_systems.setups import LOCAL_ONLY
 from polyarch.own_systems.system import OwnSystem, is_system, settled
@@ -25,7 +27,7 @@ T = TypeVar("T")
 
 def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[str, str]], T]) -> T:
     """Do the work, with the keyword ``on`` if that has to be chosen.  A Compose file runs on an engine; if it
-    cannot, it runs on ``local``, and one line says why."""
+    cannot, it runs on ``local`` where that exists, and one line says why."""
     name = resolve.without_settings(target) if isinstance(target, str | Path) else ""
     if not is_system(name):
         return work({})
@@ -33,6 +35,8 @@ def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[s
     on = options.get("on")
     if on == "docker" and not is_compose_file(name):
         raise BadUse(f"--on docker needs a Compose file, and {name.removeprefix('$ ')} is not one")
+    if on == "local" or (on is None and options.get("profile") is None and not is_compose_file(name)):
+        require_local_sandbox()
     if on is None and (options.get("profile") is not None or not is_compose_file(name)):
         return work({})
     if on not in (None, "docker"):
@@ -40,15 +44,15 @@ def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[s
     with one_line():
         values = {**settled(options, name), **resolve.architecture(target).settings}
         values = {key: value for key, value in values.items() if key in OwnSystem.parameters}
-    has_engine = False
+    has_engine, chosen = False, on is not None or sys.platform != "linux"
     try:
         find_engine()
         has_engine = True
         with one_line():
-            _check(values, chosen=on is not None)
+            _check(values, chosen=chosen)
         return work({"on": "docker"})
     except NotStarted as error:
-        if on is not None:
+        if chosen:
             raise
         _fall_back(values, error, has_engine)
     return work({"on": "local"})

@@ -17,7 +17,8 @@ import time
 from typing import Any, Generic, TypeVar
 
 BUFFER = 64 << 10
-READ, WRITE = select.EPOLLIN | select.EPOLLRDHUP, select.EPOLLOUT
+READ, WRITE = 0x2001, 0x4
+"""EPOLLIN with EPOLLRDHUP, and EPOLLOUT.  They are numbers because macOS imports this module too."""
 AGAIN = (errno.EAGAIN, errno.EINTR)
 _RESET = struct.pack("ii", 1, 0)  # SO_LINGER: on, 0 seconds: close with a reset
 

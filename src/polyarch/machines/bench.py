@@ -13,6 +13,7 @@ from typing import Any
 
 from polyarch.machines import subject
 from polyarch.supervise.guardian import Janitor, Process
+from polyarch.supervise.isolation import require_linux
 from polyarch.supervise.ports import GATEWAY, HOST
 from polyarch.supervise.vm import machine
 
@@ -77,6 +78,7 @@ class Bench:
 @contextlib.asynccontextmanager
 async def opened() -> AsyncIterator[Bench]:
     """A bench, which is completely removed afterwards."""
+    require_linux()
     async with await Janitor.start() as janitor:
         bench = Bench(janitor)
         server = await asyncio.start_server(lambda *ends: bench._arrived.put_nowait(ends), HOST, 0)

@@ -7,6 +7,7 @@ runs a user's file only until it asks for a run, so scripts need no ``__main__``
 from __future__ import annotations
 
 import importlib
+import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -24,6 +25,17 @@ RUNTIMES = {
 """The session class of each runtime, imported with its dependencies on first use."""
 
 
+def require_linux(runtime: str) -> None:
+    """``SessionError`` on any other system."""
+    if sys.platform != "linux":
+        from polyarch.runtimes.base import SessionError
+
+        raise SessionError(
+            f"running real processes (--on {runtime}) needs Linux; on this machine, simulations (--on sim) "
+            "and Compose files in containers (--on docker) work"
+        )
+
+
 def open_session(
     runtime: str,
     architecture: Architecture,
@@ -38,6 +50,8 @@ def open_session(
     ``options`` are specific to the runtime (``network`` on ``sim``, ``http_ports`` on ``local``)."""
     if runtime not in RUNTIMES:
         raise ValueError(f"unknown runtime {runtime!r}; choose from {', '.join(RUNTIMES)}")
+    if runtime in ("local", "cluster"):
+        require_linux(runtime)
     module, _, name = RUNTIMES[runtime].partition(":")
     session = getattr(importlib.import_module(module), name)
     opened: Session = session(

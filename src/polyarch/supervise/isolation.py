@@ -24,6 +24,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from polyarch.supervise.permissions import remedy
+
 _UNSHARE = ("unshare", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc")
 _RUNC = """
 umask 022; PATH=$PATH:/usr/sbin
@@ -45,14 +47,21 @@ class NotIsolated(ValueError):
     """This machine does not support the isolation; the message is one line."""
 
 
+def require_linux() -> None:
+    """``NotIsolated`` on any other system."""
+    if sys.platform != "linux":
+        raise NotIsolated("experiments with namespaces, containers and virtual machines need Linux")
+
+
 def namespaces(user: int | None = None, *, as_root: bool = False) -> list[str]:
     """The command that runs another one in its own namespaces, as ``user`` if given; ``as_root``: with the
     right to mount.  ``NotIsolated``: this machine refuses them."""
+    require_linux()
     command = [*_UNSHARE, *(("--cgroup",) if as_root else ())]
     if os.geteuid() or user is not None:  # users other than root need a user namespace
         command += ["--user", "--map-root-user" if as_root else "--map-current-user"]
     if trouble := _trouble(tuple(command), user):
-        raise NotIsolated(f"this machine refuses namespaces: {trouble}")
+        raise NotIsolated(f"this machine refuses namespaces: {trouble}; {remedy()}")
     return command
 
 
@@ -156,6 +165,7 @@ def _bind(path: str, mode: str) -> dict[str, object]:
 
 def qemu() -> list[str]:
     """The beginning of the command for a virtual machine; ``NotIsolated`` if QEMU is missing."""
+    require_linux()
     if shutil.which(_QEMU) is None:
         raise NotIsolated(f"{_QEMU} is not installed: apt-get install qemu-system-x86")
     return [_QEMU, "-accel", accelerator(), "-nodefaults", "-no-user-config"]
@@ -168,6 +178,7 @@ _QEMU = "qemu-system-x86_64"
 def accelerator() -> str:
     """How virtual machines are executed here: ``kvm``, or ``tcg`` if all instructions are emulated.  Some
     machines have a KVM that supports only special kernels; their processors do not report the extensions."""
+    require_linux()
     with open("/proc/cpuinfo") as file:
         extended = any({"vmx", "svm"} & set(line.split()) for line in file if line.startswith("flags"))
     return "kvm" if extended and os.access("/dev/kvm", os.R_OK | os.W_OK) else "tcg"

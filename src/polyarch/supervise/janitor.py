@@ -23,7 +23,10 @@ Control is JSON lines: commands on standard input, replies and events on standar
 
 It runs as a plain file with ``python -I -S`` and imports only the standard library, so that it starts in
 about 20 ms.  It must be single-threaded for two reasons: it forks, and PDEATHSIG is sent when the *thread*
-that forked ends.  Linux only.
+that forked ends.
+
+macOS has neither that signal nor the adoption of orphans.  There the janitor also kills the process group of
+each child, and its children outlive it if it is killed itself.
 """
 
 from __future__ import annotations
@@ -51,12 +54,24 @@ PR_SET_PDEATHSIG = 1
 PR_SET_CHILD_SUBREAPER = 36
 PR_SET_NO_NEW_PRIVS = 38
 IPC_RMID = 0
+_LINUX = sys.platform == "linux"
+_LONGEST_ROOT = 40
+"""On macOS the path of a Unix socket has at most 103 bytes, and the usual temporary folder takes 48."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
+def _control(option: int, value: int) -> None:
+    """prctl(2), where it exists."""
+    if _LINUX:
+        _libc.prctl(option, value, 0, 0, 0)
+
+
 def parents() -> dict[int, int]:
     """The parent of every process of the machine, by pid."""
+    if not _LINUX:
+        with os.popen("exec /bin/ps -A -o pid= -o ppid=") as table:
+            return {int(pid): int(parent) for pid, parent in map(str.split, table)}
     found = {}
     for name in os.listdir("/proc"):
         if name.isdigit():
@@ -71,7 +86,7 @@ def parents() -> dict[int, int]:
 
 def descendants(pid: int) -> list[int]:
     """All processes below ``pid``, parents before their children."""
-    listed = os.path.exists("/proc/thread-self/children")  # otherwise all processes must be read
+    listed = _LINUX and os.path.exists("/proc/thread-self/children")  # otherwise all processes must be read
     children: dict[int, list[int]] = {}
     for child, parent in () if listed else parents().items():
         children.setdefault(parent, []).append(child)
@@ -95,8 +110,16 @@ def send(signum: int, pids: Iterable[int]) -> None:
     for pid in pids:
         try:
             os.kill(pid, signum)
-        except ProcessLookupError:
+        except (ProcessLookupError, PermissionError):  # the latter: on macOS, a group of zombies
             pass
+
+
+def _exists(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except OSError as error:
+        return error.errno != errno.ESRCH
+    return True
 
 
 def free_memory(data: str) -> None:
@@ -231,9 +254,9 @@ def spawn(
                 os.setgroups([])
                 os.setgid(user)
                 os.setuid(user)
-                _libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+                _control(PR_SET_NO_NEW_PRIVS, 1)
             # After setuid, which would clear it.
-            _libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+            _control(PR_SET_PDEATHSIG, signal.SIGKILL)
             if os.getppid() != janitor:  # the janitor died before the previous call
                 os._exit(1)
             os.execvpe(argv[0], argv, env)
@@ -344,7 +367,7 @@ class Run:
         """Wait briefly until all have really ended, including orphans: a server that is restarted with the
         same data would find it still in use."""
         deadline = time.monotonic() + 1
-        while any(os.path.exists(f"/proc/{pid}") for pid in family) and time.monotonic() < deadline:
+        while any(map(_exists, family)) and time.monotonic() < deadline:
             self.reap()
             time.sleep(0.001)
 
@@ -358,6 +381,8 @@ class Run:
             if pid == 0:
                 return True
             if self.children.pop(pid, None) is not None:
+                if not _LINUX:  # its orphans could not be found later
+                    send(signal.SIGKILL, [-pid])
                 self.tell({"event": "exited", "pid": pid, "status": os.waitstatus_to_exitcode(status)})
 
     def end(self, grace: float) -> None:
@@ -385,7 +410,7 @@ def main() -> None:
     sweep()
     if "--sweep" in sys.argv:
         return
-    _libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    _control(PR_SET_CHILD_SUBREAPER, 1)
     wake, waker = os.pipe()
     os.set_blocking(wake, False)
     os.set_blocking(waker, False)
@@ -409,7 +434,8 @@ def main() -> None:
     run = Run(parent, tell)
     grace: float | None = None
     try:
-        folder = run.make_folder(tempfile.gettempdir())
+        root = tempfile.gettempdir()
+        folder = run.make_folder(root if _LINUX or len(os.fsencode(root)) <= _LONGEST_ROOT else PUBLIC)
         poll = select.poll()
         for descriptor in (0, wake):
             poll.register(descriptor, select.POLLIN)

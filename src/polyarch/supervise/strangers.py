@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
+import sys
 
 _SOCK_DIAG = 4  # linux/netlink.h; the structures are those of linux/inet_diag.h
 _HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence number, port
@@ -26,6 +27,8 @@ Address = tuple[str, int]
 def is_stranger(ours: Address, theirs: Address) -> bool:
     """Whether the peer of a connection belongs neither to the current user nor to root; also true if the peer
     has already closed it.  False if the kernel does not provide the data.  Takes about 15 µs."""
+    if sys.platform != "linux":
+        return False
     owner = _owner(theirs, ours)
     if owner is None:
         return (

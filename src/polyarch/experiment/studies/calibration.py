@@ -36,6 +36,7 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import spread_out
 from polyarch.measure.fitting import least_squares
 from polyarch.measure.machine import BUSY, Elsewhere, processors
+from polyarch.runtimes import require_linux
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.calibrated import CalibratedProcess, Costs, Machine
 from polyarch.runtimes.sim.network import LOOPBACK
@@ -61,6 +62,7 @@ _PRIOR, _SPENT = 0.1, 0.5
 
 def check_quiet() -> None:
     """``ValueError`` if other programs keep this machine busy."""
+    require_linux("local")
     elsewhere = Elsewhere()
     with elsewhere.watch():
         time.sleep(0.5)

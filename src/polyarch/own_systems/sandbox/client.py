@@ -16,13 +16,18 @@ import psutil
 
 from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
+from polyarch.core.listing import items_of, listed
 from polyarch.own_systems.description import Description
+from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.masking import redact_logs
 from polyarch.own_systems.sandbox.commands import Commander, receive
+from polyarch.own_systems.sandbox.interface import require_local_sandbox
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
 from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
+from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor, Process
 from polyarch.supervise.janitor import parents
+from polyarch.supervise.permissions import remedy
 
 __all__ = ["Ended", "Exchange", "Lab", "Rule", "Started", "Usage"]
 
@@ -32,17 +37,21 @@ class Lab(Commander):
 
     mode: str
     """``namespaces``, or ``ports`` if namespaces are not permitted."""
+    restriction = ""
+    """Why it has no namespaces, although they were wanted."""
     limits: tuple[str, ...]
     """The limitations of this mode, and declared ports that are not open, as sentences for the user."""
     description: Description
     folder: Path
     """The folder with the logs of all processes: ``users-0.log``."""
     _process: Process
+    _started: frozenset[str] = frozenset()
 
     @classmethod
     async def open(cls, janitor: Janitor, folder: Path, description: Description, *mode: str) -> Lab:
         """Start a laboratory whose files are in ``folder``, which is created; ComponentError if that fails.
         ``mode``: ``ports`` avoids namespaces even if they are permitted."""
+        require_local_sandbox()
         self = cls()
         self.folder, self.description = folder, description
         if description.logs:
@@ -80,13 +89,25 @@ class Lab(Commander):
         reader = came.result()
         hello = msgspec.json.decode(await receive(reader))
         self.mode, self.limits = hello["mode"], tuple(hello["limits"])
+        if self.mode == "ports" and not mode:
+            self.restriction = f"this machine restricts user namespaces ({remedy()})"
+            say(f"{self.restriction}, so the services share its network; --on docker needs no namespaces")
         self._listening = asyncio.get_running_loop().create_task(self._listen(reader))
         return self
 
     async def start(self, process: str) -> Started:
         """Start or restart a process (``users-0``) after its dependencies, and return when it listens and is
         healthy.  If it fails, ComponentError lists the obstacles of all processes that were starting."""
-        started = msgspec.convert(await self.ask("start", process=process), Started)
+        try:
+            started = msgspec.convert(await self.ask("start", process=process), Started)
+        except ComponentError as error:
+            if not self.restriction or process in self._started:
+                raise
+            heading = f"{self.description.file} does not start"
+            cause = f"services may not find each other, because {self.restriction}; or use --on docker"
+            message, logs = listed(heading, [cause, *items_of(str(error))]), self.description.logs
+            raise ComponentError(message if logs in message else with_logs(message, logs)) from None
+        self._started |= {process}
         self.limits = tuple(await self.ask("limits"))
         return started
 

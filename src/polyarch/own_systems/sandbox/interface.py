@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 import signal
+import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.runtimes.base import SessionError
 
 if TYPE_CHECKING:
     import psutil
 
-__all__ = ["Sandbox"]
+__all__ = ["Sandbox", "require_local_sandbox"]
+
+
+def require_local_sandbox() -> None:
+    """``SessionError`` unless services can run as programs of this machine."""
+    if sys.platform != "linux":
+        raise SessionError(
+            "running your system without containers needs Linux; use a Compose file with --on docker"
+        )
 
 
 class Sandbox(Protocol):

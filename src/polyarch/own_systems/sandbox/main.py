@@ -45,8 +45,11 @@ def main(folder: Path, mode: str = "") -> None:
             enter(namespaces, its, folder, description)
         its.close()
         while (said := ours.recv(1)) == _MAP_USERS:
-            kernel.map_users(pid)
-            ours.send(_MAP_USERS)
+            try:
+                kernel.map_users(pid)
+                ours.send(_MAP_USERS)
+            except OSError:  # a security module may deny even this
+                ours.shutdown(socket.SHUT_WR)
         if said == _INSIDE:
             asyncio.run(outside.serve(ours))
         status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
@@ -66,7 +69,8 @@ def enter(namespaces: int, outside: socket.socket, folder: Path, description: De
             kernel.unshare(namespaces)
         if namespaces & kernel.NEW_USERS:
             outside.send(_MAP_USERS)
-            outside.recv(1)
+            if not outside.recv(1):
+                os._exit(_REFUSED)
     except OSError:
         os._exit(_REFUSED)
     pid = os.fork()

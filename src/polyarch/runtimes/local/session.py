@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import resource
 import signal
 import sys
 import threading
@@ -98,7 +99,9 @@ class LocalSession(Session):
             if port and (trouble := port_trouble(port)):
                 raise SessionError(f"{trouble}: choose another for {address}, or 0 for any")
         _hear_interrupts()
-        if placement.isolation == "none":
+        if sys.platform != "linux":  # only on Linux can the janitor adopt the starter's forks
+            _allow_more_files()
+        elif placement.isolation == "none":
             self.home.launch()  # their imports overlap with that of the event loop
         self._runner = asyncio.Runner(loop_factory=loop_factory())
         self._closed = False
@@ -555,6 +558,13 @@ class LocalControl(Control):
 async def _await(awaitable: Awaitable[T]) -> T:
     """Await asyncio's awaitables from a node's coroutine: as a task, which is a future."""
     return await asyncio.ensure_future(awaitable)
+
+
+def _allow_more_files() -> None:
+    """macOS starts programs with a limit of 256 open files, which the users' connections would exceed."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 10_240)), hard))
 
 
 def _hear_interrupts() -> None:
