@@ -18,7 +18,6 @@ import psutil
 import pytest
 
 import polyarch as pa
-from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.shrinking import shrink
 from polyarch.experiment.check.strategies import adversary
 
@@ -343,7 +342,7 @@ def test_a_violation_that_cannot_be_saved_is_shown_all_the_same(
     def full(file: Path, content: bytes) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(search, "write_file", full)
+    monkeypatch.setattr("polyarch.experiment.check.loop.examples.write_file", full)
     code, out, _ = polyarch("check", EARLY, "--workers", 1)
     assert code == 1
     assert "Found with seed" in out

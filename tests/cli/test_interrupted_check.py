@@ -33,7 +33,7 @@ def ctrl_c(*_: Any, **__: Any) -> NoReturn:
 @either
 def test_shrinking_that_was_cut_short_says_so(polyarch: Any, monkeypatch: Any, check: Any) -> None:
     assert CUT_SHORT not in polyarch(*check)[1]
-    monkeypatch.setattr("polyarch.experiment.check.shrinking.shrink._Shrinking.run", ctrl_c)
+    monkeypatch.setattr("polyarch.experiment.check.shrinking.shrink.ScheduleReducer.run", ctrl_c)
     code, out, _ = polyarch(*check)
     assert (code, CUT_SHORT in out, "To see it again" in out) == (130, True, True)
 
@@ -42,7 +42,7 @@ def test_shrinking_that_was_cut_short_says_so(polyarch: Any, monkeypatch: Any, c
 @pytest.mark.parametrize("during", ["telling", "recording"])
 def test_ctrl_c_after_saving_names_the_file(polyarch: Any, monkeypatch: Any, check: Any, during: str) -> None:
     if during == "telling":
-        monkeypatch.setattr("polyarch.experiment.check.shrinking.shrink._Shrinking.run", ctrl_c)
+        monkeypatch.setattr("polyarch.experiment.check.shrinking.shrink.ScheduleReducer.run", ctrl_c)
         monkeypatch.setattr("polyarch.cli.output.parts", ctrl_c)
     else:
         monkeypatch.setattr("polyarch.experiment.check.loop.search.recorded", ctrl_c)

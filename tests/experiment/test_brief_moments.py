@@ -4,6 +4,7 @@ import itertools
 from pathlib import Path
 
 import pytest
+from every_order import enumerate_all
 
 import polyarch as pa
 from polyarch.experiment.check.loop import search
@@ -242,7 +243,7 @@ def results(monkeypatch, kinds, bound, reduced=True):
     with monkeypatch.context() as patched, no_collector():
         patched.setattr(exhaustive, "summary", lambda *told: seen.append(told[2]) or summary(*told))
         enumeration = Enumeration(Setting(Connections(), Calling(), kinds=kinds), 0, 2, reduced=reduced)
-        list(enumeration.runs(bound, 1, search.Tally()))
+        enumerate_all(enumeration, bound)
     return seen
 
 

@@ -6,11 +6,11 @@ import sys
 from pathlib import Path
 
 import pytest
+from every_order import enumerate_all
 
 import polyarch as pa
 from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture, Job, Node, Operation, Verdict, oneway, rpc
-from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.exhaustive import exhaustive
 from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
@@ -80,8 +80,7 @@ def outcomes(monkeypatch, setting, bound, operations=2, reduced=True):
 
     with monkeypatch.context() as patched, no_collector():
         patched.setattr(exhaustive, "summary", noted)
-        runs = Enumeration(setting, 0, operations, reduced=reduced).runs(bound, 1, search.Tally())
-        return seen, sum(run.tried is not None for run, _ in runs)
+        return seen, enumerate_all(Enumeration(setting, 0, operations, reduced=reduced), bound)
 
 
 def test_enough_deviations_give_every_order_and_links_that_keep_theirs_give_one(monkeypatch):

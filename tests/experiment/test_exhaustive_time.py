@@ -4,10 +4,10 @@ import itertools
 
 import msgspec
 import pytest
+from every_order import enumerate_all
 
 import polyarch as pa
 from polyarch.core import Architecture, Failure, Job, Node, Operation, Verdict, oneway, parameter, rpc
-from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Order, Setting
 from polyarch.experiment.check.strategies.exhaustive import exhaustive
@@ -156,8 +156,7 @@ def test_the_reduction_loses_no_outcome_of_clocks_and_timers(monkeypatch, style)
     def outcomes(reduced):
         seen.clear()
         with no_collector():
-            runs = Enumeration(setting, 0, 2, reduced=reduced).runs(2, 1, search.Tally())
-            return sum(run.tried is not None for run, _ in runs), {*seen}
+            return enumerate_all(Enumeration(setting, 0, 2, reduced=reduced), 2), {*seen}
 
     monkeypatch.setattr(exhaustive, "summary", noted)
     (few, reduced), (many, whole) = outcomes(True), outcomes(False)

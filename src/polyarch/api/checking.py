@@ -13,7 +13,7 @@ from polyarch.api.background import Progress
 from polyarch.core.job import Job
 from polyarch.core.parameters import field_of
 from polyarch.core.system import Architecture
-from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop import examples, search
 from polyarch.experiment.check.loop.search import CheckRecord, Replay
 from polyarch.experiment.check.loop.tally import Tally
 from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
@@ -119,7 +119,7 @@ def check(
         with naming_the_schedule(found):
             run = headlined(example, (setting.architecture, setting.job))
         file = found.violation.file if found.violation is not None else None
-        again = search.command(file or "FILE", example)
+        again = examples.command(file or "FILE", example)
         Recording((msgspec.structs.replace(run, command=again),)).save(record)
     elif record is not None:
         say_unrecorded(record)
@@ -158,8 +158,8 @@ def replay(
         return stores.replay_store(file, *own, progress=progress, **parameters)
     with one_line():
         check_readable(file)
-        example, files = search.load(Path(file)), [Path(name) for name in own]
-        kinds = search.classes(example, files)
+        example, files = examples.load(Path(file)), [Path(name) for name in own]
+        kinds = examples.classes(example, files)
         parameters = {field_of(name): value for name, value in parameters.items()}
         others = [n for n in parameters if not any(k.parameter_called(n) in k.parameters for k in kinds)]
         record = parameters.pop("record") if "record" in others else None
@@ -167,11 +167,11 @@ def replay(
             if name != "record" and name.rstrip("_").replace("_", "-") in RESERVED:
                 raise BadUse(resolve.not_for_replay(name))
         check_file("--record", record)
-        example = search.with_parameters(example, parameters)
-        made = search.remake(example, files)
-    named = search.paths_of(made) if files else ()
-    example = search.with_classes(example, named)
-    result = search.replay(example, made)
+        example = examples.with_parameters(example, parameters)
+        made = examples.remake(example, files)
+    named = examples.paths_of(made) if files else ()
+    example = examples.with_classes(example, named)
+    result = examples.replay(example, made)
     if record is not None:
         from polyarch.report.checks import recording
 

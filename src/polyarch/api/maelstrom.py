@@ -21,6 +21,7 @@ from polyarch.api.checking import check_time, say_unrecorded
 from polyarch.core import Job
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop import search
+from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import naming_the_schedule
@@ -79,7 +80,7 @@ def check(
     options are those of ``polyarch.check``."""
     with one_line():
         check_time(time)
-        seeds = (1_000_000 if time else 100) if seeds is None else seeds
+        seeds = (checking.UNLIMITED if time else 100) if seeds is None else seeds
         integer("seeds", seeds)
         integer("workers", 1 if workers is None else workers, most=1000)
         if type(shrink) is not int or shrink < 0:
@@ -93,11 +94,8 @@ def check(
             faults=_faults(faults, real_time, kinds),
         )  # fmt: skip
         setting = _setting(architecture, job, conditions, kinds)
-    found = checking.check(
-        setting, range(seed, seed + seeds), latency=latency, seconds=time, workers=workers, budget=shrink,
-        folder=Path(folder), real_time=real_time,
-        progress=lambda what, done: progress and progress(what, done, None if time else seeds),
-    )  # fmt: skip
+    target = checking.ProgramSeeds(setting, range(seed, seed + seeds), latency, real_time)
+    found = Loop(target, Budget(seconds=time, workers=workers, shrinking=shrink), progress).run(Path(folder))
     if record is not None and found.violation is not None and found.violation.example is not None:
         with naming_the_schedule(found):
             _recording(found.violation.file, found.violation.example, (architecture, job)).save(record)

@@ -10,22 +10,21 @@ import contextlib
 import dataclasses
 import gc
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any, TextIO
 
 import msgspec
 
 from polyarch.core import Job, Verdict
-from polyarch.experiment.check.loop import search
-from polyarch.experiment.check.loop.search import Example, FoundViolation
-from polyarch.experiment.check.loop.tally import Tally, Tried, summary
-from polyarch.experiment.check.shrinking.shrink import ShrinkingStopped, shrink
+from polyarch.experiment.check.loop import examples, search
+from polyarch.experiment.check.loop.search import Example
+from polyarch.experiment.check.loop.tally import Tally, summary
+from polyarch.experiment.check.loop.target import Batch, Searched
+from polyarch.experiment.check.shrinking.shrink import ScheduleReducer
 from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
 from polyarch.experiment.check.simulated.schedule import Schedule, Setting, typed
-from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import by_kind
-from polyarch.experiment.workers.pool import spread_out
 from polyarch.foreign.architecture import Foreign
 from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, Entry, Fleet
 from polyarch.foreign.protocol import printable, read_envelope, type_of
@@ -35,6 +34,7 @@ from polyarch.runtimes.sim.session import SimSession
 
 Made = tuple[Foreign, Job]
 
+UNLIMITED = 1_000_000  # seeds of a search that only its time ends
 _MOST_LINES = 20_000  # of an account
 _UNSTATED = 11  # the last revision of the simulator that the schedules of programs did not name
 _FOR_LOOPS = 12  # runs for shrinking an endless loop, each of which takes seconds to notice
@@ -69,14 +69,9 @@ class Performance:
         result = perform(schedule, made=made, watch=watch if logged else None, simulator=simulator)
         return cls(made, result, made[0].latest[0])
 
-    def example(self, seed: int) -> Example:
-        """Its schedule in the form that is saved."""
-        result, (architecture, job) = self.result, self.made
-        example = Example(
-            result.given, result.violations[0], result.trace_hash, architecture.name, job.name, seed,
-            simulator=SIMULATOR,
-        )  # fmt: skip
-        return msgspec.json.decode(msgspec.json.encode(example), type=Example)
+    def failure(self) -> Result:
+        """Its result in the form that is saved, with the faults as they were given."""
+        return examples.portable(dataclasses.replace(self.result, schedule=self.result.given))
 
     def account(self) -> Account:
         """What happened, up to the violation."""
@@ -101,7 +96,7 @@ class Performance:
 
         if cut := len(log) > _MOST_LINES:  # the clients' messages are never left out
             log = [e for at, e in enumerate(log) if at < _MOST_LINES or "c" in (e.src[:1], e.dest[:1])]
-        conflict = self.made[1].conflict(result.history, result.audit) if broken else ()
+        conflict = result.conflict(self.made[1])
         lines = tuple(map(line, log))
         end = broken.at if broken else max([schedule.duration, *(one.time for one in lines[-1:])])
         if self.fleet.failed_at is not None:  # it is noticed later
@@ -145,154 +140,115 @@ async def _started(x: Any) -> None:
 class _Attempt:
     """A worker's result for a seed."""
 
-    tried: Tried
+    attempt: search.Attempt
     notes: list[str]
-    failure: tuple[Example, Account] | None
+    account: Account | None
 
 
-def check(
-    setting: Setting,
-    seeds: range,
-    *,
-    latency: str | None,
-    seconds: float | None,
-    workers: int | None,
-    budget: int,
-    folder: Path,
-    real_time: str,
-    progress: Callable[[str, int], None],
-) -> ProgramCheck:
-    """Try seeds until one fails, or for ``seconds``.  ``budget``: maximum runs for shrinking."""
-    assert isinstance(setting.architecture, Foreign)
-    architecture, job = made = setting.architecture, setting.job
-    began, tally, notes = time.monotonic(), Tally(), dict[str, None]()
-    early: dict[int, _Attempt] = {}
-    failure, interrupted = None, False
+class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
+    """The target of the loop: a program's random schedules."""
 
-    def attempt(seed: int) -> _Attempt:
+    made: Made
+    abandons = False  # a worker has processes and folders to remove
+
+    def __init__(self, setting: Setting, seeds: range, latency: str | None, real_time: str) -> None:
+        super().__init__(setting, Tally())
+        self.seeds, self.latency, self.real_time = seeds, latency, real_time
+        self.notes: dict[str, None] = {}
+        self.account: Account | None = None
+        self.shrinks = False
+
+    def batches(self) -> Iterable[Batch[int]]:
+        return [Batch("exploring", self.seeds)]
+
+    def perform(self, seed: int) -> _Attempt:
         gc.collect(1)
-        run = Performance.of(random_schedule(setting, seed, latency), made)
-        result = run.result
-        failed = (run.example(seed), run.account()) if result.violations else None
-        return _Attempt(summary(setting, seed, result), list(run.fleet.notes), failed)
+        run = Performance.of(random_schedule(self.setting, seed, self.latency), self.made)
+        failure, account = (run.failure(), run.account()) if run.result.violations else (None, None)
+        tried = summary(self.setting, seed, run.result)
+        return _Attempt(search.Attempt(tried, failure), list(run.fleet.notes), account)
 
-    def more() -> bool:
-        late = seconds is not None and time.monotonic() - began > seconds and tally.seeds + len(early) > 0
-        return not late and failure is None and not any(one.failure for one in early.values())
+    def count(self, outcome: _Attempt) -> bool:
+        self.notes |= dict.fromkeys(outcome.notes)
+        self.account = outcome.account
+        return self.fails(outcome.attempt)
 
-    attempts = spread_out(
-        attempt, seeds, workers=workers, more=more, begun=lambda n: setattr(tally, "workers", n)
-    )
-    try:
-        with contextlib.closing(attempts):  # type: ignore[type-var]
-            for at, one in attempts:
-                early[at] = one
-                while failure is None and tally.seeds in early:
-                    one = early.pop(tally.seeds)
-                    failure = one.failure
-                    notes.update(dict.fromkeys(one.notes))
-                    tally.count(one.tried)
-                tally.seconds = time.monotonic() - began
-                progress("exploring", tally.seeds)
-    except KeyboardInterrupt:
-        if not tally.seeds:
-            raise
-        interrupted = True
-    found, account, repeats = None, None, None
-    if failure is not None:
-        first, account = example, _ = failure
-        if architecture.traced and not interrupted:
-            try:
-                example, account, repeats, interrupted = _shrunk(
-                    failure, made, budget, lambda what: progress(what, tally.seeds)
-                )
-            except KeyboardInterrupt:
-                interrupted = True
-        file, unsaved = _saved(example, folder)
-        sizes = [one.schedule.operations + len(one.schedule.faults) for one in (first, example)]
-        violation = example.violation
-        found = FoundViolation(
-            first.found_with_seed,
-            violation.kind,
-            violation.detail,
-            sizes[0],
-            sizes[1],
-            file,
-            unsaved,
-            example,
+    def extent(self, searched: Searched[Result]) -> tuple[float, float | None]:
+        return searched.plans, len(self.seeds) if len(self.seeds) < UNLIMITED else None
+
+    def can_repeat(self) -> bool:
+        return self.made[0].traced
+
+    def repeat(self, failure: Result) -> Result | None:
+        again = perform(typed(failure.schedule, *self.made), made=self.made)
+        return again if examples.example_of(failure, 0, self.made).is_run(again) else None
+
+    def reducer(self, failure: Result) -> ScheduleReducer | None:
+        self.shrinks = failure.violations[0].kind != NO_STORM  # one storm costs as much as a hundred runs
+        return _ProgramReducer(failure, self.made) if self.shrinks else None
+
+    def finish(self, searched: Searched[Result]) -> Result | None:
+        """The smallest failure counts only if it repeats too.  That run provides its account."""
+        smallest, searched.smallest = searched.smallest, searched.first
+        if smallest is None or not self.shrinks:
+            return searched.first
+        last = Performance.of(smallest.given, self.made)
+        if last.result.trace_hash != smallest.trace_hash or not last.result.violations:
+            searched.repeats = False
+            return searched.first
+        self.account = last.account()
+        return last.failure()
+
+    def record(self, searched: Searched[Result]) -> ProgramCheck:
+        setting, tally, (architecture, job) = self.setting, self.timed(searched), self.made
+        wanted = setting.kinds if len(setting.processes) > 1 else ()  # a single node has no links to disturb
+        return ProgramCheck(
+            architecture=architecture.name,
+            job=job.name,
+            parameters={**architecture.values, **job.values},
+            seeds_tried=tally.seeds,
+            seeds_per_s=round(tally.seeds / tally.seconds, 2) if tally.seconds else None,
+            violation=self.reported(searched),
+            first_seed=self.seeds.start,
+            duration_s=setting.duration,
+            clients=setting.clients,
+            operations=sum(done.attempted for done in tally.operations.values()),
+            operations_by_kind=dict(sorted(tally.operations.items())),
+            untested=tuple(promise for promise, tested in tally.tested.items() if not tested),
+            undecided=tally.undecided,
+            cores=tally.workers,
+            wall_s=round(time.monotonic() - searched.began, 3),
+            interrupted=searched.interrupted,
+            command=str(architecture.program),
+            faults=tuple(setting.kinds),
+            faults_injected={**dict.fromkeys(wanted, 0), **tally.faults},
+            schedules_without_faults=tally.faultless,
+            real_time=self.real_time,
+            notes=tuple(self.notes),
+            repeats=searched.repeats,
+            strategy=None if self.found is None else "timed_faults",
+            required=tuple(tally.tested),
+            account=self.account,
         )
-    wanted = setting.kinds if len(setting.processes) > 1 else ()  # a single node has no links to disturb
-    record = ProgramCheck(
-        architecture=architecture.name,
-        job=job.name,
-        parameters={**architecture.values, **job.values},
-        seeds_tried=tally.seeds,
-        seeds_per_s=round(tally.seeds / tally.seconds, 2) if tally.seconds else None,
-        violation=found,
-        first_seed=seeds.start,
-        duration_s=setting.duration,
-        clients=setting.clients,
-        operations=sum(done.attempted for done in tally.operations.values()),
-        operations_by_kind=dict(sorted(tally.operations.items())),
-        untested=tuple(promise for promise, tested in tally.tested.items() if not tested),
-        undecided=tally.undecided,
-        cores=tally.workers,
-        wall_s=round(time.monotonic() - began, 3),
-        interrupted=interrupted,
-        command=str(architecture.program),
-        faults=tuple(setting.kinds),
-        faults_injected={**dict.fromkeys(wanted, 0), **tally.faults},
-        schedules_without_faults=tally.faultless,
-        real_time=real_time,
-        notes=tuple(notes),
-        repeats=repeats,
-        account=account,
-    )
-    if interrupted:
-        raise Interrupted(record)
-    return record
 
 
-def _shrunk(
-    failure: tuple[Example, Account], made: Made, budget: int, progress: Callable[[str], None]
-) -> tuple[Example, Account, bool, bool]:
-    """The smallest failure, whether it repeats, and whether Ctrl-C stopped the search for it."""
-    example, stopped = failure[0], False
-    progress("performing it again")
-    again = perform(typed(example.schedule, *made), made=made)
-    if not example.is_run(again):
-        return *failure, False, False
-    if not budget or example.violation.kind == NO_STORM:  # one storm costs as much as a hundred runs
-        return *failure, True, False
-    if "an endless loop" in example.violation.detail:
-        budget = min(budget, _FOR_LOOPS)
-    try:
-        smallest = shrink(
-            again,
-            made,
-            budget=budget,
-            progress=lambda _, best: progress(f"shrinking: {search.describe(best)}"),
-        )
-    except ShrinkingStopped as interrupt:
-        smallest, stopped = interrupt.best, True
-    last = Performance.of(smallest.given, made)
-    if last.result.trace_hash != smallest.trace_hash or not last.result.violations:
-        return *failure, False, stopped
-    return last.example(example.found_with_seed), last.account(), True, stopped
+class _ProgramReducer(ScheduleReducer):
+    def run(self, budget: int, workers: int, counted: Callable[[int], None]) -> None:
+        """It uses no workers, because shrinking abandons them in the middle of a run."""
+        loops = "an endless loop" in self.best.violations[0].detail
+        super().run(min(budget, _FOR_LOOPS) if loops else budget, 1, counted)
 
 
-def _saved(example: Example, folder: Path) -> tuple[str | None, str]:
-    """The file, or why there is none."""
-    try:
-        return str(search.save(example, folder)), ""
-    except OSError as error:
-        return None, f"{folder}: {error.strerror}"
+def _saved(run: Performance, folder: Path) -> str | None:
+    with contextlib.suppress(OSError):
+        return str(search.save(examples.example_of(run.failure(), run.result.given.seed, run.made), folder))
+    return None
 
 
 def load(file: Path) -> Example:
     """Read a saved schedule; ``ValueError`` if it is invalid, or of a later simulator."""
     example = search.load(file)
-    search.check_revision(example)
+    examples.check_revision(example)
     return msgspec.structs.replace(example, simulator=max(example.simulator, _UNSTATED))
 
 
@@ -342,7 +298,7 @@ def run_test(
         messages={"clients": fleet.client_messages, "servers": fleet.server_messages},
         metrics={**fleet.figures(), **_latencies(taken), **job.figures(result.history, result.audit)},
         trace_hash=result.trace_hash,
-        file=_saved(run.example(schedule.seed), folder)[0] if result.violations else None,
+        file=_saved(run, folder) if result.violations else None,
         real_time=real_time,
         notes=tuple(fleet.notes),
         wall_s=round(time.monotonic() - began, 3),

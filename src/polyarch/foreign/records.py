@@ -55,14 +55,7 @@ class ProgramCheck(CheckRecord):
     """Why it did not run in virtual time; empty if it did."""
     notes: tuple[str, ...] = ()
     """What the program did that the tracer does not control."""
-    repeats: bool | None = None
-    """Whether the failing schedule gave the same trace when it was performed again."""
     account: Account | None = None
-
-    @property
-    def exit_code(self) -> int:
-        """As for any check, and 3 if a promise was never tested."""
-        return super().exit_code or (3 if self.untested else 0)
 
 
 class ProgramReplay(Replay):

@@ -14,6 +14,7 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
+from polyarch.experiment.check.loop.examples import with_classes, with_parameters
 from polyarch.experiment.check.loop.search import (
     CheckRecord,
     Example,
@@ -21,8 +22,6 @@ from polyarch.experiment.check.loop.search import (
     command,
     load,
     remake,
-    with_classes,
-    with_parameters,
 )
 from polyarch.experiment.check.rules.aftermath import HANGS
 from polyarch.experiment.check.simulated.execute import STUCK
@@ -42,6 +41,10 @@ from polyarch.report.view.telling import tell
 _LONG = 16  # operations and faults of a failure that is hard to follow
 _PARTS = 6  # of the code that never ran
 CUT_SHORT = "Shrinking was interrupted, so a smaller failure may exist."
+_UNREPEATABLE = (
+    "The schedule passed when it was run again, so it was not shrunk, and a replay may pass. "
+    "The nodes or the job depend on something outside the simulation."
+)
 _COLOURS = {
     "contradicts": "bold red", "violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green",
     "several": "dim", "head": "bold", "operation": "cyan", "answer": "cyan", "arrival": "yellow",
@@ -61,6 +64,14 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
         f"{lulls}{speed}"
     )
     found = record.violation
+    if found is not None and record.repeats is False:
+        yield f"Found with seed {found.seed}, after {tried}."
+        yield Text(_UNREPEATABLE, "yellow")
+        yield from exhaustive.escapes(record)
+        if found.file and found.example:
+            yield Command(f"To try it again: {command(found.file, found.example)}")
+        yield Text(broken(found.kind, found.detail), style="bold red")
+        return
     if found is not None:
         assert found.example is not None
         yield from _told(story.tell(found.example, remake(found.example)), width)
@@ -120,26 +131,18 @@ def _(record: CheckRecord, width: int, full: bool = False) -> Iterator[Renderabl
                 yield Text(f"  The last one: {why}")
         yield "If the system must first form, give its architecture a ready hook."
         yield f"This was found in {tried}."
-    elif record.seeds_tried and not record.operations:
-        yield f"[bold yellow]Inconclusive[/]: nothing was tested in {tried}."
-    elif record.no_promise_tested and record.schedules_as_wanted and not record.waived:
-        under = " under faults" * bool(record.faults_injected)
-        yield f"[bold yellow]Inconclusive[/]: no promise was tested{under} in {tried}."
-    elif record.sharing_shows:
-        yield f"[bold yellow]Inconclusive[/]: results depend on shared memory, in {tried}."
-    elif count := record.schedules_as_wanted:
+    elif not record.doubts:
+        count = record.schedules_as_wanted
         yield f"[bold green]No violation[/] in {tried}."
         yield from [exhaustive.ALL_WAIVED] if record.no_promise_tested else _confidence(record, count)
         if any(how.violated for how in record.waived.values()):
             yield "[yellow]It leaves out the violations above, of what is not promised.[/]"
-    elif record.sieges_undecided:
-        yield f"[bold yellow]Inconclusive[/]: no schedule with faults was decided, in {tried}."
-    elif record.seeds_tried:
-        yield f"[bold yellow]Inconclusive[/]: no fault was injected in {tried}."
     if record.seeds_per_s and record.exit_code == 0:
         yield f"A million such schedules would take {_long(1e6 / record.seeds_per_s)} on {cores}."
     yield from exhaustive.escapes(record)
     yield from _perhaps_stuck(record)
+    if record.doubts and not failing:
+        yield exhaustive.inconclusive(record, tried)
 
 
 def _perhaps_stuck(record: CheckRecord) -> Iterator[RenderableType]:
@@ -157,7 +160,6 @@ def _perhaps_stuck(record: CheckRecord) -> Iterator[RenderableType]:
         yield "  If it is right, give the refusal a code, and tell the job:"
         yield Text('    class UsedUp(pa.Refused, code="used-up"): ...')
         yield Text('    expected_refusals = {"used-up"}')
-        yield "[bold yellow]Inconclusive[/]: only faults or races lead to this refusal."
 
 
 def _confidence(record: CheckRecord, count: int) -> Iterator[str]:

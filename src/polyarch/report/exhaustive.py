@@ -113,16 +113,10 @@ def coverage(record: ExhaustiveCheck) -> Iterator[Text]:
             yield Text(f"Even without a deviation, {kind} fails: {why}", "yellow")
         if record.failing_as_usual:
             yield Text("If the system must first form, give its architecture a ready hook.")
-        yield Text.assemble(("Inconclusive", "bold yellow"), f": {_doubt(record)}, in {tried(record)}.")
+        if record.doubts:
+            yield inconclusive(record, tried(record))
 
 
-def _doubt(record: ExhaustiveCheck) -> str:
-    if record.sharing_shows:
-        return "results depend on shared memory"
-    if record.undecided:
-        return "a checker gave up"
-    if not all(done.ok for done in record.operations_by_kind.values()):
-        return "some operation never succeeded"
-    return (
-        "some operation needs a deviation to succeed" if record.failing_as_usual else "no promise was tested"
-    )
+def inconclusive(record: CheckRecord, effort: str) -> Text:
+    """All reasons for exit code 3."""
+    return Text.assemble(("Inconclusive", "bold yellow"), f": {'; '.join(record.doubts)} in {effort}.")

@@ -127,15 +127,17 @@ def spread_out(
     workers: int | str | None = None,
     more: Callable[[], bool] = lambda: True,
     begun: Callable[[int], None] = lambda workers: None,
+    ordered: bool = False,
 ) -> Iterator[tuple[int, R]]:
     """Compute the function for these jobs on ``workers`` (as for ``spread_over``), and yield each job's
     number and result as soon as it exists.  Jobs are started in order, as long as ``more`` returns true.  A
-    job's exception is raised here.  ``begun`` is called with the number of parallel workers."""
+    job's exception is raised here.  ``begun`` is called with the number of parallel workers.
+    ``ordered``: results and exceptions wait for those of all earlier jobs."""
     workers = workers or _workers.get()
     if isinstance(workers, str):
         with _cluster("" if workers == "ray" else workers, function, jobs) as (pipe, count):
             begun(count // 2)
-            yield from _handed_out([pipe] * count, len(jobs), more)
+            yield from _handed_out([pipe] * count, len(jobs), more, ordered)
         return
     count = min(workers or cores(), len(jobs))
     begun(count)
@@ -152,7 +154,7 @@ def spread_out(
             reply(pipe, at, partial(function, jobs[at]))
 
     with forks(count, serve) as pipes:
-        yield from _handed_out(pipes, len(jobs), more)
+        yield from _handed_out(pipes, len(jobs), more, ordered)
 
 
 def reply(pipe: Pipe, at: int, work: Callable[[], Any]) -> None:
@@ -173,18 +175,25 @@ def reply(pipe: Pipe, at: int, work: Callable[[], Any]) -> None:
         pipe.send((at, None, RuntimeError(f"{told[1] or type(error).__name__}: {error}")))
 
 
-def _handed_out(pipes: list[Pipe], jobs: int, more: Callable[[], bool]) -> Iterator[tuple[int, Any]]:
+def _handed_out(
+    pipes: list[Pipe], jobs: int, more: Callable[[], bool], ordered: bool
+) -> Iterator[tuple[int, Any]]:
     """The results of ``jobs`` jobs.  Each pipe gets as many concurrently as it occurs in ``pipes``."""
     waiting = iter(range(jobs))
-    busy = 0
+    busy = turn = 0
+    early: dict[int, tuple[int, Any, BaseException | None]] = {}
     for pipe, at in zip(pipes, waiting):
         pipe.send(at)
         busy += 1
     while busy:
-        for pipe, (at, result, failure) in hear(dict.fromkeys(pipes)):
-            if failure is not None:
-                raise failure
-            yield at, result
+        for pipe, told in hear(dict.fromkeys(pipes)):
+            early[told[0] if ordered else turn] = told
+            while turn in early:
+                at, result, failure = early.pop(turn)
+                if failure is not None:
+                    raise failure
+                turn += 1
+                yield at, result
             following = next(waiting, None) if more() else None
             if following is None:
                 busy -= 1

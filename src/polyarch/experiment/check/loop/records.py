@@ -10,6 +10,7 @@ import msgspec
 from polyarch.core import Record
 from polyarch.experiment.check.diagnostics.escapes import Escape
 from polyarch.experiment.check.diagnostics.unreached import Unreached
+from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.check.loop.tally import PerhapsStuck, Timer, Waived
 from polyarch.experiment.check.rules.misnamed import Misnamed
 from polyarch.experiment.check.simulated.execute import Result, Violation
@@ -129,6 +130,12 @@ class CheckRecord(ResultRecord):
     tested: tuple[str, ...] = ()
     """The job's promises for which some schedule produced evidence."""
     misnamed: tuple[Misnamed, ...] = ()
+    repeats: bool | None = None
+    """Whether the failing schedule failed again when it was repeated."""
+    strategy: str | None = None
+    """The strategy that found the violation."""
+    required: tuple[str, ...] = ()
+    """The promises that need evidence for an all-clear."""
 
     @property
     def schedules_as_wanted(self) -> int:
@@ -137,18 +144,30 @@ class CheckRecord(ResultRecord):
         return self.seeds_tried - faultless - self.sieges_undecided
 
     @property
+    def doubts(self) -> list[str]:
+        """Why finding no violation is not an all-clear."""
+        if not self.operations_by_kind:
+            return ["nothing was tested"]
+        idle = ", ".join(kind for kind, done in self.operations_by_kind.items() if not done.ok)
+        untested = ", ".join(repr(promise) for promise in self.required if promise in self.untested)
+        under, wanted = " under faults" * bool(self.faults_injected), self.schedules_as_wanted
+        reasons = {
+            f"no promise was tested{under}": self.no_promise_tested and wanted and not self.waived,
+            f"nothing tested {untested}": untested,
+            "results depend on shared memory": self.sharing_shows,
+            "no schedule with faults was decided": not wanted and self.sieges_undecided,
+            "no fault was injected": not wanted and not self.sieges_undecided,
+            "a checker gave up": self.undecided,
+            f"{idle} never succeeded": idle,
+            "only faults or races lead to this refusal": self.perhaps_stuck and self.perhaps_stuck.caused,
+        }
+        return [reason for reason, applies in reasons.items() if applies]
+
+    @property
     def exit_code(self) -> int:
-        """0: no schedule broke a promise, each kind of operation succeeded in some schedule, and some
-        schedule had faults if any were wanted.  As for a run, 3 if no promised rule had any evidence."""
-        if self.interrupted:
-            return 130
-        if self.violation is not None or never(self.operations_by_kind):
-            return 1
-        done = self.operations_by_kind and all(of.ok for of in self.operations_by_kind.values())
-        untested = self.no_promise_tested and not self.waived
-        stuck = self.perhaps_stuck is not None and self.perhaps_stuck.caused
-        doubtful = self.undecided or untested or stuck or self.sharing_shows
-        return 0 if done and self.schedules_as_wanted and not doubtful else 3
+        """1 if a promise was broken or a kind of operation always failed; otherwise 3 if there are doubts."""
+        broken = self.violation is not None or bool(never(self.operations_by_kind))
+        return exit_code(interrupted=self.interrupted, broken=broken, doubts=self.doubts)
 
 
 class Example(Record):

@@ -1,43 +1,43 @@
-"""Exploring: schedules from many seeds, on all cores, until one violates something.
-
-Workers are forked processes that take seeds in order.  When one seed fails, no later one is started, and
-earlier ones are completed: so the result is the first failing seed, whatever the number of workers.
-"""
+"""The search of a simulated architecture: the schedule of one seed after another, as a target of the loop."""
 
 from __future__ import annotations
 
-import contextlib
-import hashlib
-import shlex
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
 from polyarch.core import Architecture, Job
 from polyarch.core.relay import is_caller
-from polyarch.experiment import catalogue
 from polyarch.experiment.check.diagnostics.escapes import Escapes
 from polyarch.experiment.check.diagnostics.memory import Origin
 from polyarch.experiment.check.diagnostics.separation import judged
 from polyarch.experiment.check.diagnostics.unreached import Watch
-from polyarch.experiment.check.loop import garbage, saved
-from polyarch.experiment.check.loop.records import CheckRecord as CheckRecord
-from polyarch.experiment.check.loop.records import Example as Example
-from polyarch.experiment.check.loop.records import FoundViolation as FoundViolation
-from polyarch.experiment.check.loop.records import Replay as Replay
-from polyarch.experiment.check.loop.records import hash_of
+from polyarch.experiment.check.loop import garbage
+from polyarch.experiment.check.loop.driver import Budget, Loop
+from polyarch.experiment.check.loop.examples import (
+    command,
+    example_of,
+    load,
+    portable,
+    recorded,
+    remake,
+    replay,
+    save,
+)
+from polyarch.experiment.check.loop.records import CheckRecord, Example, FoundViolation, Replay
 from polyarch.experiment.check.loop.stopwatch import TooSlow, limited
 from polyarch.experiment.check.loop.tally import Tally, Tried, summary
+from polyarch.experiment.check.loop.target import Batch, P, R, Searched, T, Target
 from polyarch.experiment.check.rules.misnamed import misnamed
 from polyarch.experiment.check.rules.slips import slips
 from polyarch.experiment.check.rules.suspects import endings
-from polyarch.experiment.check.shrinking.shrink import ShrinkingStopped, shrink
-from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
+from polyarch.experiment.check.shrinking.shrink import ScheduleReducer, describe
+from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, RANDOM_FAULTS
-from polyarch.experiment.check.simulated.schedule import Schedule, Setting, not_tolerated, typed
+from polyarch.experiment.check.simulated.schedule import Schedule, Setting, not_tolerated
 from polyarch.experiment.check.strategies.presets import (
     attempt,
     clients_crash,
@@ -47,20 +47,114 @@ from polyarch.experiment.check.strategies.presets import (
     sizes_for,
 )
 from polyarch.experiment.check.strategies.support.profile import routine
-from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.recording.format import Run, Violated, assembled
-from polyarch.experiment.recording.sim import Recorder
-from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import never
-from polyarch.experiment.workers.pool import cores, spread_out
-from polyarch.runtimes.loading import ImportPath
-from polyarch.runtimes.sim.agenda import no_collector, ns
+from polyarch.runtimes.sim.agenda import no_collector
 
-T = TypeVar("T")
+__all__ = [
+    "Attempt", "CheckRecord", "Example", "FoundViolation", "Replay", "Seeds", "Simulation", "Tally", "check",
+    "command", "describe", "explore", "load", "record_of", "recorded", "remake", "replay", "save",
+    "violation",
+]  # fmt: skip
+
 _CLOSE, _CLOSE_EVERY = 8, 61  # the first schedules, and one in so many, look at what ``build`` has made too
 
 
-# -- exploring -------------------------------------------------------------------------------------------
+class Attempt(NamedTuple):
+    """What a worker reports of a schedule.  It includes the failure, because that may not happen again."""
+
+    tried: Tried
+    failure: Result | None = None
+
+
+class Simulation(Target[P, T, Result, R]):
+    """What all targets in the simulator share: the tally, and the file of a failing schedule."""
+
+    def __init__(self, setting: Setting, tally: Tally) -> None:
+        self.setting, self.tally = setting, tally
+        self.made = setting.architecture, setting.job
+        self.found: Result | None = None
+
+    def __getstate__(self) -> dict[str, Any]:
+        """The tally stays here: it refers to the memory of this process."""
+        return {**vars(self), "tally": None}
+
+    def fails(self, one: Attempt) -> bool:
+        """Count a schedule, and keep its failure."""
+        self.found = one.failure
+        self.tally.count(one.tried)
+        return one.failure is not None
+
+    def failure(self) -> Result | None:
+        return self.found
+
+    def save(self, failure: Result, folder: Path) -> Path:
+        return save(example_of(failure, self.tally.failing or 0, self.made), folder)
+
+    def reported(self, searched: Searched[Result]) -> FoundViolation | None:
+        """The violation for the record."""
+        if searched.first is None or searched.smallest is None:
+            return None
+        found = violation(searched.first, searched.smallest, self.tally.failing or 0, self.made)
+        return msgspec.structs.replace(found, file=searched.file, unsaved=searched.unsaved)
+
+    def timed(self, searched: Searched[Result]) -> Tally:
+        """The tally, with the time and the workers that the search has used."""
+        self.tally.seconds, self.tally.workers = searched.seconds, searched.workers
+        return self.tally
+
+
+class Seeds(Simulation[int, Attempt, CheckRecord]):
+    """The schedules that the strategies make of some seeds."""
+
+    def __init__(self, setting: Setting, seeds: Sequence[int], first: int = 0) -> None:
+        self.watch, origin = Watch(setting), Origin(setting.system)
+        super().__init__(setting, Tally(watch=self.watch, origin=origin))
+        self.seeds, self.first = seeds, first
+        self.escapes = Escapes(setting.architecture, origin.memory)
+
+    def batches(self) -> Iterable[Batch[int]]:
+        return [Batch("exploring", self.seeds)]
+
+    def perform(self, seed: int) -> Attempt:
+        setting, seeds, watch, escapes = self.setting, self.seeds, self.watch, self.escapes
+        garbage.collect()
+        try:
+            with escapes.watching(closely=seed in seeds[:_CLOSE] or not seed % _CLOSE_EVERY):
+                routine(setting)  # which reads the user's code, and must not see the marks in it
+                with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
+                    result = attempt(setting, seed, of=len(seeds))
+        except TooSlow:
+            return Attempt(Tried(seed, None, {}, False, {}, {}, given_up=True))
+        tried = summary(setting, seed, result, watch.marks(), escapes.found())
+        return Attempt(tried, portable(result) if result.violations else None)
+
+    def count(self, outcome: Attempt) -> bool:
+        return self.fails(outcome)
+
+    def extent(self, searched: Searched[Result]) -> tuple[float, float | None]:
+        return searched.plans, len(self.seeds)
+
+    def repeat(self, failure: Result) -> Result | None:
+        again = attempt(self.setting, self.tally.failing or 0, hashed=True)
+        return again if again.violations else None
+
+    def reducer(self, failure: Result) -> ScheduleReducer:
+        return ScheduleReducer(failure, self.made)
+
+    def record(self, searched: Searched[Result]) -> CheckRecord:
+        tally, found = self.timed(searched), self.reported(searched)
+        record = record_of(self.setting, tally, found, self.first, searched.began, searched.interrupted)
+        return msgspec.structs.replace(record, repeats=searched.repeats)
+
+    def loop(self, budget: Budget, progress: Callable[[str, Tally], None]) -> Loop[Result, CheckRecord]:
+        """A loop that reports the tally as its progress."""
+
+        def tell(phase: str, done: float, total: float | None) -> None:
+            if done:
+                progress(phase, self.timed(loop.searched))
+
+        loop = Loop(self, budget, tell)
+        return loop
 
 
 def explore(
@@ -72,57 +166,10 @@ def explore(
     seconds: float | None = None,
 ) -> Tally:
     """Perform the schedules of these seeds until one fails.  ``seconds``: start none after this time."""
-    watch, origin = Watch(setting), Origin(setting.system)
-    tally, began = Tally(watch=watch, origin=origin), time.monotonic()
-    escapes = Escapes(setting.architecture, origin.memory)
-
-    def attempted(seed: int) -> Tried:
-        garbage.collect()
-        try:
-            with escapes.watching(closely=seed in seeds[:_CLOSE] or not seed % _CLOSE_EVERY):
-                routine(setting)  # which reads the user's code, and must not see the marks in it
-                with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
-                    result = attempt(setting, seed, of=len(seeds))
-        except TooSlow:
-            return Tried(seed, None, {}, False, {}, {}, given_up=True)
-        return summary(setting, seed, result, watch.marks(), escapes.found())
-
-    def begin(count: int) -> None:
-        nonlocal began
-        tally.workers, began = count, time.monotonic()
-
-    failed = False
-
-    def noted(results: Iterator[tuple[int, Tried]]) -> Iterator[tuple[int, Tried]]:
-        nonlocal failed
-        for at, one in results:
-            failed |= one.kind is not None
-            yield at, one
-
-    found = spread_out(attempted, seeds, workers=workers, more=lambda: not failed, begun=begin)
-    with no_collector(), contextlib.closing(found):  # type: ignore[type-var]
-        for one in in_order(noted(found)):
-            tally.count(one)
-            tally.seconds = time.monotonic() - began
-            progress(tally)
-            if tally.failing is not None or (seconds is not None and tally.seconds > seconds and not failed):
-                break
-    tally.seconds = time.monotonic() - began
-    return tally
-
-
-def in_order(results: Iterable[tuple[int, T]]) -> Iterator[T]:
-    """Results in the order of their numbers, so that nothing depends on the number of workers."""
-    early: dict[int, T] = {}
-    following = 0
-    for at, one in results:
-        early[at] = one
-        while following in early:
-            yield early.pop(following)
-            following += 1
-
-
-# -- entry point ------------------------------------------------------------------------------------------
+    target = Seeds(setting, seeds)
+    with no_collector():
+        target.loop(Budget(seconds=seconds, workers=workers), lambda phase, tally: progress(tally)).explore()
+    return target.tally
 
 
 def check(
@@ -142,57 +189,23 @@ def check(
 
     ``again``: seeds to try first.  ``folder``: where a failing schedule is saved.  ``budget``: maximum runs
     for shrinking.  ``Interrupted``: Ctrl-C ended it, but there are some results."""
-    began = time.monotonic()
     tried = (
         list(dict.fromkeys([*again, *range(first, first + seeds)])) if again else range(first, first + seeds)
     )
-    tally, interrupted = Tally(), False
-
-    def count(now: Tally) -> None:
-        nonlocal tally
-        tally = now
-        progress("exploring", now)
-
-    try:
-        explore(setting, tried, workers=workers, progress=count, seconds=seconds)
-    except KeyboardInterrupt:
-        if not tally.seeds:
-            raise
-        interrupted = True
-    found, example = None, None
-    if tally.failing is not None:
-        made = (setting.architecture, setting.job)
-        with no_collector():
-            result = attempt(setting, tally.failing, hashed=True)
-            try:
-                smallest = shrink(
-                    result,
-                    made,
-                    budget=0 if interrupted else budget,
-                    workers=workers if isinstance(workers, int) else cores(),
-                    progress=lambda runs, best: progress(f"shrinking: {describe(best)}", tally),
-                )
-            except ShrinkingStopped as stopped:
-                smallest, interrupted = stopped.best, True
-        found = violation(result, smallest, tally.failing, folder)
-        example = found.example
-    record = record_of(setting, tally, found, first, began, interrupted)
-    if interrupted:
-        raise Interrupted(record)
-    return record, example
+    allowed = Budget(seconds=seconds, workers=workers, shrinking=budget)
+    with no_collector():
+        record = Seeds(setting, tried, first).loop(allowed, progress).run(folder)
+    return record, None if record.violation is None else record.violation.example
 
 
-def violation(first: Result, smallest: Result, seed: int, folder: Path | None) -> FoundViolation:
-    """Save the smallest form of a failing schedule, if there is a folder."""
-    example, file, unsaved = _example(smallest, seed), None, ""
-    if folder is not None:
-        try:
-            file = str(save(example, folder))
-        except OSError as error:  # the violation is reported anyway
-            unsaved = f"{folder}: {error.strerror}"
+def violation(
+    first: Result, smallest: Result, seed: int, made: tuple[Architecture, Job] | None
+) -> FoundViolation:
+    """A failing schedule and its smallest form, for a record."""
+    example = example_of(smallest, seed, made)
     return FoundViolation(
         seed, example.violation.kind, example.violation.detail, _events(first.schedule),
-        _events(smallest.schedule), file, unsaved, example,
+        _events(smallest.schedule), None, example=example,
     )  # fmt: skip
 
 
@@ -273,158 +286,3 @@ def _left_out(setting: Setting) -> tuple[str, ...]:
 def _events(schedule: Schedule) -> int:
     """A surge counts as one operation."""
     return schedule.operations + len(schedule.faults)
-
-
-def describe(schedule: Schedule) -> str:
-    """``3 operations of 2 clients, 1 fault, 0.4 s``"""
-
-    def some(count: int, what: str) -> str:
-        return f"{count} {what}" + ("" if count == 1 else "s")
-
-    clients = len({visit.client for visit in schedule.visits})
-    return (
-        f"{some(schedule.operations, 'operation')} of {some(clients, 'client')}, "
-        f"{some(len(schedule.faults), 'fault')}, {schedule.duration:.3g} s"
-    )
-
-
-# -- files -----------------------------------------------------------------------------------------------
-
-
-def _example(result: Result, seed: int) -> Example:
-    """A failing schedule in the form that is saved."""
-    s = result.schedule
-    architecture, job = (type(made).name or type(made).__name__ for made in s.make())
-    example = Example(
-        s, result.violations[0], result.trace_hash, architecture, job, seed, simulator=SIMULATOR,
-        audit_hash=hash_of(result.audit),
-    )  # fmt: skip
-    return msgspec.json.decode(msgspec.json.encode(example), type=Example)
-
-
-def save(example: Example, folder: Path) -> Path:
-    """Save a failing schedule to a file for ``replay``."""
-    text = saved.encoded(example, folder)
-    digest = hashlib.sha256(text).hexdigest()[:6]
-    path = folder / f"{example.architecture}-{example.job}-{example.found_with_seed}-{digest}.json"
-    write_file(path, text + b"\n")
-    return path
-
-
-def load(path: Path) -> Example:
-    """Read such a file; ``ValueError`` if it is invalid."""
-    return saved.read(path, Example)
-
-
-def command(path: Path | str, example: Example) -> str:
-    """The command that replays a file, including the user's own files that it needs.  A schedule whose
-    classes were defined in a notebook can be replayed only there."""
-    own = [named.file for named, known, base in _needed(example) if named.loaded(base) not in known.values()]
-    if "" in own:
-        return f"pa.replay({str(path)!r})"
-    return shlex.join(["polyarch", "replay", str(path), *dict.fromkeys(own)])
-
-
-def remake(example: Example, own: Sequence[Path] = ()) -> tuple[Architecture, Job]:
-    """The architecture and the job of a file: from the files ``own`` that the user has named, from the
-    catalogue, or from this program.  Nothing else is executed, whatever the file contains; ``ValueError`` if
-    they are not found."""
-    architecture, job = classes(example, own)
-    return architecture(**example.schedule.architecture.values), job(**example.schedule.job.values)
-
-
-def classes(example: Example, own: Sequence[Path] = ()) -> tuple[type[Architecture], type[Job]]:
-    """The classes that ``remake`` uses."""
-    modules = [catalogue.own_module(path, Architecture, Job) for path in own]
-    found = []
-    for named, _, base in _needed(example):
-        defined: list[list[type]] = [catalogue.defined_in(module, base) for module in modules]
-        kinds = {kind.__qualname__: kind for several in defined for kind in several}
-        kind = kinds.get(named.name) or named.loaded(base)
-        if kind is None:
-            given = f"is not in {', '.join(map(str, own))}, and " * bool(own)
-            what = f"the {base.__name__.lower()} {named.name} {given}is not in the catalogue"
-            raise ValueError(f"{what}; name the file that defines it, if you trust it: {named.file or '?'}")
-        found.append(kind)
-    return found[0], found[1]
-
-
-def paths_of(made: tuple[Architecture, Job]) -> tuple[ImportPath, ...]:
-    """Where an architecture and a job are defined, with their parameters."""
-    return tuple(ImportPath.of(one, one.values) for one in made)
-
-
-def with_classes(example: Example, named: Sequence[ImportPath]) -> Example:
-    """The same schedule with another architecture and job, if they are given."""
-    changes = dict(zip(("architecture", "job"), named))
-    return msgspec.structs.replace(example, schedule=msgspec.structs.replace(example.schedule, **changes))
-
-
-def with_parameters(example: Example, parameters: Mapping[str, Any]) -> Example:
-    """The same schedule with other values for some parameters of its architecture or its job."""
-    schedule, replace = example.schedule, msgspec.structs.replace
-    for name, value in parameters.items():
-        field = (
-            "job"
-            if name in schedule.job.values and name not in schedule.architecture.values
-            else "architecture"
-        )
-        named = getattr(schedule, field)
-        schedule = replace(schedule, **{field: replace(named, values={**named.values, name: value})})
-    return replace(example, schedule=schedule)
-
-
-def _needed(example: Example) -> tuple[tuple[ImportPath, Mapping[str, type], type], ...]:
-    s = example.schedule
-    bases: tuple[type, type] = Architecture, Job
-    if not (s.architecture.loaded(bases[0]) and s.job.loaded(bases[1])):
-        catalogue.architectures()  # the files of early releases name modules
-    return (
-        (s.architecture, saved.catalogued("architecture"), Architecture),
-        (s.job, saved.catalogued("job"), Job),
-    )
-
-
-def check_revision(example: Example) -> None:
-    """``ValueError`` unless this simulator can behave as the one that found a schedule."""
-    if not 1 <= example.simulator <= SIMULATOR:
-        raise ValueError(
-            f"the schedule needs revision {example.simulator} of the simulator; upgrade Polyarch"
-        )
-
-
-def replay(
-    example: Example, made: tuple[Architecture, Job], *, watch: Callable[[Any], None] | None = None
-) -> Result:
-    """Perform a file's schedule again with the result of ``remake``; ``ValueError`` if that is impossible."""
-    check_revision(example)
-    return perform(typed(example.schedule, *made), made=made, watch=watch, simulator=example.simulator)
-
-
-def recorded(example: Example, made: tuple[Architecture, Job]) -> Run:
-    """A recording of a schedule saved by ``check``, performed again; ``made`` as for ``replay``."""
-    watching: list[Recorder] = []
-    result = replay(example, made, watch=lambda session: watching.append(Recorder(session, led=made[0].led)))
-    (recorder,) = watching
-    recorder.detach()
-    schedule, broken = example.schedule, result.violations[:1]
-    begin = ns(result.begin)
-    last = max([v.at for v in broken], default=schedule.duration)
-    conflict = result.conflict(made[1])
-    return assembled(
-        recorder.taken(begin, begin + ns(last)),
-        list(zip(result.numbered, result.history)),
-        since=0.0,
-        answers=made[1].expected_refusals,
-        conflict=conflict,
-        violated=Violated(broken[0].kind, broken[0].detail, round(broken[0].at * 1e6)) if broken else None,
-        architecture=example.architecture,
-        job=example.job,
-        runtime="sim",
-        seed=example.found_with_seed,
-        command="",
-        parameters={**schedule.architecture.values, **schedule.job.values},
-        duration=round(last * 1e6),
-        rate=None,
-        clients=schedule.clients,
-    )

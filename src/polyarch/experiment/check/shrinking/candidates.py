@@ -12,11 +12,13 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from typing import Generic, TypeVar
 
 from polyarch.experiment.check.loop import garbage
-from polyarch.experiment.check.simulated.execute import Result
-from polyarch.experiment.check.simulated.schedule import Schedule
 from polyarch.experiment.workers.pool import Pipe, can_fork, forks, hear
+
+P = TypeVar("P")
+F = TypeVar("F")
 
 _ALONE = 0.1  # seconds after which forking workers pays
 
@@ -26,24 +28,24 @@ class Exhausted(Exception):
 
 
 @dataclass(slots=True)
-class _Candidate:
+class _Candidate(Generic[P, F]):
     place: int
-    schedule: Schedule
+    schedule: P
     digest: bytes
-    told: Result | bool | None = None
+    told: F | bool | None = None
     """A worker's answer: its failing result, False if it passed, True if the worker cannot tell."""
 
 
-class Candidates(contextlib.ExitStack):
+class Candidates(contextlib.ExitStack, Generic[P, F]):
     """The workers end with this context."""
 
     def __init__(
         self,
-        failing: Callable[[Schedule], Result | None],
+        failing: Callable[[P], F | None],
         budget: int,
         workers: int,
         counted: Callable[[int], None],
-        cost: Callable[[Schedule], int] = lambda schedule: 1,
+        cost: Callable[[P], int] = lambda schedule: 1,
     ) -> None:
         """``failing`` performs a schedule, and returns its result if it fails.  ``budget``: maximum number
         of runs.  ``counted`` is called with their number so far.  ``cost``: as how many a schedule counts."""
@@ -55,11 +57,11 @@ class Candidates(contextlib.ExitStack):
         self.unborn = workers if workers > 1 and can_fork() else 0
         self.began = time.monotonic()
         self.idle: list[Pipe] = []
-        self.busy: dict[Pipe, _Candidate] = {}
+        self.busy: dict[Pipe, _Candidate[P, F]] = {}
 
-    def first_failing(self, schedules: Iterable[tuple[int, Schedule]]) -> tuple[int, Result] | None:
+    def first_failing(self, schedules: Iterable[tuple[int, P]]) -> tuple[int, F] | None:
         """The place and the result of the first that fails; ``Exhausted`` if the budget ends before."""
-        fresh, ahead = self._fresh(schedules), deque[_Candidate]()
+        fresh, ahead = self._fresh(schedules), deque[_Candidate[P, F]]()
         while True:
             if self.unborn and time.monotonic() - self.began > _ALONE:
                 self.idle, self.unborn = [*self.enter_context(forks(self.unborn, self._serve))], 0
@@ -70,10 +72,10 @@ class Candidates(contextlib.ExitStack):
                 return None
             if not ahead or ahead[0].told is None:
                 self._listen()
-            elif result := self._judged(first := ahead.popleft()):
+            elif (result := self._judged(first := ahead.popleft())) is not None:
                 return first.place, result
 
-    def _fresh(self, schedules: Iterable[tuple[int, Schedule]]) -> Iterator[_Candidate]:
+    def _fresh(self, schedules: Iterable[tuple[int, P]]) -> Iterator[_Candidate[P, F]]:
         seen = set()
         for place, schedule in schedules:
             digest = hashlib.sha256(repr(schedule).encode()).digest()
@@ -81,11 +83,11 @@ class Candidates(contextlib.ExitStack):
                 seen.add(digest)
                 yield _Candidate(place, schedule, digest)
 
-    def _has_room(self, ahead: deque[_Candidate]) -> bool:
+    def _has_room(self, ahead: deque[_Candidate[P, F]]) -> bool:
         """Whether to begin another.  Those behind one that fails would be of no use."""
         return bool(self.idle or not self.busy) and not any(candidate.told for candidate in ahead)
 
-    def _hand_out(self, candidate: _Candidate) -> None:
+    def _hand_out(self, candidate: _Candidate[P, F]) -> None:
         try:
             self.idle[-1].send(candidate.schedule)
         except Exception:  # there are no workers, or an argument's class was defined in a function
@@ -98,7 +100,7 @@ class Candidates(contextlib.ExitStack):
             self.busy.pop(pipe).told = told
             self.idle.append(pipe)
 
-    def _judged(self, candidate: _Candidate) -> Result | None:
+    def _judged(self, candidate: _Candidate[P, F]) -> F | None:
         if self.runs >= self.budget:
             raise Exhausted
         told = candidate.told

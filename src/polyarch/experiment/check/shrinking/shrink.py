@@ -1,13 +1,10 @@
-"""Shrinks a failing schedule while it still fails in the same way.
+"""The passes that shrink a failing schedule of the simulator.
 
-Delta debugging (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002): remove
-larger parts first, then smaller ones.  A candidate is accepted if it violates the same property, whatever the
-details.  The limit is a number of runs, not a time, so a schedule shrinks to the same result everywhere.
+A candidate is accepted if it violates the same property, whatever the details.
 """
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import itertools
 from collections.abc import Callable, Iterable, Iterator
@@ -16,11 +13,11 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Job
-from polyarch.experiment.check.shrinking.candidates import Candidates, Exhausted
 from polyarch.experiment.check.shrinking.detours import shortcuts
 from polyarch.experiment.check.shrinking.gaps import lengths, long_gaps, shortened
 from polyarch.experiment.check.shrinking.narrowing import fewer_reads, new_subjects, without
 from polyarch.experiment.check.shrinking.preludes import preludes
+from polyarch.experiment.check.shrinking.reducer import Reducer
 from polyarch.experiment.check.simulated.execute import STUCK, Result, perform
 from polyarch.experiment.check.simulated.fault_kinds import waits
 from polyarch.experiment.check.simulated.moments import is_of_one_message, moment_of
@@ -48,9 +45,9 @@ def shrink(
 ) -> Result:
     """The smallest result with the same violation.  ``budget``: maximum number of runs.  ``workers``: the
     number of candidates that are tried at once.  ``ShrinkingStopped`` after Ctrl-C."""
-    shrinking = _Shrinking(found, made)
+    shrinking = ScheduleReducer(found, made)
     try:
-        shrinking.run(budget, workers, progress)
+        shrinking.run(budget, workers, lambda runs: progress(runs, shrinking.best.schedule))
     except KeyboardInterrupt:
         raise ShrinkingStopped(shrinking.best.spelled_out()) from None
     return shrinking.best.spelled_out()
@@ -68,7 +65,9 @@ _HASTY = 0.1  # of the time that a healed system has to recover
 Changes = dict[str, Any]
 
 
-class _Shrinking:
+class ScheduleReducer(Reducer[Schedule, Result]):
+    """Removes operations, faults and idle time, and makes the remaining faults milder."""
+
     def __init__(self, found: Result, made: tuple[Architecture, Job]) -> None:
         self.kind = found.violations[0].kind
         self.made, self.patience, self.luck = made, 1.0, 1
@@ -78,28 +77,26 @@ class _Shrinking:
             found, schedule=found.given
         )
 
-    def run(self, budget: int, workers: int, progress: Callable[[int, Schedule], None]) -> None:
+    def run(self, budget: int, workers: int, counted: Callable[[int], None]) -> None:
         """If the system is stuck, each failing run waits long for it in vain.  So shrinking begins with less
         patience.  What that leaves counts only if it fails with the full patience too."""
-
-        def reduce(most: int) -> int:
-            self.candidates = Candidates(
-                self._failing, most, workers, lambda runs: progress(runs, self.best.schedule), _cost
-            )
-            with contextlib.suppress(Exhausted), self.candidates:
-                self._reduce()
-            return self.candidates.runs
-
         if budget and self.kind in STUCK:
             sure, self.patience = self.best, _HASTY
             try:
-                budget -= reduce(budget // 2)
+                super().run(budget // 2, workers, counted)
+                budget -= self.candidates.runs
             finally:
                 hasty, self.best, self.patience = self.best, sure, 1.0
-                self.best = self._failing(hasty.given) or sure
-        reduce(budget)
+                self.best = self.failing(hasty.given) or sure
+        super().run(budget, workers, counted)
 
-    def _reduce(self) -> None:
+    def size(self) -> str:
+        return describe(self.best.schedule)
+
+    def cost(self, plan: Schedule) -> int:
+        return 1 + sum(len(visit.surge) for visit in plan.visits) // _PER_RUN
+
+    def reduce(self) -> None:
         self.luck = 1
         self._end_at_conflict()
         if self.best.surges:
@@ -144,22 +141,18 @@ class _Shrinking:
     # -- trying candidates -----------------------------------------------------------------------------------
 
     def _first_failing(self, candidates: Iterable[Changes]) -> int | None:
-        """The place of the first candidate that still fails, which replaces the best schedule."""
-        best = self.best.schedule
-        # With fewer messages, others are lost and delayed: a smaller schedule may need another seed.
-        found = self.candidates.first_failing(
-            (place, msgspec.structs.replace(best, seed=best.seed + luck, **changes))
-            for place, changes in enumerate(candidates)
-            for luck in range(self.luck)
-        )
-        if found is None:
-            return None
-        place, self.best = found
-        return place
+        return self.first_failing(map(self._changed, candidates))
 
-    def _failing(self, schedule: Schedule) -> Result | None:
-        """The result of a schedule, if it has the same violation."""
-        result = perform(schedule, made=self.made, patience=self.patience)
+    def _changed(self, changes: Changes) -> list[Schedule]:
+        """With fewer messages, others are lost and delayed: a smaller schedule may need another seed."""
+        best = self.best.schedule
+        return [msgspec.structs.replace(best, seed=best.seed + luck, **changes) for luck in range(self.luck)]
+
+    def failing(self, plan: Schedule) -> Result | None:
+        try:
+            result = perform(plan, made=self.made, patience=self.patience)
+        except Exception:  # a user's hook may not expect so short a history
+            return None
         return self._exact(result) if self._fails(result) else None
 
     def _fails(self, result: Result) -> bool:
@@ -312,20 +305,9 @@ class _Shrinking:
         }
 
     def _leave_out(self, field: str) -> None:
-        """ddmin: remove chunks of half, a quarter, … of the faults or the visits."""
-        size = len(getattr(self.best.schedule, field))
-        if field == "faults" and size and self._try(faults=()):
+        if field == "faults" and self.best.schedule.faults and self._try(faults=()):
             return
-        chunk = -(-size // 2)
-        while chunk:
-            at = 0
-            while at < len(items := getattr(self.best.schedule, field)) > 1:
-                starts = range(at, len(items), chunk)
-                place = self._first_failing({field: items[:i] + items[i + chunk :]} for i in starts)
-                if place is None:
-                    break
-                at = starts[place]
-            chunk //= 2
+        self.leave_out(lambda best: getattr(best.schedule, field), lambda rest: self._changed({field: rest}))
 
     def _change(self, place: int, **values: Any) -> None:
         """Change a fault, if the schedule then still fails."""
@@ -359,8 +341,17 @@ class _Shrinking:
                     self._change(place, text="")
 
 
-def _cost(schedule: Schedule) -> int:
-    return 1 + sum(len(visit.surge) for visit in schedule.visits) // _PER_RUN
+def describe(schedule: Schedule) -> str:
+    """``3 operations of 2 clients, 1 fault, 0.4 s``"""
+
+    def some(count: int, what: str) -> str:
+        return f"{count} {what}" + ("" if count == 1 else "s")
+
+    clients = len({visit.client for visit in schedule.visits})
+    return (
+        f"{some(schedule.operations, 'operation')} of {some(clients, 'client')}, "
+        f"{some(len(schedule.faults), 'fault')}, {schedule.duration:.3g} s"
+    )
 
 
 def _starts(schedule: Schedule) -> list[float]:

@@ -15,8 +15,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import itertools
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -26,20 +25,23 @@ from polyarch.core.relay import choices
 from polyarch.experiment.check.diagnostics.escapes import Escapes
 from polyarch.experiment.check.diagnostics.memory import Origin
 from polyarch.experiment.check.loop import garbage, search
+from polyarch.experiment.check.loop.driver import Budget, Loop, Progress
+from polyarch.experiment.check.loop.examples import portable
 from polyarch.experiment.check.loop.search import CheckRecord
 from polyarch.experiment.check.loop.tally import Tally, Tried, summary
+from polyarch.experiment.check.loop.target import Batch, Searched
 from polyarch.experiment.check.rules.aftermath import Tries
 from polyarch.experiment.check.rules.suspects import aftermath_of
 from polyarch.experiment.check.simulated.execute import Performance, Result, perform
 from polyarch.experiment.check.simulated.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.simulated.subjects import about, name_of, probes_of, subject, subjects
 from polyarch.experiment.check.strategies.exhaustive.stepper import MOST_STEPS, Stepper
-from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import never
-from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.sim.agenda import no_collector
 
 Deviations = tuple[tuple[int, str], ...]
+Family = list[tuple[bool, Deviations]]
+"""Schedules that differ only in their last deviation, each with whether its operations take turns."""
 
 _START = 0.05  # seconds in which the job's preparation can settle
 _DRAWN = 500  # visits that ``workload`` may look at for each operation
@@ -81,10 +83,13 @@ class ExhaustiveCheck(CheckRecord, kw_only=True):
     """The kinds that fail even in the usual order, at once and in turns, each with its last failure."""
 
     @property
-    def exit_code(self) -> int:
-        """As for ``check``; 3 also if the time ran out before the bound was covered, or if a kind of
-        operation succeeds only after a deviation, which leaves few for anything else."""
-        return super().exit_code or (3 if self.covered < self.bound or self.failing_as_usual else 0)
+    def doubts(self) -> list[str]:
+        """An operation that succeeds only after a deviation leaves few deviations for anything else."""
+        return [
+            *super().doubts,
+            *["the search stopped before the bound"] * (self.covered < self.bound),
+            *["some operation needs a deviation to succeed"] * bool(self.failing_as_usual),
+        ]
 
 
 class _Equivalent(BaseException):
@@ -104,6 +109,7 @@ class _Run:
     """The deviations that could follow its last one."""
     states: dict[int, frozenset[str]]
     """Its new states, with the kinds of faults that led to them."""
+    failure: Result | None = None
 
 
 def workload(setting: Setting, seed: int, count: int) -> tuple[PlannedVisit, ...]:
@@ -184,7 +190,6 @@ class Enumeration:
         turns = tuple(msgspec.structs.replace(v, at=v.at + i * apart) for i, v in enumerate(visits))
         self.in_turns = msgspec.structs.replace(self.schedule, visits=turns)
         self.known: dict[int, frozenset[str]] = {}
-        self.covered = -1
         source = setting.job.visits(Random(seed).fork("job"))
         self.unused = [*itertools.islice(source, _DRAWN * operations, _DRAWN * operations + _UNUSED)]
         """Visits of the job that come after those of the workload."""
@@ -219,7 +224,9 @@ class Enumeration:
         garbage.collect()
         stepper = Stepper(Order(deviations, self.fifo), choice)
         with contextlib.suppress(_Equivalent), self.escapes.watching(closely=not deviations):
-            tried = summary(self.setting, 0, self.perform(stepper, turns=turns))
+            result = self.perform(stepper, turns=turns)
+            tried = summary(self.setting, self.schedule.seed, result)
+            run.failure = portable(self._ordered(result, stepper)) if result.violations else None
             run.tried = msgspec.structs.replace(tried, escapes=self.escapes.found())
             run.cut = stepper.cut
         nearby |= run.states
@@ -227,46 +234,92 @@ class Enumeration:
             run.states = {}
         return run
 
-    def runs(self, bound: int, workers: int | str | None, tally: Tally) -> Iterator[tuple[_Run, int]]:
-        """Every run, in an order that does not depend on the workers, with the number that is known to be
-        left."""
-        families: list[list[tuple[bool, Deviations]]] = [[(False, ())]]
-        for level in range(bound + 1):
-
-            def family(members: list[tuple[bool, Deviations]], last: bool = level == bound) -> list[_Run]:
-                nearby: dict[int, frozenset[str]] = {}
-                return [self.run(*member, nearby, last) for member in members]
-
-            def begun(count: int) -> None:
-                tally.workers = max(tally.workers, count)
-
-            left, following, states = sum(map(len, families)), [], dict[int, frozenset[str]]()
-            for runs in search.in_order(spread_out(family, families, workers=workers, begun=begun)):
-                for run in runs:
-                    left -= 1
-                    yield run, left
-                    states |= run.states
-                    members = [(run.turns, (*run.deviations, option)) for option in run.options]
-                    following += [members[at : at + 50] for at in range(0, len(members), 50)]
-            if level == 0 and len(self.schedule.visits) > 1:
-                following.append([(True, ())])
-            self.known |= states
-            self.covered, families = level, following
-
-    def shown(self, run: _Run, kind: str) -> Result:
+    def shown(self, run: _Run, kind: str) -> Result | None:
         """A failing run in the form that is saved: steps take a little time, unless that hides it."""
         for step in (100_000, 1_000, 0):
             stepper = Stepper(Order(run.deviations, self.fifo, step))
             result = self.perform(stepper, hashed=True, turns=run.turns)
             if result.violations and result.violations[0].kind == kind:
-                break
-        else:
-            raise ValueError(
-                f"a schedule broke a promise ({kind}), but not again: the nodes are not deterministic"
-            )
-        order = Order(run.deviations, self.fifo, step, tuple(stepper.arrivals))
+                return self._ordered(result, stepper)
+        return None
+
+    def _ordered(self, result: Result, stepper: Stepper) -> Result:
+        order = msgspec.structs.replace(stepper.order, arrivals=tuple(stepper.arrivals))
         schedule = msgspec.structs.replace(result.schedule, order=order, duration=self.schedule.duration)
         return dataclasses.replace(result, schedule=schedule)
+
+
+class Frontier(search.Simulation[Family, list[_Run], ExhaustiveCheck]):
+    """The target of the loop: a batch for each number of deviations."""
+
+    def __init__(self, enumeration: Enumeration, bound: int) -> None:
+        super().__init__(enumeration.setting, Tally(origin=Origin(enumeration.setting.system)))
+        self.enumeration, self.bound, self.covered = enumeration, bound, -1
+        self.planned = self.equivalent = self.cut = 0
+        self.usual = Tally()
+        """The schedules without deviations."""
+        self.following: list[Family] = [[(False, ())]]
+        self.states: dict[int, frozenset[str]] = {}
+
+    def batches(self) -> Iterator[Batch[Family]]:
+        for level in range(self.bound + 1):
+            families, self.following, self.states = self.following, [], {}
+            self.planned += sum(map(len, families))
+            if families:
+                yield Batch(f"schedules with {level} of {self.bound} deviations", families)
+            if level == 0 and len(self.enumeration.schedule.visits) > 1:
+                self.following.append([(True, ())])
+            self.enumeration.known |= self.states
+            self.covered = level
+
+    def perform(self, plan: Family) -> list[_Run]:
+        nearby: dict[int, frozenset[str]] = {}
+        return [self.enumeration.run(*member, nearby, self.covered + 1 == self.bound) for member in plan]
+
+    def count(self, outcome: list[_Run]) -> bool:
+        for run in outcome:
+            self.equivalent += run.tried is None
+            self.cut += run.cut
+            if run.tried is not None and not run.deviations:
+                self.usual.count(run.tried)
+            if run.tried is not None and self.fails(search.Attempt(run.tried, run.failure)):
+                self.failing = run
+                return True
+            self.states |= run.states
+            members = [(run.turns, (*run.deviations, option)) for option in run.options]
+            self.following += [members[at : at + 50] for at in range(0, len(members), 50)]
+        return False
+
+    def extent(self, searched: Searched[Result]) -> tuple[float, float | None]:
+        return self.tally.seeds + self.equivalent, self.planned
+
+    def repeat(self, failure: Result) -> Result | None:
+        return self.enumeration.shown(self.failing, failure.violations[0].kind)
+
+    def record(self, searched: Searched[Result]) -> ExhaustiveCheck:
+        enumeration, schedule, usual = self.enumeration, self.enumeration.schedule, self.usual
+        clients = [
+            ", ".join(
+                f"{name_of(o)}({', '.join(map(repr, o.arguments))})"
+                for visit in schedule.visits
+                if visit.client == client
+                for o in visit.operations
+            )
+            for client in range(schedule.clients)
+        ]
+        tally, found = self.timed(searched), self.reported(searched)
+        common = msgspec.structs.replace(
+            search.record_of(self.setting, tally, found, schedule.seed, searched.began, searched.interrupted),
+            clients=schedule.clients, faults_injected={}, faults_not_wanted=(), repeats=searched.repeats,
+            strategy=found and "exhaustive",
+        )  # fmt: skip
+        return ExhaustiveCheck(
+            **msgspec.structs.asdict(common),
+            bound=self.bound, covered=self.covered, deviations=enumeration.kinds, fifo=enumeration.fifo,
+            workload=tuple(filter(None, clients)), equivalent=self.equivalent, cut=self.cut,
+            untried=_untried(self.setting, schedule),
+            failing_as_usual={kind: usual.why[kind] for kind in never(usual.operations)},
+        )  # fmt: skip
 
 
 def exhaust(
@@ -276,54 +329,9 @@ def exhaust(
     workers: int | str | None = None,
     folder: Path | None = None,
     seconds: float | None = None,
-    progress: Callable[[str, int, int], None] = lambda phase, done, total: None,
+    progress: Progress | None = None,
 ) -> ExhaustiveCheck:
     """Try all schedules with at most ``bound`` deviations, until one fails or ``seconds`` have passed."""
-    began, setting = time.monotonic(), enumeration.setting
-    tally = Tally(origin=Origin(setting.system))
-    equivalent = cut = 0
-    found, interrupted, usual = None, False, Tally()
-    try:
-        with no_collector(), contextlib.closing(enumeration.runs(bound, workers, tally)) as runs:  # type: ignore[type-var]
-            for run, left in runs:
-                equivalent, cut = equivalent + (run.tried is None), cut + run.cut
-                if run.tried is not None:
-                    tally.count(run.tried)
-                    if not run.deviations:
-                        usual.count(run.tried)
-                    if run.tried.kind is not None:
-                        result = enumeration.shown(run, run.tried.kind)
-                        found = search.violation(result, result, enumeration.schedule.seed, folder)
-                        break
-                done = tally.seeds + equivalent
-                count = run.turns + len(run.deviations)
-                progress(f"schedules with {count} of {bound} deviations", done, done + left)
-                if seconds is not None and left and time.monotonic() - began > seconds:
-                    break
-    except KeyboardInterrupt:
-        if not tally.seeds:
-            raise
-        interrupted = True
-    tally.seconds = time.monotonic() - began
-    schedule = enumeration.schedule
-    clients = [
-        ", ".join(
-            f"{name_of(o)}({', '.join(map(repr, o.arguments))})"
-            for visit in schedule.visits
-            if visit.client == client
-            for o in visit.operations
-        )
-        for client in range(schedule.clients)
-    ]
-    common = search.record_of(setting, tally, found, schedule.seed, began, interrupted)
-    instead = {"clients": schedule.clients, "faults_injected": {}, "faults_not_wanted": ()}
-    record = ExhaustiveCheck(
-        **msgspec.structs.asdict(common) | instead,
-        bound=bound, covered=enumeration.covered, deviations=enumeration.kinds, fifo=enumeration.fifo,
-        workload=tuple(filter(None, clients)), equivalent=equivalent, cut=cut,
-        untried=_untried(setting, schedule),
-        failing_as_usual={kind: usual.why[kind] for kind in never(usual.operations)},
-    )  # fmt: skip
-    if interrupted:
-        raise Interrupted(record)
-    return record
+    budget = Budget(seconds=seconds, workers=workers)
+    with no_collector():
+        return Loop(Frontier(enumeration, bound), budget, progress).run(folder)
