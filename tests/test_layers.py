@@ -111,9 +111,23 @@ MAY_IMPORT = {
     "experiment.settings": [
         *EXPERIMENT[1:],
         *BELOW_EXPERIMENT,
+        "applications",
         "own_systems.system",
         "own_systems.readers.detect",
     ],
+    # Applications that are described in YAML, and the architectures that are generated for them
+    "applications": [
+        "core",
+        "jobs",
+        "blocks",
+        "architectures",
+        "components.declared",
+        "components.simulated_queue",
+        "own_systems.readers.located_yaml",
+        "experiment.results.targets",
+        "applications",
+    ],
+    "experiment.studies.application": [*EXPERIMENT, *BELOW_EXPERIMENT, "applications"],
     # Programs in other languages are an architecture, with jobs and a search of their own
     "foreign": ["core", "checkers", "jobs", "faults", "runtimes", "experiment", "foreign"],
     "stores": [
@@ -128,6 +142,7 @@ MAY_IMPORT = {
     ],
     "diagnosis": [
         "core",
+        "applications",
         "faults",
         "components.base",
         "components.ledger",
@@ -171,6 +186,7 @@ MAY_IMPORT = {
     # L5
     "api": [
         "core",
+        "applications",
         "faults",
         "stores",
         "runtimes.hints",
