@@ -21,6 +21,7 @@ from pathlib import Path
 
 from polyarch.components.base import find_program
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.sandbox.engine.libraries import is_compiled, libraries_of
 
 POSTGRESQL = Path(os.environ.get("POLYARCH_TEST_POSTGRESQL", Path(__file__).parents[2] / ".venv-engine"))
 
@@ -166,8 +167,13 @@ def make_all(client):
 def make_for_exports(client):
     """The images that exported architectures name.  Python's has their packages, so pip needs no index."""
     assert os.environ.get("POLYARCH_TEST_ENGINE"), "these images would replace the public ones of their names"
+    if client.images("nats:2.11"):
+        return
     python, packages = os.path.realpath(sys.executable), sysconfig.get_path("purelib")
     names = "asyncpg cffi httptools msgspec nats-py pip psutil pycparser pynacl uvloop wasmtime"
+    names = " ".join(
+        [names, *filter(is_compiled, libraries_of(["redis"]).distributions)]
+    )  # for a store's clients
     files = [os.path.normpath(file.locate()) for name in names.split() for file in metadata.files(name)]
     image(
         client, f"python:3.{sys.version_info.minor}-slim", programs=[python],

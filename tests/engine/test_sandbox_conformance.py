@@ -20,6 +20,10 @@ SANDBOXES = [
     pytest.param("engine", marks=pytest.mark.docker),
     pytest.param("engine in another kernel", marks=pytest.mark.docker),
 ]
+WITHOUT_NFT_SOCKET = """
+from polyarch.own_systems.sandbox.engine import firewall
+firewall._LISTENS = firewall._expression("absent")
+"""
 
 
 class External(http.server.BaseHTTPRequestHandler):
@@ -39,6 +43,7 @@ def system(request, tmp_path_factory):
         external = f"host.docker.internal:{server.server_port}"
         if request.param == "engine in another kernel":
             patch.setattr(hub_client, "PROBE", "unreachable")
+            patch.setattr(hub_client, "HUB", (*hub_client.HUB[:-1], WITHOUT_NFT_SOCKET + hub_client.HUB[-1]))
         file = project(tmp_path_factory.mktemp("project"), polyarch_yaml=f"outside: ['{external}']")
         with Running(file, engine=request.param != "local") as running:
             running.external = external

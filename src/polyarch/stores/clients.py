@@ -6,14 +6,14 @@ import asyncio
 import contextlib
 import itertools
 import json
-import sys
 import time
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
 
 from polyarch.stores.records import Operation
-from polyarch.supervise.guardian import Janitor
 
+HOST = "polyarch.stores.host"
 PATIENCE = 5.0
 """Seconds after which a call is given up: it may have happened, and a new instance takes over."""
 LOADING = 30.0
@@ -23,6 +23,14 @@ _LONGEST_LINE = 1 << 26
 
 class AdapterError(ValueError):
     """The adapter does not work, so nothing can be said about the store."""
+
+
+class Launched(NamedTuple):
+    """A process or a container that runs ``HOST``."""
+
+    wait: Callable[[], Awaitable[object]]
+    """Returns when it has ended."""
+    output: Callable[[], bytes]
 
 
 class Host:
@@ -40,17 +48,16 @@ class Host:
         self._waiting: dict[int, asyncio.Future[tuple[str, Any]]] = {}
 
     async def start(
-        self, janitor: Janitor, place: int, inside: Sequence[str], told: Mapping[str, Any]
+        self, path: Path, launch: Callable[[str, Path], Awaitable[Launched]], told: Mapping[str, Any]
     ) -> None:
-        """Start it with the words that lead ``inside``; ``told``: the first line of ``stores.host``."""
-        path, self._log = janitor.folder / f"host{place}", janitor.folder / f"host{place}.log"
+        """Start it, and let it connect to a new socket at ``path``; ``told``: the first line that it gets."""
         came: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         server = await asyncio.start_unix_server(
             lambda *ends: came.set_result(ends), path, limit=_LONGEST_LINE
         )
         try:
-            command = [*inside, sys.executable, "-P", "-m", "polyarch.stores.host", str(path)]
-            ended = asyncio.ensure_future((await janitor.spawn(command, log=self._log)).wait())
+            self._launched = await launch(f"{self.member}-0", path)
+            ended = asyncio.ensure_future(self._launched.wait())
             await asyncio.wait([came, ended], return_when=asyncio.FIRST_COMPLETED)
             ended.cancel()
         finally:
@@ -99,7 +106,7 @@ class Host:
                     self._waiting[number].set_result((outcome, value))
 
     def _last_words(self) -> str:
-        lines = self._log.read_bytes()[-4096:].decode(errors="replace").strip().splitlines()
+        lines = self._launched.output()[-4096:].decode(errors="replace").strip().splitlines()
         return lines[-1][:300] if lines else "it printed no message"
 
 

@@ -55,7 +55,7 @@ async def running(subject: Subject) -> AsyncIterator[Cluster]:
         cluster = Cluster(subject, await open_site(janitor, description))
         try:
             try:
-                await cluster.start(janitor)
+                await cluster.start()
             except AdapterError as error:
                 await cluster.check_members()
                 if ended := await cluster.first_ended([service.name for service in cluster.subject.servers]):
@@ -114,7 +114,7 @@ class Cluster:
 
     # -- starting -----------------------------------------------------------------------------------------
 
-    async def start(self, janitor: Janitor) -> None:
+    async def start(self) -> None:
         """Start the services and the hosts, and wait until the store is whole."""
         processes = [f"{s.name}-{n}" for s in self.subject.description.services for n in range(s.replicas)]
         started = await together(map(self._start, processes))
@@ -126,7 +126,7 @@ class Cluster:
         if product is not None:
             self.failover_within, self.elects = product.failover_within(layout), product.elects_in(layout)
         told = {
-            "adapter": str(subject.adapter.absolute()) if subject.adapter else "",
+            "adapter": await self.site.prepare([product.module] if product else [], subject.adapter),
             "module": product.module if product else "",
             "settings": product.settings(layout) if product else {},
             "addresses": self.site.address_file,
@@ -134,7 +134,7 @@ class Cluster:
         }
 
         async def start_host(place: int, host: Host) -> None:
-            await host.start(janitor, place, await self.site.inside(f"{host.member}-0"), told)
+            await host.start(self.site.sockets / f"host{place}", self.site.launch, told)
 
         await together(itertools.starmap(start_host, enumerate(self.hosts)))
         self._choose_promises(self.hosts[0].methods["client"])

@@ -2,7 +2,8 @@
 
     python -m polyarch.stores.inside FOLDER PROGRAM [ARGUMENT...]
 
-``FOLDER/way.json`` says how.  The program keeps this machine's files, and outlives the member.
+``FOLDER/way.json`` says how.  The program keeps this machine's files, and outlives the member.  Where
+namespaces are not permitted, this module runs in a container of its own (``containers.py``).
 """
 
 from __future__ import annotations
@@ -38,24 +39,31 @@ def join(folder: Path, pid: int, host: str) -> None:
     _resolve_with(files, folder)
 
 
-def relay(folder: Path, own: str, hosts: str, addresses: str, doors: Mapping[str, Mapping[str, str]]) -> None:
+def relay(
+    folder: Path,
+    own: str,
+    hosts: str,
+    addresses: str,
+    doors: Mapping[str, Mapping[str, str]],
+    contained: bool = False,
+) -> None:
     """Enter a new network that has every address, and pass its connections on to Unix sockets.  ``doors``
     has these by port and process.  The file ``addresses`` says which process has an address now; localhost
-    is the process ``own``."""
+    is the process ``own``.  ``contained``: its container already has such a network, and files of its own."""
     import asyncio  # here, because ``join`` would spend most of its time on these imports
 
     from polyarch.own_systems.sandbox.egress import joined
+    from polyarch.supervise.permissions import enter_private_network
 
-    user, group = os.geteuid(), os.getegid()
-    try:
-        kernel.unshare(kernel.NEW_NETWORK)
-    except PermissionError:
-        kernel.unshare(kernel.NEW_USERS | kernel.NEW_NETWORK)
-        kernel.map_user(user, group, user)
-    kernel.switch_on("lo")
+    files = {"hosts": hosts, "resolv.conf": "nameserver 127.0.0.1\n"}
+    if contained:
+        for name, text in {**files, "nsswitch.conf": "hosts: files\n"}.items():
+            Path("/etc", name).write_text(text)
+    else:
+        enter_private_network()
+        _resolve_with(files, folder)
     with contextlib.closing(kernel.Netlink()) as netlink:
         netlink.route("0.0.0.0", 0, "lo", local=True)
-    _resolve_with({"hosts": hosts, "resolv.conf": "nameserver 127.0.0.1\n"}, folder)
     if os.fork():
         return
     kernel.control_process(kernel.DIE_WITH_PARENT, signal.SIGKILL)
@@ -103,7 +111,7 @@ def main(folder: Path, command: list[str]) -> None:
     except OSError as error:
         sys.exit(f"this machine does not permit the required namespaces ({error.strerror})")
     os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"  # the machine's proxy cannot be reached from here
-    os.execv(command[0], command)
+    os.execvp(command[0], command)
 
 
 if __name__ == "__main__":

@@ -6,16 +6,19 @@ import abc
 import asyncio
 import json
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.sandbox.interface import Sandbox
+from polyarch.own_systems.sandbox.interface import Sandbox, require_local_sandbox
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.system import laboratory
+from polyarch.stores.clients import HOST, Launched
 from polyarch.stores.inside import WAY
 from polyarch.supervise.guardian import Janitor
+from polyarch.supervise.permissions import permits_private_network, remedy
 
 if TYPE_CHECKING:
     from polyarch.own_systems.sandbox.client import Lab
@@ -31,20 +34,28 @@ class Site(abc.ABC):
     address_file = ""
     """A file that says which process has an address, if the names do not lead to the real ones."""
 
-    def __init__(self, sandbox: Sandbox, folder: Path) -> None:
-        self.sandbox, self.folder = sandbox, folder
+    def __init__(self, sandbox: Sandbox, janitor: Janitor) -> None:
+        self.sandbox, self.janitor, self.folder = sandbox, janitor, janitor.folder
+        self.sockets = self.folder
+        """The folder of the sockets that clients can reach."""
+
+    async def prepare(self, modules: Sequence[str], adapter: Path | None) -> str:
+        """Provide for clients that use these modules and a user's adapter; returns its path for them."""
+        return str(adapter.absolute()) if adapter else ""
 
     async def start(self, process: str) -> Started:
         """Start or restart a process of the sandbox."""
         return await self.sandbox.start(process)
 
-    async def inside(self, process: str) -> list[str]:
-        """The words to put before a command of this machine, so that it runs in the network of a running
-        process: it resolves the same names and is cut off with it, but survives its crash."""
+    async def launch(self, process: str, socket: Path) -> Launched:
+        """Start a host of adapters in the network of a running process: it resolves the same names and is
+        cut off with it, but survives its crash."""
         folder = self.folder / f"{process}.inside"
         folder.mkdir()
         (folder / WAY).write_text(json.dumps(await self._way(process)))
-        return [sys.executable, "-P", "-m", "polyarch.stores.inside", str(folder)]
+        python, log = (sys.executable, "-P", "-m"), socket.with_suffix(".log")
+        command = [*python, "polyarch.stores.inside", str(folder), *python, HOST, str(socket)]
+        return Launched((await self.janitor.spawn(command, log=log)).wait, log.read_bytes)
 
     @abc.abstractmethod
     async def _way(self, process: str) -> dict[str, Any]:
@@ -67,10 +78,10 @@ class _Engine(Site):
     """A container's network ends with it, and may be on another machine.  So its clients get one of their
     own, whose connections enter the wires under the name of that container."""
 
-    def __init__(self, sandbox: Containers, folder: Path) -> None:
-        super().__init__(sandbox, folder)
+    def __init__(self, sandbox: Containers, janitor: Janitor) -> None:
+        super().__init__(sandbox, janitor)
         self.engine, self.limits = sandbox, sandbox.limits
-        self.address_file = str(folder / "addresses.json")
+        self.address_file = str(self.folder / "addresses.json")
         self.wired = {name: one for name, one in sandbox.containers.items() if one.member.network == name}
         self.named = {name: f"198.18.{at // 250}.{at % 250 + 1}" for at, name in enumerate(self.wired)}
         """The address to which the names of each process lead; its real one changes when it restarts."""
@@ -83,9 +94,15 @@ class _Engine(Site):
             self.addresses |= {
                 one["IPAddress"]: process for one in found["NetworkSettings"]["Networks"].values()
             }
-            (self.folder / "addresses.new").write_text(json.dumps(self.addresses))
-            (self.folder / "addresses.new").replace(self.address_file)
+            await self._publish(json.dumps(self.addresses))
         return started
+
+    async def _publish(self, addresses: str) -> None:
+        (self.folder / "addresses.new").write_text(addresses)
+        (self.folder / "addresses.new").replace(self.address_file)
+
+    async def _door(self, source: str, target: str, port: int, name: str) -> str:
+        return str(await self.engine.hub.door([target], port, name, None, source))
 
     async def _way(self, process: str) -> dict[str, Any]:
         if process not in self.wired:
@@ -99,9 +116,7 @@ class _Engine(Site):
             }
             hosts.append(f"{self.named[target]} {' '.join(names)}")
             for port in dict.fromkeys((*(await one.activity()).ports, *one.service.ports)):
-                door = await self.engine.hub.door(
-                    [target], port, f"{places.index(process)}-{at}.{port}", None, process
-                )
+                door = await self._door(process, target, port, f"{places.index(process)}-{at}.{port}")
                 doors.setdefault(port, {})[target] = door
         return {
             "own": process,
@@ -111,12 +126,49 @@ class _Engine(Site):
         }
 
 
+class _Contained(_Engine):
+    """This machine cannot give clients a network, so they run in containers too."""
+
+    def __init__(self, sandbox: Containers, janitor: Janitor) -> None:
+        super().__init__(sandbox, janitor)
+        self.address_file, self.sockets = "/shared/addresses.json", sandbox.hub.doors
+
+    async def prepare(self, modules: Sequence[str], adapter: Path | None) -> str:
+        from polyarch.stores.containers import ClientContainers
+
+        if adapter is not None:
+            adapter = adapter.parent.resolve() / adapter.name
+            self.limits += (
+                "The adapter ran in containers, with its Python libraries and a copy of its folder.",
+            )
+        self.clients = ClientContainers(self.engine, adapter)
+        await self.clients.prepare(modules)
+        return await super().prepare(modules, adapter)
+
+    async def launch(self, process: str, socket: Path) -> Launched:
+        return await self.clients.launch(await self._way(process), socket.name)
+
+    async def _publish(self, addresses: str) -> None:
+        await self.engine.hub.ask("write", path=self.address_file, text=addresses)
+
+    async def _door(self, source: str, target: str, port: int, name: str) -> str:
+        await self.engine.hub.ask(
+            "door", processes=[target], port=port, name=f"/shared/{name}", source=source
+        )
+        return f"/shared/{name}"
+
+
 async def open_site(janitor: Janitor, description: Description) -> Site:
     """Open the sandbox that the description was read for.  ``ComponentError`` if clients cannot get into
     it."""
-    sandbox = await laboratory(janitor, description)
+    permitted = await asyncio.to_thread(permits_private_network)
     if description.project is not None:
-        return _Engine(cast("Containers", sandbox), janitor.folder)
-    if cast("Lab", sandbox).mode != "namespaces":
-        raise ComponentError("a store's clients need network namespaces, which this machine does not permit")
-    return _Local(sandbox, janitor.folder)
+        engine = cast("Containers", await laboratory(janitor, description))
+        return (_Engine if permitted else _Contained)(engine, janitor)
+    require_local_sandbox()
+    if permitted and (lab := cast("Lab", await laboratory(janitor, description))).mode == "namespaces":
+        return _Local(lab, janitor)
+    raise ComponentError(
+        f"a store's clients need network namespaces, which this machine does not permit ({remedy()}); "
+        "--on docker needs none"
+    )

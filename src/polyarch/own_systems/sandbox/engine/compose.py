@@ -14,10 +14,13 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Any
 
+from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.sandbox.engine.connection import Engine, compose_program
 from polyarch.own_systems.sandbox.engine.derive import Derived, Member
+from polyarch.own_systems.sandbox.engine.libraries import Libraries
+from polyarch.own_systems.sandbox.engine.own_image import BASE, write_context
 from polyarch.own_systems.sandbox.engine.project import base_images
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor, Process
@@ -46,7 +49,7 @@ class Compose:
         self.file = janitor.folder / "compose.json"
         self.command = [
             *compose_program(), "--ansi", "never", "--project-name", derived.model["name"],
-            "--project-directory", description.root, "--file", str(self.file),
+            "--project-directory", description.root,
         ]  # fmt: skip
         self.environment = {"DOCKER_HOST": engine.host, "BUILDKIT_PROGRESS": "plain", "COMPOSE_MENU": "false"}
         self.running: set[Process] = set()
@@ -55,11 +58,16 @@ class Compose:
         """Write the derived project, which may hold passwords, into the run's private folder."""
         self.file.write_text(json.dumps(self.derived.model))
 
-    async def run(self, *words: str, log: str = "compose", shown: str = "") -> str:
-        """Run a command; returns why it failed, or nothing.  ``shown``: the prefix of its progress lines."""
+    async def run(
+        self, *words: str, log: str = "compose", shown: str = "", project: Path | None = None
+    ) -> str:
+        """Run a command; returns why it failed, or nothing.  ``shown``: the prefix of its progress lines.
+        ``project``: another file than the derived project's."""
         file = self.logs / f"{log}.txt"
         begin = read = file.stat().st_size if file.exists() else 0
-        process = await self.janitor.spawn([*self.command, *words], log=file, env=self.environment)
+        process = await self.janitor.spawn(
+            [*self.command, "--file", project or self.file, *words], log=file, env=self.environment
+        )
         self.running.add(process)
         said = 0.0
         while not process.exited:
@@ -108,6 +116,17 @@ class Compose:
                 self.write()
                 obstacles.append(await self._build(member))
         return list(filter(None, obstacles))
+
+    async def build_own(self, image: str, libraries: Libraries) -> None:
+        """Build one of Polyarch's images; ``ComponentError`` if that fails."""
+        folder = self.janitor.folder / image.rpartition("/")[2].partition(":")[0]
+        await asyncio.to_thread(write_context, folder, libraries)
+        service = {"image": image, "build": str(folder).replace("$", "$$")}
+        (project := folder / "compose.json").write_text(json.dumps({"services": {"own": service}}))
+        say(f"building {folder.name} from {BASE} (once)")
+        log = f"{folder.name}-build"
+        if error := await self.run("build", log=log, shown=f"building {folder.name}", project=project):
+            raise ComponentError(f"Polyarch's own image cannot be built from {BASE} ({error}): see {log}.txt")
 
     async def _pull(self, member: Member) -> str:
         service, image = member.service, self.derived.model["services"][member.key]["image"]

@@ -50,9 +50,12 @@ def connect(engine: Engine, timeout: float = 120) -> Any:
     import docker  # takes 0.1 s
 
     options = docker.utils.kwargs_from_env(environment={**os.environ, "DOCKER_HOST": engine.host})
-    return docker.APIClient(
+    client = docker.APIClient(
         **options, version=engine.version, timeout=timeout, max_pool_size=32, use_ssh_client=True
     )
+    # A socket needs no proxy, and on macOS looking for one can crash a forked process.
+    client.trust_env = not engine.host.startswith("unix://")
+    return client
 
 
 def find_engine() -> Engine:
@@ -79,6 +82,7 @@ def _hosts() -> Iterator[str]:
         yield chosen
         return
     yield "unix:///var/run/docker.sock"
+    yield f"unix://{os.path.expanduser('~/.docker/run/docker.sock')}"  # Docker Desktop's
     if runtime := os.environ.get("XDG_RUNTIME_DIR"):
         yield f"unix://{runtime}/docker.sock"
         yield f"unix://{runtime}/podman/podman.sock"

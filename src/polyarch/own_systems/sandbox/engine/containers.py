@@ -31,7 +31,8 @@ from polyarch.own_systems.sandbox.engine.copies import copied_paths, write_archi
 from polyarch.own_systems.sandbox.engine.derive import SHARED, Run, derive
 from polyarch.own_systems.sandbox.engine.firewall import LISTENERS
 from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
-from polyarch.own_systems.sandbox.engine.own_image import HOLDER, image_name, make_image
+from polyarch.own_systems.sandbox.engine.libraries import Libraries
+from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, pack_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
 from polyarch.runtimes.hints import say
@@ -95,7 +96,7 @@ class Containers:
 
     async def _prepare(self) -> list[str]:
         """Obtain the images, copy the mounted files, and start the hub.  Returns the obstacles."""
-        description, client, image = self.description, self.client, image_name()
+        description, client, image = self.description, self.client, image_name("hub", OF_THE_HUB)
         assert description.project is not None
         labels = {sweeper.LABEL: self.run}
         for run in await asyncio.to_thread(sweeper.abandoned, client):
@@ -106,7 +107,8 @@ class Containers:
         )
         # Podman answers unknown names itself, and would replace its own server by ours.
         resolvers = [] if self.engine.is_podman else [LISTENERS[socket.AF_INET]]
-        derived = derive(description, Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers))
+        ours = Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers)
+        derived = derive(description, ours)
         self.containers = {name: Container(one, client, self.hub) for name, one in derived.members.items()}
         self._turns = {one.network: asyncio.Lock() for one in derived.members.values()}
         self.compose = Compose(self.janitor, self.engine, description, derived, self.logs)
@@ -116,11 +118,20 @@ class Containers:
             for s in description.services
             if any(h.field == "build" for h in hazards_of(s, project, root))
         ]
-        if not await asyncio.to_thread(self._inspect, image):
-            await asyncio.to_thread(make_image, client, image)
+        await self.obtain_own(image, OF_THE_HUB)
         obstacles = [*refusals(description), *await self.compose.obtain_images(self._inspect, unbuilt)]
         self.limits = tuple(derived.notes)
-        return obstacles or await self._create(image)
+        return obstacles or await self._create(ours)
+
+    async def obtain_own(self, image: str, libraries: Libraries) -> None:
+        """Make one of Polyarch's images, unless the engine has it."""
+        assert self.compose is not None
+        if await asyncio.to_thread(self._inspect, image):
+            return
+        if await asyncio.to_thread(can_pack, self.client):
+            await asyncio.to_thread(pack_image, self.client, image, libraries)
+        else:
+            await self.compose.build_own(image, libraries)
 
     def _inspect(self, image: str) -> dict[str, Any]:
         from docker.errors import APIError
@@ -130,11 +141,15 @@ class Containers:
         except APIError:
             return {}
 
-    async def _create(self, image: str) -> list[str]:
+    async def _create(self, ours: Run) -> list[str]:
         """Start the hub, and have Compose create everything else."""
         assert self.compose is not None
-        self.hub.started = self._keep(self.hub.start(image, self.description.outside))
-        if copied := copied_paths(self.description):  # they must exist before the containers that mount them
+        shared = await asyncio.to_thread(self.hub.create, ours.image)
+        self.hub.started = self._keep(self.hub.start(self.description.outside))
+        if not shared:
+            self.compose.derived = derive(self.description, ours._replace(shares_files=False))
+            self.compose.write()
+        if copied := copied_paths(self.description, shared):  # before the containers that mount them
             await self.hub.started
             await asyncio.to_thread(self._copy, copied)
         if error := await self.compose.run("up", "--no-start", "--no-build", "--pull", "never"):

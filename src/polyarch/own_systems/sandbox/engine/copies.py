@@ -1,23 +1,26 @@
 """Private copies of the files that services could write to.  They live in a volume of the run, so the engine
-removes them, whichever user a service wrote as."""
+removes them, whichever user a service wrote as.  An engine that does not see this machine's files gets
+copies of read-only mounts, secrets and configs too."""
 
 from __future__ import annotations
 
 import os
 import stat
+import sys
 import tarfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import is_inside, source_of
 
-__all__ = ["MOST_BYTES", "copied_paths", "device_of", "write_archive"]
+__all__ = ["MOST_BYTES", "copied_paths", "device_of", "given_files", "write_archive"]
 
 MOST_BYTES = 4 << 30
 """The size limit of all copies together."""
+_SETTINGS = (".cnf", ".conf", ".yaml", ".yml")
 
 
 def device_of(volume: Mapping[str, Any]) -> Path | None:
@@ -27,9 +30,26 @@ def device_of(volume: Mapping[str, Any]) -> Path | None:
     return source_of({"source": options["device"]}) if is_bind else None
 
 
-def copied_paths(description: Description) -> list[Path]:
+def given_files(model: Mapping[str, Any], services: Sequence[Service]) -> list[dict[str, Any]]:
+    """The secrets and configs of a model that are files, and that a service mounts."""
+    return [
+        given
+        for kind in ("secrets", "configs")
+        for name, given in model.get(kind, {}).items()
+        if "file" in given
+        and any(use["source"] == name for s in services for use in s.container.get(kind, ()))
+    ]
+
+
+def _is_the_users(path: Path, root: str) -> bool:
+    """Whether a mount means this machine's files.  A folder such as ``/proc`` means the engine's."""
+    near = len(path.parts) > 2 and path.parts[:2] == Path(os.path.realpath(root)).parts[:2]
+    return path.is_file() or (path.is_dir() and (near or is_inside(path, root)))
+
+
+def copied_paths(description: Description, shares_files: bool = True) -> list[Path]:
     """The outermost files and folders that are copied.  A read-only mount stays as it is, unless it shows
-    what another mount writes, or the engine would create or relabel it."""
+    what another mount writes, or the engine would create it, relabel it or not see it."""
     assert description.project is not None
     root = description.root
     binds = [m for s in description.services for m in s.container.get("volumes", ()) if m["type"] == "bind"]
@@ -43,6 +63,10 @@ def copied_paths(description: Description) -> list[Path]:
             not os.path.exists(source) or mount.get("bind", {}).get("selinux")
         ):
             copied.add(source)
+    if not shares_files:
+        given = given_files(description.project.resources, description.services)
+        mounts = [*(m for m in binds if m.get("read_only")), *({"source": one["file"]} for one in given)]
+        copied |= {source for source in map(source_of, mounts) if _is_the_users(source, root)}
     around = [source for source in map(source_of, binds) if is_inside(source, root)]
     copied |= {source for source in around if any(inner.is_relative_to(source) for inner in copied)}
     return sorted(path for path in copied if not any(other in path.parents for other in copied))
@@ -56,8 +80,9 @@ def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> list[Path
     if (size := sum(size for _, size in entries)) > MOST_BYTES:
         largest = max(entries, key=lambda entry: entry[1])[0]
         raise NotStarted(
-            f"the writable mounts hold {size / 2**30:.1f} GiB, and at most {MOST_BYTES >> 30} GiB are copied "
-            f"(the largest file is {largest}): make them read-only, or use a named volume"
+            f"the mounts to copy hold {size / 2**30:.1f} GiB, and at most {MOST_BYTES >> 30} GiB are copied "
+            f"(the largest file is {largest}): use a named volume, or make them read-only if the engine "
+            "shares this machine's files"
         )
     with tarfile.open(file, "w") as archive:
         for path, _ in entries:
@@ -69,12 +94,21 @@ def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> list[Path
             entry.uname = entry.gname = ""
             if rootless:
                 entry.uid = entry.gid = 0
+            if sys.platform != "linux":
+                entry.mode = _for_every_user(entry.mode, path)
             if entry.isreg():
                 with path.open("rb") as content:
                     archive.addfile(entry, content)
             else:
                 archive.addfile(entry)
     return [path for path, _ in entries if path.is_dir() and not os.access(path, os.R_OK | os.X_OK)]
+
+
+def _for_every_user(mode: int, path: Path) -> int:
+    """Docker Desktop gives every user of a container the owner's rights to a mounted file.  Settings only
+    become readable, because servers such as MySQL ignore them if everybody may write them."""
+    rights = mode >> 6 & (0o5 if path.suffix in _SETTINGS else 0o7)
+    return mode | rights << 3 | rights
 
 
 def _walk(path: Path) -> Iterator[tuple[Path, int]]:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.sandbox.engine.consent import check_kinds, source_of
-from polyarch.own_systems.sandbox.engine.copies import copied_paths, device_of
+from polyarch.own_systems.sandbox.engine.copies import copied_paths, device_of, given_files
 from polyarch.own_systems.sandbox.engine.project import base_images
 
 __all__ = ["SHARED", "Derived", "Member", "Run", "derive", "outside_addresses"]
@@ -90,6 +90,8 @@ class Run(NamedTuple):
     """The folder, on the engine's machine, below which the copied files have their original paths."""
     resolvers: Sequence[str] = ()
     """Name servers for names that the engine does not know."""
+    shares_files: bool = True
+    """Whether the engine sees this machine's files."""
 
 
 def derive(description: Description, run: Run) -> Derived:
@@ -103,7 +105,7 @@ class _Deriving:
         self.description, self.run = description, run
         self.allowed = check_kinds(description.project.allow)
         self.model = copy.deepcopy(description.project.resources)
-        self.copied = copied_paths(description)
+        self.copied = copied_paths(description, run.shares_files)
         self.services = {service.declared_as: service for service in description.services}
         self.notes: list[str] = []
         folder = hashlib.sha256(description.root.encode()).hexdigest()[:8]
@@ -144,6 +146,8 @@ class _Deriving:
                 container["network_mode"] = f"service:{member.holder}"
         self.private_networks()
         self.private_volumes()
+        for given in () if self.run.shares_files else given_files(self.model, self.description.services):
+            given["file"] = self.copy_of(source_of({"source": given["file"]})) or given["file"]
         return Derived(self.model, members, list(dict.fromkeys(self.notes)))
 
     def member(self, service: Service, index: int) -> Member:

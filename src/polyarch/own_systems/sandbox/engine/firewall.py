@@ -2,12 +2,15 @@
 
 The hub has no program but Python, and is outside that network, so it cannot use ``nft``.  In nft's words:
 
-    chain cut        ip saddr CUT_OFF tcp flags syn drop;  ip saddr LOSSY udp numgen random < LOSS drop
+    chain cut        ip saddr CUT_OFF tcp flags syn drop;  ip saddr LOSSY udp meta random < LOSS drop
     chain intercept  iif != lo tcp flags syn ip ttl != OURS socket transparent <= 1 tproxy to LISTENER
     chain confine    what leaves for anything but the project's own networks is rejected;
                      DNS queries for LISTENER move to its port, so that port 53 stays free for the service
 
 ``socket`` matches only if the service listens on the port, so a closed port is still refused by the kernel.
+Some kernels, such as LinuxKit's, lack it.  There the hub keeps a rule for each listening port, and all other
+ports are refused, so that no connection passes the wires by.
+
 The numbers are those of linux/netfilter/nf_tables.h.
 """
 
@@ -35,7 +38,7 @@ OURS = 187
 _NEW_TABLE, _NEW_CHAIN, _NEW_RULE, _DELETE_RULES = 0xA00, 0xA03, 0xA06, 0xA08
 _BEGIN, _END = 16, 17
 _REQUEST, _CREATE, _APPEND, _NESTED = 1, 0x400, 0x800, 0x8000
-_PREROUTING, _OUTPUT = 0, 3
+_PREROUTING, _INPUT, _OUTPUT = 0, 1, 3
 _EQUAL, _UNEQUAL, _AT_MOST = 0, 1, 3
 _SOURCE, _TARGET = 0, 2
 """Offsets of the ports in the header of TCP or UDP."""
@@ -67,6 +70,9 @@ _ALWAYS = {socket.AF_INET: ("224.0.0.0/4", "255.255.255.255/32"), socket.AF_INET
 class Firewall:
     """The rules of one network."""
 
+    ports: list[tuple[str, int]] | None = None
+    """The addresses and ports that have rules; None if the kernel finds the listeners itself."""
+
     def __init__(self, netlink: socket.socket, subnets: Sequence[str]) -> None:
         """``subnets``: those of the project's networks that the holder has joined."""
         self.netlink = netlink
@@ -82,9 +88,7 @@ class Firewall:
             at, mine = _HEADERS[family], [one for one in gateways if _family(one) == family]
             exits = [(_within(at.target, a), _port(p)) for a, p in outside if _family(a) == family]
             inside = [*(one for one in self.subnets if _family(one) == family), *_ALWAYS[family]]
-            foreign = _load(1, at.hops, 1) + _compare(_UNEQUAL, bytes([OURS]))
-            intercept = [address + _SYN + port + _hand_over(family) for address, port in exits]
-            intercept.append(_interface(4, _UNEQUAL) + _SYN + foreign + _LISTENS + _hand_over(family))
+            leave = [address + _SYN + port + _hand_over(family) for address, port in exits]
             confine = [address + _TCP + port + _ACCEPT for address, port in exits]
             confine += [address + _SYN + _reject(family, _TCP) for address, _ in exits]
             if family == socket.AF_INET:
@@ -100,10 +104,37 @@ class Firewall:
             messages += [
                 _message(_NEW_TABLE, family, b""),
                 *_chain(family, "cut", _PREROUTING, -160, []),
-                *_chain(family, "intercept", _PREROUTING, -150, intercept),
+                *_chain(family, "leave", _PREROUTING, -155, leave),
+                *_chain(family, "intercept", _PREROUTING, -150, []),
+                *_chain(family, "refuse", _INPUT, 0, []),
                 *_chain(family, "confine", _OUTPUT, 0, confine),
             ]
         self._commit(messages)
+        try:
+            self._commit(
+                [_rule(f, "intercept", _incoming(f) + _LISTENS + _hand_over(f)) for f in self.families]
+            )
+        except OSError:
+            self.open_only([("0.0.0.0", 0)])  # a rule that matches nothing shows whether tproxy exists
+
+    def open_only(self, ports: list[tuple[str, int]]) -> None:
+        """Intercept the connections to these addresses and ports, and refuse all others."""
+        if ports == self.ports:
+            return
+        messages = []
+        for family in self.families:
+            messages += [
+                _message(_DELETE_RULES, family, _text(2, name), 0) for name in ("intercept", "refuse")
+            ]
+            for address, port in ports:
+                if address == "::" or _family(address) == family:
+                    at = b"" if address in ("::", "0.0.0.0") else _within(_HEADERS[family].target, address)
+                    wanted = _incoming(family) + at + _port(port)
+                    messages.append(_rule(family, "intercept", wanted + _hand_over(family)))
+                    messages.append(_rule(family, "refuse", wanted + _ACCEPT))
+            messages.append(_rule(family, "refuse", _incoming(family) + _reject(family, _TCP)))
+        self._commit(messages)
+        self.ports = ports
 
     def cut(self, cuts: list[Cut]) -> None:
         """Replace the rules that drop packets."""
@@ -225,9 +256,14 @@ def _set_port(offset: int, port: int) -> bytes:
 
 
 def _sometimes(share: float) -> bytes:
-    """Matches at random.  The number is in the machine's byte order, so its first byte is the lowest."""
-    draw = _expression("numgen", _number(1, 1), _number(2, 256), _number(3, 1))
-    return draw + _compare(_AT_MOST, bytes([max(0, round(256 * share) - 1)]))
+    """Matches at random, by one byte of a random number."""
+    return _meta(24) + _compare(_AT_MOST, bytes([max(0, round(256 * share) - 1)]))
+
+
+def _incoming(family: socket.AddressFamily) -> bytes:
+    """Matches the beginning of a connection from another container, unless the hub makes it."""
+    foreign = _load(1, _HEADERS[family].hops, 1) + _compare(_UNEQUAL, bytes([OURS]))
+    return _interface(4, _UNEQUAL) + _SYN + foreign
 
 
 def _hand_over(family: socket.AddressFamily) -> bytes:

@@ -99,9 +99,16 @@ class HeldNetwork:
         bound = [each.address for each in self.sockets.listeners() if each.port == port]
         return next((address for address in bound if address in self.addresses), self.addresses[0])
 
+    def follow_listeners(self) -> None:
+        """Tell the firewall where the service listens, if the kernel does not."""
+        if self.firewall.ports is not None:
+            found = [s for s in self.sockets.listeners() if not _is_loopback(s.address)]
+            self.firewall.open_only(sorted({(s.address.removeprefix("::ffff:"), s.port) for s in found}))
+
     def activity(self) -> Activity:
         """Its sockets now."""
         theirs = [s for s in self.sockets.listeners() if s.port != PORT and s.address != "127.0.0.11"]
+        self.follow_listeners()  # what is reported can be reached
         ports = {each.port for each in theirs if not _is_loopback(each.address)}
         return Activity(
             ports=tuple(sorted(ports)),

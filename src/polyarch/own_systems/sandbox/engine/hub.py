@@ -23,6 +23,7 @@ from polyarch.components.base import ComponentError
 from polyarch.components.wires import Wire, Wires
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import answer
+from polyarch.own_systems.sandbox.egress import joined
 from polyarch.own_systems.sandbox.engine.cgroups import usage_of
 from polyarch.own_systems.sandbox.engine.firewall import Cut
 from polyarch.own_systems.sandbox.engine.held import Activity, Attachment, HeldNetwork
@@ -38,6 +39,8 @@ PROBE = "probe"
 """Polyarch's socket in that folder, which shows whether they do."""
 _PATIENCE = 30.0
 """Seconds within which a holder must report after its start."""
+_FOLLOW = 0.02
+"""Seconds between two looks at a service's listeners."""
 
 Chosen = tuple[str, socket.socket, Any] | None
 
@@ -61,6 +64,7 @@ class Hub:
         self.tunnel = Tunnel(
             Path("/tunnel"), lambda frame: send(writer, msgspec.msgpack.encode(frame)), side=1
         )
+        self.servers: list[asyncio.Server] = []
         self.reported: dict[str, socket.socket] = {}
         """Holders that have started, and whose addresses are not known yet."""
         self.networks: dict[str, HeldNetwork] = {}
@@ -141,6 +145,12 @@ class Hub:
 
         return Wire(port, connect, patience=self.patience.get(processes[0], 0.0))
 
+    def follow(self, process: str, network: HeldNetwork) -> None:
+        """Keep the rules of a network up to date with its listeners, where that is necessary."""
+        if network.firewall.ports is not None and self.networks.get(process) is network:
+            asyncio.get_running_loop().call_later(_FOLLOW, self.follow, process, network)
+            network.follow_listeners()
+
     def drop_packets(self) -> None:
         """Bring the firewalls into line with the faults."""
         for target, network in self.networks.items():
@@ -179,7 +189,7 @@ class Hub:
         except OSError as error:
             raise ComponentError(
                 f"the engine's kernel refuses to redirect connections ({error.strerror or error}): "
-                "it needs the modules nf_tables, nft_socket, nft_tproxy and nft_reject"
+                "it needs the modules nf_tables, nft_tproxy and nft_reject"
             ) from None
         self.networks[process], self.patience[process] = network, patience
         self.by_address |= dict.fromkeys(network.addresses, process)
@@ -188,6 +198,7 @@ class Hub:
             self.wires.listen(listener, wire, self.source_in(process))
         asyncio.get_running_loop().add_reader(network.resolver, self.resolve, network.resolver)
         self.drop_packets()
+        self.follow(process, network)
 
     async def do_release(self, process: str) -> None:
         """End the connections of a process that has died, and let go of its network.  Its holder ends."""
@@ -210,6 +221,18 @@ class Hub:
             path.chmod(0o777)  # for the user; the folder keeps others out
             listener.listen(1024)
             self.wires.listen(listener, self.in_turn(processes, port), lambda _: source)
+
+    async def do_lead_out(self, path: str, name: str) -> None:
+        """Let other containers of Polyarch's reach one of its sockets, at a path in the shared volume."""
+        if self.doors == self.tunnel.folder:
+            await self.tunnel.listen(name)
+        leave = joined(lambda: asyncio.open_unix_connection(self.doors / name))
+        self.servers.append(await asyncio.start_unix_server(leave, path))
+
+    async def do_write(self, path: str, text: str) -> None:
+        """Replace a file in the shared volume."""
+        Path(f"{path}~").write_text(text)
+        os.replace(f"{path}~", path)
 
     async def do_disturb(self, rules: list[Any]) -> None:
         self.wires.disturb(msgspec.convert(rules, list[Rule]))

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import sys
 import threading
 import time
 from pathlib import Path
@@ -62,8 +63,8 @@ class HubClient(Commander):
         self.names: dict[str, str] = {}
         """The service at each address, because addresses mean nothing after the run."""
 
-    def create(self, image: str) -> Any:
-        """Create and start the container; returns the stream of its standard input and output."""
+    def create(self, image: str) -> bool:
+        """Create the container; returns whether the engine sees this machine's files."""
         from docker.errors import APIError
         from docker.types import LogConfig, Mount
 
@@ -82,19 +83,24 @@ class HubClient(Commander):
             )
             return str(made["Id"])
 
-        try:
-            self.container = created([*mounts, Mount(DOORS, str(self.doors), "bind")])
-        except APIError:  # the engine's machine does not have this folder
-            self.container = created(mounts)
+        if sys.platform == "linux":  # elsewhere, a virtual machine sees only the folders that it was given
+            with contextlib.suppress(APIError):  # the engine's machine does not have this folder
+                self.container = created([*mounts, Mount(DOORS, str(self.doors), "bind")])
+                return True
+        self.container = created(mounts)
+        return False
+
+    def _attach(self) -> Any:
+        """Start the container; returns the stream of its standard input and output."""
         # Podman would take some bytes of a command for the keys that detach a terminal.
         streams = {"stdin": 1, "stdout": 1, "stderr": 1, "stream": 1, "detachKeys": ""}
         stream = self.client.attach_socket(self.container, streams)
         self.client.start(self.container)
         return stream
 
-    async def start(self, image: str, outside: tuple[str, ...]) -> None:
-        """Create the hub, and wait until it answers."""
-        await self.begin(await asyncio.to_thread(self.create, image), outside)
+    async def start(self, outside: tuple[str, ...]) -> None:
+        """Start the hub, and wait until it answers."""
+        await self.begin(await asyncio.to_thread(self._attach), outside)
 
     async def begin(self, stream: Any, outside: tuple[str, ...]) -> None:
         """Talk to the hub, and open the ways to external services."""

@@ -1,75 +1,143 @@
-"""Polyarch's own image, for the hub and the holders.  It is made of this Python and the files that those two
-programs load, so it needs no registry."""
+"""Polyarch's own images: Python, Polyarch and some libraries, for the hub, the holders and a store's clients.
+
+If the engine can run this machine's programs, an image is packed from this Python, and needs no registry.
+Otherwise it is built on Python's public image, where pip installs the libraries that contain machine code.
+"""
 
 from __future__ import annotations
 
 import hashlib
-import importlib.util
 import io
 import json
 import os
+import platform
 import py_compile
+import re
+import shutil
 import subprocess
 import sys
 import tarfile
 import tempfile
+from collections.abc import Collection, Mapping
+from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-import msgspec
+from polyarch.own_systems.sandbox.engine.libraries import Libraries, files_of, is_compiled, load
 
-from polyarch.own_systems.sandbox.engine import holder
-from polyarch.own_systems.sandbox.engine.connection import NotStarted
+__all__ = [
+    "BASE",
+    "HOLDER",
+    "HUB",
+    "OF_THE_HUB",
+    "SITE",
+    "can_pack",
+    "image_name",
+    "pack_image",
+    "write_context",
+]
 
-__all__ = ["HOLDER", "HUB", "image_name", "make_image"]
+BASE = f"docker.io/library/python:3.{sys.version_info.minor}-slim"
+SITE = "/polyarch/lib"
+"""The folder of Polyarch and the libraries in an image."""
+_HUB = "polyarch.own_systems.sandbox.engine.hub"
+OF_THE_HUB = Libraries((_HUB,), ("msgspec",))
+HUB = ("python", "-P", "-B", "-c", f"import {_HUB} as hub; hub.main()")
+HOLDER = ("python", "-S", "-B", f"{SITE}/polyarch/own_systems/sandbox/engine/holder.py")
+"""The commands of the two programs."""
 
 _PACKAGE = Path(__file__).parents[3]
 _PYTHON = os.path.realpath(sys.executable)
-_IMPORT = "import polyarch.own_systems.sandbox.engine.hub as hub"
-_PROBE = f"""{_IMPORT}
-import encodings.idna, json, sys
-with open("/proc/self/maps") as maps:
-    mapped = [line.split(None, 5)[5].strip() for line in maps if " /" in line and ".so" in line]
-print(json.dumps([[getattr(m, "__file__", None) for m in list(sys.modules.values())], mapped]))
+_UNUSED = re.compile(
+    r"__pycache__|_bundled|(site|dist)-packages|config-.*|_?test.*|_?tkinter.*|idlelib|ensurepip|lib2to3"
+    r"|pydoc_data|sitecustomize\.py"
+)
+_DOCKERFILE = """FROM {base}
+RUN {install}
+COPY lib {site}
+ENV PYTHONUTF8=1 POLYARCH_KERNEL=python PYTHONPATH={site}${{PYTHONPATH:+:$PYTHONPATH}}
+RUN {compile}
 """
-_PATH = os.pathsep.join([str(_PACKAGE.parent), str(Path(msgspec.__file__).parents[1])])
-_ENVIRONMENT = {
-    "PYTHONHOME": f"{sys.base_prefix}:{sys.base_exec_prefix}", "PYTHONPATH": _PATH, "PYTHONUTF8": "1",
-    "POLYARCH_KERNEL": "python",
-}  # fmt: skip
-
-HUB = (_PYTHON, "-S", "-B", "-c", f"{_IMPORT}; hub.main()")
-HOLDER = (_PYTHON, "-S", "-B", holder.__file__)
-"""The commands of the two programs."""
 
 
-def image_name() -> str:
-    """The image's name, which changes with its content."""
-    folders = ("core", "components", "supervise", "moved", "own_systems/sandbox")
-    sources = sorted(file for folder in folders for file in (_PACKAGE / folder).rglob("*.py"))
-    digest = hashlib.sha256(repr((HUB, sys.version, msgspec.__version__, _ENVIRONMENT)).encode())
-    for source in sources:
+def can_pack(client: Any) -> bool:
+    """Whether the engine can run this machine's programs."""
+    theirs = client.version().get("Arch")
+    ours = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+    return sys.platform == "linux" and theirs == ours
+
+
+def image_name(role: str, libraries: Libraries) -> str:
+    """The image's name, which changes with its content.  Podman would look for a short name at docker.io."""
+    versions = [(name, metadata.version(name)) for name in libraries.distributions]
+    digest = hashlib.sha256(repr((_PYTHON, sys.platform, sys.version, versions)).encode())
+    for _, source in sorted(_site(()).items()):
         digest.update(source.read_bytes())
-    return (
-        f"localhost/polyarch-hub:{digest.hexdigest()[:12]}"  # Podman would look for a short name at docker.io
+    return f"localhost/polyarch-{role}:{digest.hexdigest()[:12]}"
+
+
+def write_context(folder: Path, libraries: Libraries) -> None:
+    """Write the files from which the engine can build the image."""
+    compiled = list(filter(is_compiled, libraries.distributions))
+    for name, source in _site({*libraries.distributions} - {*compiled}).items():
+        (target := folder / "lib" / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(source, target)
+    pins = [f"{name}=={metadata.version(name)}" for name in compiled]
+    ours = [name for name in libraries.modules if name.startswith("polyarch.")]
+    imports = "".join(f"try: import {name}\nexcept ImportError: pass\n" for name in ours)
+    (folder / "Dockerfile").write_text(
+        _DOCKERFILE.format(
+            base=BASE,
+            site=SITE,
+            install=json.dumps(["pip", "install", "--no-cache-dir", "--no-deps", *pins]),
+            compile=json.dumps(["python", "-P", "-c", imports]),  # the public image has no byte code
+        )
     )
 
 
-def make_image(client: Any, name: str) -> None:
-    """Make the image in the engine."""
-    done = subprocess.run(
-        [_PYTHON, "-S", "-c", _PROBE], env={**os.environ, **_ENVIRONMENT}, capture_output=True, text=True
-    )
-    if done.returncode:
-        raise NotStarted(f"Polyarch's own image cannot be made: {done.stderr.strip()[-200:]}")
-    modules, mapped = json.loads(done.stdout)
-    libraries = _by_all_names({*mapped} - {*modules})
-    data = [str(file) for file in (_PACKAGE / "core").glob("*.json")]
-    archive = _packed(sorted({_PYTHON, *filter(None, modules), *libraries, *data}))
-    folders = os.pathsep.join(sorted({os.path.dirname(library) for library in libraries}))
-    variables = {**_ENVIRONMENT, "LD_LIBRARY_PATH": folders}
+def pack_image(client: Any, name: str, libraries: Libraries) -> None:
+    """Make the image of this machine's files."""
+    loaded = load(libraries.modules)
+    files = {str(file): file for file in (Path(_PYTHON), *_below(Path(os.__file__).parent))}
+    files |= {f"{SITE}/{name}": file for name, file in _site(libraries.distributions).items()}
+    linked = _linked([str(file) for file in files.values() if file.suffix == ".so"])
+    shared = _by_all_names({*loaded.shared_objects, *linked} - {*map(os.path.realpath, files.values())})
+    files |= {path: Path(path) for path in sorted(shared)} | {"/polyarch/bin/python": Path(_PYTHON)}
+    variables = {
+        "PATH": "/polyarch/bin",
+        "PYTHONHOME": f"{sys.base_prefix}:{sys.base_exec_prefix}",
+        "PYTHONPATH": SITE,
+        "PYTHONUTF8": "1",
+        "POLYARCH_KERNEL": "python",
+        "LD_LIBRARY_PATH": os.pathsep.join(sorted({os.path.dirname(path) for path in shared})),
+    }
     changes = [f"ENV {key}={json.dumps(value)}" for key, value in variables.items()]
-    client.import_image_from_data(archive, repository=name, changes=changes)
+    client.import_image_from_data(_packed(files, {*loaded.files.values()}), repository=name, changes=changes)
+
+
+def _site(distributions: Collection[str]) -> dict[str, Path]:
+    """The files of Polyarch and these distributions, by their paths below ``SITE``."""
+    ours = (file for file in _below(_PACKAGE) if file.suffix in (".py", ".json"))
+    found = {str(file.relative_to(_PACKAGE.parent)): file for file in ours}
+    return found | {
+        name: file for one in distributions for name, file in files_of(one).items() if file.is_file()
+    }
+
+
+def _below(folder: Path) -> list[Path]:
+    found = []
+    for entry in os.scandir(folder):
+        if not _UNUSED.fullmatch(entry.name):
+            found += _below(Path(entry)) if entry.is_dir() else [Path(entry)] if entry.is_file() else []
+    return found
+
+
+def _linked(extensions: list[str]) -> set[str]:
+    """The shared libraries of extension modules, which may be imported at any time."""
+    if not shutil.which("ldd"):
+        return set()
+    said = subprocess.run(["ldd", *extensions], capture_output=True, errors="surrogateescape").stdout
+    return {os.path.realpath(path) for path in re.findall(r"=> (/.*) \(0x", said)}
 
 
 def _by_all_names(libraries: set[str]) -> set[str]:
@@ -82,8 +150,8 @@ def _by_all_names(libraries: set[str]) -> set[str]:
     return found
 
 
-def _packed(files: list[str]) -> bytes:
-    """An archive of the files at their own paths, with byte code for the modules."""
+def _packed(files: Mapping[str, Path], imported: Collection[str]) -> bytes:
+    """An archive of the files at these paths, with byte code for the imported ones."""
     buffer, stored = io.BytesIO(), dict[str, str]()
     with tarfile.open(fileobj=buffer, mode="w") as archive, tempfile.TemporaryDirectory() as scratch:
 
@@ -93,12 +161,14 @@ def _packed(files: list[str]) -> bytes:
             entry.type = tarfile.SYMTYPE if link else tarfile.REGTYPE
             archive.addfile(entry, io.BytesIO(content))
 
-        for file in files:
-            first = stored.setdefault(os.path.realpath(file), file)
-            add(file, Path(file).read_bytes()) if first == file else add(file, link=first)
-            if file.endswith(".py"):
+        add("/etc/passwd", b"root:x:0:0::/tmp:/bin/false\n")
+        add("/tmp/.keep")
+        for path, file in files.items():
+            first = stored.setdefault(os.path.realpath(file), path)
+            add(path, file.read_bytes()) if first == path else add(path, link=first)
+            if file.suffix == ".py" and str(file) in imported:
                 mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
-                py_compile.compile(file, f"{scratch}/code", doraise=True, invalidation_mode=mode)
-                cached = Path(importlib.util.cache_from_source(file)).name
-                add(str(Path(file).parent / "__pycache__" / cached), Path(scratch, "code").read_bytes())
+                py_compile.compile(str(file), f"{scratch}/code", path, doraise=True, invalidation_mode=mode)
+                cached = f"{os.path.dirname(path)}/__pycache__/{file.stem}.{sys.implementation.cache_tag}.pyc"
+                add(cached, Path(scratch, "code").read_bytes())
     return buffer.getvalue()
