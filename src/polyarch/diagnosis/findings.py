@@ -12,6 +12,7 @@ from polyarch.diagnosis.contents import Contents
 from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.stores import counted, held, is_in_a_volume
 from polyarch.diagnosis.subject import Subject
+from polyarch.faults.kinds import FAULTS, OF_PROGRAMS
 
 __all__ = ["NOT_TRIED", "PHRASES", "REPLACE", "Findings", "Repeat"]
 
@@ -20,13 +21,7 @@ Repeat = Callable[[str, str], str]
 REPLACE = "replace"
 """In place of a fault: the removal of a container."""
 NOT_TRIED = " (Not tried.)"
-PHRASES = {
-    "crash": ("is down", "was killed"),
-    "pause": ("hangs", "hung"),
-    "delay": ("answers late", "answered late"),
-    "partition": ("cannot be reached", "could not be reached"),
-    "mute": ("does its work but its answers are lost", "did its work but its answers were lost"),
-}
+PHRASES = {name: (FAULTS[name].words.present, FAULTS[name].words.past) for name in OF_PROGRAMS}
 """For each way to break a part, in the present and in the past."""
 _FEW = 3
 """Fewer failed, slow or changed answers are no finding: they were under way when the fault began."""
@@ -166,7 +161,7 @@ class Findings:
         elif len(slow) >= _FEW or (slow and outage.dead):
             usual = statistics.median(outage.usual.values())
             effect = f"{counted(len(slow), 'request')} took up to {max(slow):.2g} s instead of {usual:.2g} s"
-            cause = "round-trips" if seen.way == "delay" else "no-timeout"
+            cause = "round-trips" if FAULTS[seen.way].unit else "no-timeout"
             yield self._finding(
                 "slow", seen, f"{when}, {effect}.", "slow-front" if seen.part in self.fronts else cause
             )
