@@ -171,7 +171,7 @@ class Chord(Joining):
             for successor in reversed(self.successors):
                 if reached < (successor.id - me) & mask < whole and successor.id not in dead:
                     return successor
-        return finger
+        return finger if reached else self.successors[0]  # in a small ring, a finger may be this node
 
     def next_hop(self, key: int) -> Peer:
         """The next node on the route to a key's owner; this node itself if it is the owner.  (For protocols
