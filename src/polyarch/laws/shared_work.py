@@ -51,14 +51,14 @@ def reduced(seed: int, n: int, a: float, b: float, size: float) -> dict[str, flo
     short, long = 0.5 * equal(n, a, b), 2 * equal(n, a, b)
     rates = {"": Rates(b * MB, b * MB)}
 
-    def measured(kind: Any) -> list[float]:
+    def measured(kind: Any, **given: Any) -> list[float]:
         found: list[float] = simulated(
-            lambda: kind(nodes=n), lambda x: sums(x, size, short, long),
+            lambda: kind(nodes=n, **given), lambda x: sums(x, size, short, long),
             latency=a * MS, bandwidth=lambda: rates, detailed=True,
         )(seed)  # fmt: skip
         return found
 
-    (server, *servers), (ring, *rings) = measured(ServerReduce), measured(RingReduce)
+    (server, *servers), (ring, *rings) = measured(ServerReduce, pipelined=False), measured(RingReduce)
     behind, ahead = (r - s for r, s in zip(rings, servers))
     return {
         "server: seconds": server,
@@ -112,7 +112,8 @@ LAWS = (
             "b": ("MB/s that each link carries, in and out", 1, 10_000),
             "size": ("bytes of the vector", 1000, 1e9),
         },
-        seeds=1, note="Each machine, and the server, has such a link; adding takes no time"),
+        seeds=1, note="Each machine, and the server, has such a link; adding takes no time.  The server "
+        "answers when it has the whole vectors; by default it pipelines long ones, in about half the time"),
     Law("RS-01", "shared_pool",
         "Dominant resource fairness: of 9 processors and 18 GB, tasks of <1, 4> get 3 places and of <3, 1> 2",
         "Ghodsi et al., Dominant resource fairness, NSDI 2011, section 4.1", QUOTED, shares,

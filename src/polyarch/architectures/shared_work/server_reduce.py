@@ -13,7 +13,7 @@ from __future__ import annotations
 import functools
 import operator
 
-from polyarch.blocks.shared_work.vectors import LINK, Adder, Machine, Numbers, Slice, SummingClient
+from polyarch.blocks.shared_work.vectors import LINK, SLICE, Adder, Machine, Numbers, Slice, SummingClient
 from polyarch.core import Architecture, System, gather, parameter, rpc
 from polyarch.jobs.reduce import Reduce
 
@@ -29,12 +29,25 @@ class Worker(Machine):
 class Server(Adder):
     """Adds what the workers send."""
 
+    pipelined: bool = True
+
     @rpc
     async def take(self, part: Slice, place: int, numbers: Numbers) -> None:
         """Receive a worker's numbers."""
         await super().take(part, place, numbers)
-        if place == 0:
+        if place == 0 and self.pipelined:
             self.spawn(self.add_up(part))
+        elif place == 0 and part.index == 0:
+            self.spawn(self.add_up_whole(part))
+
+    async def add_up_whole(self, first: Slice) -> None:
+        """Answer only when every slice of every vector has arrived."""
+        parts = [Slice(first.number, index, first.length) for index in range(-(-first.length // SLICE))]
+        for part in parts:
+            for place in range(len(self.machines)):
+                await self.box(part, place)
+        for part in parts:
+            await self.add_up(part)
 
     async def add_up(self, part: Slice) -> None:
         """When the numbers of all workers have arrived, each worker gets the sum."""
@@ -55,9 +68,10 @@ class ServerReduce(Architecture):
     )
 
     nodes: int = parameter(8, "number of machines, each with a vector", least=1)
+    pipelined: bool = parameter(True, "send the sum of each 8 MB slice while later slices still arrive")
 
     def build(self, system: System) -> None:
         workers = system.addresses("worker", self.nodes)
-        system.role("server", Server(machines=workers), **LINK)
+        system.role("server", Server(machines=workers, pipelined=self.pipelined), **LINK)
         system.role("worker", Worker(machines=workers), count=self.nodes, **LINK)
         system.clients(SummingClient(machines=workers))
