@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from polyarch.core.control import Caused
@@ -117,25 +118,28 @@ def silence(
     return (begin, end) if sum(b < end and e > begin for b, e in operations) >= 3 else None
 
 
-def outage_of(history: Sequence[Done], fault: float) -> float | None:
-    """Seconds without a success after the start of a fault; None if that is not unusually long."""
-    good = sorted((done for done in history if done.outcome == "ok"), key=lambda done: done.end)
+def outage_of(history: Sequence[Done], fault: float, load_end: float = math.inf) -> float | None:
+    """Seconds without a success after the start of a fault; None if that is not unusually long.
+    Nobody asks after ``load_end``, so that time does not count."""
+    until = min(load_end, max((done.end for done in history), default=0.0))
+    good = sorted((d for d in history if d.outcome == "ok" and d.end <= until), key=lambda done: done.end)
     before = [done for done in good if done.end < fault]
     if not before:
         return None
     pause = max((b.end - a.end for a, b in itertools.pairwise(before)), default=0.0)
     took = sorted(done.end - done.intended for done in before)
     all_ = [(done.intended, done.end) for done in history]
-    found = silence([done.end for done in good], all_, fault, max(end for _, end in all_))
+    found = silence([done.end for done in good], all_, fault, until)
     if found is None or found[1] - found[0] <= 2 * pause + took[len(took) // 2]:
         return None
     return round(found[1] - found[0], 6)
 
 
-def is_unended(history: Sequence[Done], outage: float | None) -> bool:
-    """Whether an outage of so many seconds lasted until the last operation had ended."""
-    last = max((done.end for done in history if done.outcome == "ok"), default=0.0)
-    return outage is not None and max(done.end for done in history) - last > outage - 1e-5
+def is_unended(history: Sequence[Done], outage: float | None, load_end: float = math.inf) -> bool:
+    """Whether an outage of so many seconds lasted until the end of the load."""
+    until = min(load_end, max((done.end for done in history), default=0.0))
+    last = max((done.end for done in history if done.outcome == "ok" and done.end <= until), default=0.0)
+    return outage is not None and until - last > outage - 1e-5
 
 
 def lost_with(losses: Mapping[str, tuple[float, Sequence[str]]], begin: float, seconds: float) -> list[str]:

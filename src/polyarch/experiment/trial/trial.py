@@ -520,7 +520,8 @@ def record_of(
         metrics = {**metrics, "generator_lateness_ms": lateness.summary()}
     processes, memory = footprint
     faulted = aggregate.part_of(history, results[:1]) if first is not None else []
-    outage = aggregate.outage_of(faulted, trial.loaded_at + first) if first is not None else None
+    load_end = trial.loaded_at + sum(result.seconds for result in results[:1])
+    outage = aggregate.outage_of(faulted, trial.loaded_at + first, load_end) if first is not None else None
     record = RunRecord(
         architecture=q.called,
         job=type(q.job).name,
@@ -558,7 +559,7 @@ def record_of(
         trace_hash=trial.trace_hash,
         wall_s=round(time.monotonic() - trial.began, 3),
         outage_s=outage,
-        outage_unended=aggregate.is_unended(faulted, outage),
+        outage_unended=aggregate.is_unended(faulted, outage, load_end),
         interrupted=trial.stopped,
         environment=environment(),
     )

@@ -220,8 +220,9 @@ class _Teller:
     def _gap(self, incident: Incident) -> tuple[int, int] | None:
         """The longest time after a fault began in which operations were due and none succeeded; None if it is
         not unusually long."""
-        o = self.run.operations
-        found = silence(self.ends, zip(o.begin, o.end), incident.start, self._until(incident))
+        o, load_end = self.run.operations, self.run.duration
+        ends = [end for end in self.ends if end <= load_end]  # nobody asks after the load
+        found = silence(ends, zip(o.begin, o.end), incident.start, min(self._until(incident), load_end))
         if found is None or found[1] - found[0] <= 2 * self.pause + self.median:
             return None
         return int(found[0]), int(found[1])
