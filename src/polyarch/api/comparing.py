@@ -187,7 +187,7 @@ def compare(
         asked = ComparisonRequest(
             job=wanted, contestants=contestants(wanted.kind, architectures), conditions=conditions,
             parameters=parameters, rounds=rounds, kills=kills and vary is None,
-            saturate=saturate,
+            saturate=saturate, has_targets=bool(expect),
         )  # fmt: skip
         expected = targets.parse(expect, wanted.kind, [c.kind for c in asked.contestants])
         computing = parse_workers(workers)

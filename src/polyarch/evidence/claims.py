@@ -104,10 +104,10 @@ _FILE = _sweep(
 )
 _FAILOVER = _sweep(
     "kv", "raft", "fault=crash:leader@1-5,power:leader@1-5", "latency max", "failed", "unknown",
-    case="a {} failure of the leader", duration="15", rate="50",
+    case="a {} failure of the leader", duration="5", rate="50",
 )  # fmt: skip
-_CRASH = {"fault": "crash:server-0@0.5-1", "duration": "6"}
-_CUT = {"fault": "partition:server-0,server-1|server-2,server-3,server-4@0.5-2.5", "duration": "9"}
+_CRASH = {"fault": "crash:server-0@0.5-1", "duration": "2"}
+_CUT = {"fault": "partition:server-0,server-1|server-2,server-3,server-4@0.5-2.5", "duration": "3"}
 _READS = "a share of {} of reads"
 
 _CLAIMS = (
@@ -155,7 +155,7 @@ _CLAIMS = (
         "Stoica et al., Chord, 2001",
         _sweep("lookup", "chord", "fault=" + ",".join(f"crash:{n}%:peer@0.1" for n in (10, 30, 50, 70)),
                "success", "timeouts", "latency p90", case="{} of the peers dead", formation="converged",
-               nodes="64"),
+               nodes="64", duration="1.2"),
         at_least("success", 99),
     ),
     Claim(
@@ -174,7 +174,7 @@ _CLAIMS = (
         f"{_BOOK} 2",
         _sweep("archive", "peer_storage", "fault=" + ",".join(f"crash:{n}%:peer@0.1-8" for n in (10, 30, 50)),
                "lost_files", "failed", case="{} of the peers dead", formation="converged", nodes="32",
-               repair="0"),
+               repair="0", duration="9"),
         at_most("lost_files", 0),
     ),
     Claim(
@@ -219,7 +219,7 @@ _CLAIMS = (
     Claim(
         "services", "Callers do not notice that an instance is gone.", _SOA,
         _sweep("services", "service_oriented", "instances=1,2,3", "failed", "failed_calls", weather="python",
-               fault="crash:datetime-0@0.5-2", duration="6"),
+               fault="crash:datetime-0@0.5-2", duration="2"),
         at_most("failed", 0),
     ),
     Claim(
@@ -263,7 +263,7 @@ _CLAIMS = (
     Claim(
         "distribution", "Nodes come and go, and operation is not affected.", f"{_BOOK} 1",
         _sweep("lookup", "chord", "churn=poisson:1,poisson:4,poisson:16", "success", "latency p90",
-               case="{} arrivals or departures a second", formation="converged", nodes="64"),
+               case="{} arrivals or departures a second", formation="converged", nodes="64", duration="3"),
         at_least("success", 99),
     ),
     Claim(
@@ -286,7 +286,7 @@ _CLAIMS = (
         "distribution", "It looks like a single system: no read is stale.", f"{_BOOK} 1",
         _sweep("kv", "quorum:n=5:w=1", "r=1,2,5", "stale_reads", "latency p50",
                case="reads from {} of 5 copies",
-               keys="2", rate="300", duration="6", latency="exp:5ms",
+               keys="2", rate="300", duration="2", latency="exp:5ms",
                fault="delay:50ms:server-0,server-1|server-2,server-3,server-4@0-2"),
         at_most("stale_reads", 0),
     ),
@@ -300,20 +300,20 @@ _CLAIMS = (
         "distribution", "There is no global clock: a store that trusts clocks loses writes.", f"{_BOOK} 5",
         _sweep("kv", "quorum:versions=last-writer-wins,quorum:versions=vectors",
                "fault=skew:server-0:0.01@0-9,skew:server-0:1@0-9", "lost_keys", "stale_reads",
-               case="a clock that is off by {} s", keys="5", duration="9"),
+               case="a clock that is off by {} s", keys="5", duration="3"),
         more("lost_keys"),
     ),
     Claim(
         "distribution", "Parts fail independently: when one of four servers dies, the others refuse nothing.",
         f"{_BOOK} 8",
         _sweep("compute", "application_switch", "rate=100,250,350", "failed", "latency p50", work="0.01",
-               work_law="deterministic", blocks="0", queue="20", fault="crash:server-0@0-4", duration="12"),
+               work_law="deterministic", blocks="0", queue="20", fault="crash:server-0@0-4", duration="4"),
         at_most("failed", 0),
     ),
     Claim(
         "distribution", "Queues decouple: while consumers are down, no event is lost.", f"{_BOOK} 4",
         _sweep("queue", "message_broker", "fault=crash:consumer@0-1,crash:consumer@0-3", "missing", "drain_s",
-               case="consumers that are down for {} s", duration="9"),
+               case="consumers that are down for {} s", duration="3"),
         at_most("missing", 0),
     ),
     # -- servers
@@ -446,7 +446,7 @@ _CLAIMS = (
     Claim(
         "functions", "There are no servers to maintain: processes that crash are replaced unnoticed.", _CLOUD,
         _sweep("compute", "functions", "work=0.002,0.3", "failed", "unknown",
-               case="{} s of work in a request", rate="10", fault="crash:function@1-1.001", duration="9"),
+               case="{} s of work in a request", rate="10", fault="crash:function@1-1.001", duration="3"),
         never("failed", "unknown"),
     ),
 )  # fmt: skip

@@ -13,7 +13,7 @@ logarithmic ratio is much narrower (Jain, "The Art of Computer Systems Performan
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from statistics import fmean, median, variance
 
 ALIKE = 0.05
@@ -53,6 +53,18 @@ def differ_in_pairs(one: Sequence[float], other: Sequence[float], wider: float =
     if distance + margin <= -math.log(1 - ALIKE):
         return False
     return True if distance > margin else None
+
+
+def leading(
+    values: Mapping[int, float], differs: Callable[[int, int], bool | None], *, high: bool
+) -> frozenset[int]:
+    """The best of several figures, and those behind it up to the first that ``differs`` from it.  A worse
+    figure is never among them just because it is noisy.  Empty if that would be all of them."""
+    ranked = sorted(values, key=values.__getitem__, reverse=high)
+    for place, at in enumerate(ranked[1:], 1):
+        if differs(at, ranked[0]):
+            return frozenset(ranked[:place])
+    return frozenset()
 
 
 def contenders(rounds: Mapping[int, Sequence[float]]) -> list[int]:

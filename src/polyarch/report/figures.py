@@ -26,6 +26,7 @@ from polyarch.experiment.results.run import (
 )
 from polyarch.experiment.results.utilisation import MACHINE
 from polyarch.measure.machine import BUSY
+from polyarch.measure.rounds import leading
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,9 +283,8 @@ def best(figure: Figure, runs: Sequence[RunRecord]) -> frozenset[int]:
     ]
     if figure.better is None or len(measured) < 2:
         return frozenset()
-    _, top = (max if figure.better == "high" else min)(measured)
-    winners = frozenset(at for _, at in measured if at == top or not differ(figure, runs[at], runs[top]))
-    return winners if len(winners) < len(measured) else frozenset()
+    values = {at: value for value, at in measured}
+    return leading(values, lambda a, b: differ(figure, runs[a], runs[b]), high=figure.better == "high")
 
 
 def checks(verdicts: Collection[Verdict]) -> str:

@@ -18,6 +18,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.run import RunRecord, Spread
 from polyarch.experiment.studies.sweep import BreakEven, Sweep, SweepPoint
 from polyarch.measure.crossing import crossings
+from polyarch.measure.rounds import leading
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import (
@@ -39,7 +40,7 @@ from polyarch.report.figures import (
     warnings,
 )
 from polyarch.report.predicting import errors_of
-from polyarch.report.verdict import targets
+from polyarch.report.verdict import inconclusive, targets
 
 _SURE = 0.95
 """A break-even with a lower probability is reported as uncertain."""
@@ -211,8 +212,8 @@ def _sentences(sweep: Sweep, figures: Sequence[Figure], chosen: Figure | None) -
         known = chosen is not None or bool(_best_at_each(sweep, first))
         if known or not any(_certain(sweep, figure) for figure, _ in said):
             texts.insert(0, _throughout(sweep, first))
-    few = f"There were too few operations to measure any figure at every {sweep.axis.parameter}."
-    return texts or [few]
+    few = f"There were too few operations for a conclusion at every {sweep.axis.parameter}; raise --duration."
+    return [text for text in texts if text] or [few]
 
 
 def _certain(sweep: Sweep, figure: Figure) -> bool:
@@ -333,6 +334,12 @@ def sweep_document(sweep: Sweep) -> Document:
         for value in axis.values
         for said in unsustained([run for point in sweep.points if point.value == value for run in point.runs])
     ]
+    unsure = [
+        said
+        for point in sweep.points
+        if point.exit_code == 3
+        for said in inconclusive(f"{point.architecture} at {axis.parameter} = {point.value}", point.runs)
+    ]
     predicted = [point.runs[0].predicted for point in sweep.points if point.runs[0].predicted is not None]
     aims = (one.target for point in sweep.points for one in point.runs[0].targets)
     return Document(
@@ -342,7 +349,7 @@ def sweep_document(sweep: Sweep) -> Document:
             *(f"{name} does not depend on {axis.parameter}" for name in sweep.unaffected),
             *filter(None, [sweep.placement]),
         ]),
-        answer=(*wrong[:3], *met, *judged[:2], *behind[:3], *errors_of(predicted, aims)),
+        answer=(*wrong[:3], *met, *judged[:2], *behind[:3], *unsure[:3], *errors_of(predicted, aims)),
         warnings=warnings([run for point in sweep.points for run in point.runs]),
         brief=[figures_grid(sweep, main[: 5 if own else 3])] if main else [],
         pictures=sweep_pictures(sweep),
@@ -418,17 +425,14 @@ def labels_of(names: Sequence[str]) -> list[str]:
     ]
 
 
-def _best(figure: Figure, points: Sequence[SweepPoint]) -> set[int]:
+def _best(figure: Figure, points: Sequence[SweepPoint]) -> frozenset[int]:
     """The indices of the best in a column, including those that are indistinguishable from it.  A system that
     violates a promise is never among them."""
-    spreads = [point.figures.get(figure.name) if point.correct else None for point in points]
-    there = [(s.median, i) for i, s in enumerate(spreads) if s is not None]
-    if figure.better is None or len(there) < 2:
-        return set()
-    top = spreads[(min if figure.better == "low" else max)(there)[1]]
-    assert top is not None
-    winners = {i for i, s in enumerate(spreads) if s is not None and (s is top or not s.differs(top))}
-    return winners if len(winners) < len(there) else set()
+    if figure.better is None:
+        return frozenset()
+    spreads = {at: s for at, p in enumerate(points) if p.correct and (s := p.figures.get(figure.name))}
+    medians = {at: spread.median for at, spread in spreads.items()}
+    return leading(medians, lambda a, b: spreads[a].differs(spreads[b]), high=figure.better == "high")
 
 
 def _written(spread: Spread | None, ranges: bool) -> str:

@@ -11,7 +11,14 @@ from collections.abc import Mapping, Sequence
 from polyarch.core.job import Measure
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment.results.backlog import grows
-from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, never
+from polyarch.experiment.results.run import (
+    BlastRadius,
+    Comparison,
+    RunRecord,
+    evidence_of,
+    never,
+    why_inconclusive,
+)
 from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.results.utilisation import FULL, fullest, in_words
 from polyarch.report import silence
@@ -62,7 +69,14 @@ def answer(comparison: Comparison) -> tuple[str, ...]:
     else:
         ranking = _ranking(right, comparison.measures)
     price = [*_cheapest(right), *unsustained(right), *_otherwise(comparison)]
-    return (*wrong, *met, *ranking, *price, *_survival(comparison), *_not_killed(comparison))
+    unsure = [said for run in runs for said in inconclusive(run.architecture, [run])]
+    return (*wrong, *met, *ranking, *price, *_survival(comparison), *_not_killed(comparison), *unsure)
+
+
+def inconclusive(name: str, runs: Sequence[RunRecord]) -> list[str]:
+    """The reason for exit code 3, if these rounds have it.  Targets state their own reasons."""
+    why = any(run.exit_code == 3 and not run.targets for run in runs) and why_inconclusive(*evidence_of(runs))
+    return [f"The result of {name} is inconclusive: {why}."] if why else []
 
 
 def _broken(run: RunRecord) -> list[str]:
@@ -507,4 +521,4 @@ def run_answer(run: RunRecord) -> tuple[str, ...]:
         parts.append("Every promise is kept." if lax else "Every check holds.")
     if lax:
         parts.append(f"Violated, but not promised: {several(lax)}.")
-    return tuple(parts)
+    return (*parts, *inconclusive(name, [run]))

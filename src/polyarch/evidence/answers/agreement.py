@@ -29,7 +29,7 @@ def _replicated(name: str) -> tuple[Shown, ...]:
         Shown(
             "A server dies, the leader if there is one: how long do operations wait?",
             "kv", name, f"fault=crash:{victim}@1-5,power:{victim}@1-5", ("latency max", "failed", "unknown"),
-            {"duration": "15", "rate": "50"}, columns=ways("the server"),
+            {"duration": "5", "rate": "50"}, columns=ways("the server"),
             says="The slowest operation takes {latency max@0} if the server's process crashes, and "
             "{latency max@1} if its machine vanishes and calls must time out.",
         ),
@@ -37,7 +37,7 @@ def _replicated(name: str) -> tuple[Shown, ...]:
 
 
 _CUT = {"fault": "partition:server-0,server-1|server-2,server-3,server-4@0.5-9.5", "keys": "20", "rate": "50",
-        "duration": "30"}  # fmt: skip
+        "duration": "10"}  # fmt: skip
 _SIDES = ("side_1_answered put", "side_1_answered get", "side_2_answered put", "stale_reads")
 _MAJORITIES = Shown(
     "Two of five servers are cut off for 9 s: what changes if an operation needs a majority of them?",
@@ -108,7 +108,7 @@ _ELECTION = Shown(
 _LOST_LEADER = Shown(
     "Does it matter whether the dead leader refuses connections or is silent?",
     "election", "bully,chang_roberts", "fault=crash:leader@1-5,power:leader@1-5", ("longest_time_without_s",),
-    {"nodes": "8", "duration": "18"}, columns=ways("the leader"),
+    {"nodes": "8", "duration": "6"}, columns=ways("the leader"),
     says="With bully the group has no leader for {longest_time_without_s@0} if the dead one refuses "
     "connections, and for {longest_time_without_s} if it is silent.",
 )  # fmt: skip
@@ -127,7 +127,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "What if a shard is down?",
             "bank", "two_phase_commit,sagas", "fault=crash:shard-1@0-0.3,crash:shard-1@0-1.8",
-            ("failed", "unknown", "latency p90"), {"rate": "50", "duration": "6", "clients": "4"},
+            ("failed", "unknown", "latency p90"), {"rate": "50", "duration": "2", "clients": "4"},
             "the shard down for {} s",
             says="While a shard is down for 1.8 s, {1.failed} operations fail with sagas and {failed} with "
             "two-phase commit, whose slowest tenth waits {latency p90} or longer.",
@@ -168,7 +168,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "What if the coordinator crashes?",
             "bank", "two_phase_commit", "fault=crash:coordinator@0.5-1,crash:coordinator@0.5-2.5",
             ("in_doubt_longest_s", "latency max"),
-            {"duration": "9", "latency": "10ms", "accounts": "1000", "totals": "0"},
+            {"duration": "3", "latency": "10ms", "accounts": "1000", "totals": "0"},
             columns=("down for 0.5 s", "down for 2 s"),
             says="Shards that have voted are blocked, and keep their locks until the coordinator has "
             "restarted: for {in_doubt_longest_s@0} if it is down for half a second, and for "

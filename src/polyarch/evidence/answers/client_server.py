@@ -28,7 +28,7 @@ _SESSIONS = (
         "One of three servers is killed: how many sessions are lost, and what does an operation cost?",
         "session", "stateful_servers,soft_state,signed_cookies,session_store", "users=20,80",
         ("sessions_lost", "messages per operation", "latency p50"),
-        {"fault": "crash:server-0@0.5-1", "duration": "6"},
+        {"fault": "crash:server-0@0.5-1", "duration": "2"},
         says="With 80 users, stateful servers lose {sessions_lost} sessions, signed cookies "
         "{2.sessions_lost}, and a session store {3.sessions_lost}.",
     ),
@@ -133,7 +133,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "How much do more cores help, and what does an outage of one second cost?",
             "kv", "single_server", "cores=1,2,4", ("saturation throughput", "latency max"),
-            {"handler-cost": "100us", "fault": "crash:server@0.5-1.5", "duration": "6"},
+            {"handler-cost": "100us", "fault": "crash:server@0.5-1.5", "duration": "2"},
             says="It scales only with its one machine: from one to four cores, throughput {saturation "
             "throughput:rises}; and when it is down for a second, clients wait for up to {latency max}.",
         ),
@@ -141,7 +141,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "What does a crash of the server cost?",
             "kv", "single_server", "fault=crash:server@0-0.5,crash:server@0-2",
             ("latency max", "failed", "unknown"),
-            {"duration": "9"}, "the server down for {} s",
+            {"duration": "3"}, "the server down for {} s",
             says="Clients wait until it is back: the slowest operation takes {latency max@0} after an "
             "outage of half a second, and {latency max} after one of two.",
         ),

@@ -60,7 +60,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "What if resolvers remember answers for longer, and a server dies?",
             "compute", "dns_round_robin", "ttl=0,1,10",
             ("failed", "load_imbalance", "messages per operation"),
-            {"duration": "12", "answers": "1", "domains": "50", "fault": "crash:server-0@1-3"},
+            {"duration": "4", "answers": "1", "domains": "50", "fault": "crash:server-0@1-3"},
             "a TTL of {} s",
             says="Clients keep using a dead server's address while it is cached: with a TTL of 0 to 10 s, "
             "failed requests {failed:rise}.",

@@ -20,7 +20,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "A server is lost: what do copies of each row save?",
             "kv", "distributed_database", "copies=1,3,5", ("latency p90", "latency p50"),
-            {"servers": "5", "fault": "crash:server-0@0.5", "rate": "50", "duration": "6", "clients": "4"},
+            {"servers": "5", "fault": "crash:server-0@0.5", "rate": "50", "duration": "2", "clients": "4"},
             says="After the loss of a server, p90 latency is {latency p90@0} with one copy of each row, "
             "and {latency p90@1} with three.",
         ),

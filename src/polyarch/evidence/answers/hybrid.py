@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from polyarch.evidence.answers.spec import ATTACK, CRASHING, DEAD, FILES, STABLE, Shown
 
-_GONE = {"size": "8", "pieces": "32", "duration": "99"}
+_GONE = {"size": "8", "pieces": "32", "duration": "33"}
 _CODES = ("two copies", "erasure code, 8 of 16")
 
 ANSWERS: dict[str, Sequence[Shown]] = {
@@ -65,7 +65,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "What if peers constantly join and crash?",
             "lookup", "superpeers", "churn=poisson:1:crash,poisson:4:crash",
-            ("success", "timeouts", "upkeep"), {"nodes": "32", "rate": "20"}, CRASHING,
+            ("success", "timeouts", "upkeep"), {"nodes": "32", "rate": "20", "duration": "6"}, CRASHING,
             says="With 1 to 4 crashes a second, the share of lookups that succeed {success:rises}.",
         ),
     ),
@@ -121,7 +121,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "Peers constantly join and crash: what do repairs cost, and are files lost?",
             "archive", "peer_storage:needed=1:pieces=2,peer_storage:needed=8:pieces=16",
             "churn=poisson:0.5:crash,poisson:2:crash", ("repair_traffic", "lost_files"),
-            {**STABLE, "nodes": "32", "clients": "1"}, CRASHING,
+            {**STABLE, "nodes": "32", "clients": "1", "duration": "6"}, CRASHING,
             names=_CODES,
             says="Churn costs repairs or files: at two crashes a second, two copies lose {lost_files} "
             "files, while erasure codes lose {1.lost_files} but transfer {1.repair_traffic:times} as "
@@ -131,7 +131,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "Some of the peers fail: do two copies or erasure codes of the same size preserve more files?",
             "archive", "peer_storage:needed=1:pieces=2,peer_storage:needed=8:pieces=16",
             "fault=crash:15%:peer@0.1-2,crash:25%:peer@0.1-2", ("lost_files", "failed"),
-            {**STABLE, "nodes": "128", "repair": "0", "files": "200", "size": "1", "duration": "3",
+            {**STABLE, "nodes": "128", "repair": "0", "files": "200", "size": "1", "duration": "0.6",
              "clients": "1", "rounds": "5"}, DEAD,
             names=_CODES,
             says="When a quarter of the peers fail, {lost_files} of 200 files are lost with two copies, "

@@ -12,7 +12,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "The broker's power fails while events wait: how many acknowledged ones are lost, by how often "
             "its disk is synced?",
             "queue", "message_broker", "sync_interval=0,1,120",
-            ("lost_events", "latency p50"), {"fault": "power:broker@6-7", "work": "0.04"},
+            ("lost_events", "latency p50"), {"fault": "power:broker@6-7", "work": "0.04", "duration": "8"},
             columns=("sync each event", "sync every second", "sync every two minutes"),
             says="An acknowledged event is safe only once it is on disk: a power failure after six seconds "
             "loses {lost_events} waiting events if the broker syncs every two minutes, {lost_events@1} if "

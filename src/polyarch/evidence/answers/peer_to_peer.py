@@ -10,7 +10,8 @@ from polyarch.evidence.answers.spec import CRASHES, CRASHING, DEAD, SILENT, SIZE
 def _silent(name: str, **given: str) -> Shown:
     return Shown(
         "Does it matter whether dead peers refuse connections or are silent?",
-        "lookup", name, SILENT, ("latency p90", "success", "timeouts"), {**given, "nodes": "64"},
+        "lookup", name, SILENT, ("latency p90", "success", "timeouts"),
+        {**given, "nodes": "64", "duration": "1.2"},
         columns=ways("30 % of the peers"),
         says="Lookups run into dead peers: with 30 % of them dead, p90 latency is {latency p90@0} if they "
         "refuse connections, and {latency p90@1} if they are silent.",
@@ -30,14 +31,15 @@ def _structured(name: str) -> tuple[Shown, ...]:
         Shown(
             "What if peers constantly join and crash?",
             "lookup", name, "churn=poisson:1:crash,poisson:4:crash,poisson:16:crash",
-            ("success", "timeouts", "latency p90", "hops", "upkeep"), {**STABLE, "nodes": "64"}, CRASHING,
+            ("success", "timeouts", "latency p90", "hops", "upkeep"),
+            {**STABLE, "nodes": "64", "duration": "3"}, CRASHING,
             says="At 16 crashes a second, {success} of the lookups succeed, and each tries {timeouts} dead "
             "peers on average.",
         ),
         Shown(
             "What if some of the peers fail at once?",
             "lookup", name, CRASHES, ("success", "timeouts", "latency p90", "hops"),
-            {**STABLE, "nodes": "64"}, DEAD,
+            {**STABLE, "nodes": "64", "duration": "1.2"}, DEAD,
             says="With half of the peers dead and refusing connections, {success} of the lookups succeed, "
             "and p90 latency is {latency p90}.",
         ),
@@ -45,7 +47,7 @@ def _structured(name: str) -> tuple[Shown, ...]:
             "What does a key-value store on it lose while peers join and leave?",
             "kv", name, "churn=poisson:1:crash,poisson:4:crash",
             ("lost_keys", "stale_reads", "failed", "unknown", "timeouts", "copies", "upkeep"),
-            {"nodes": "32", "duration": "9", "rate": "50"}, CRASHING,
+            {"nodes": "32", "duration": "3", "rate": "50"}, CRASHING,
             says="At 4 crashes a second, {lost_keys} keys lose a write and {stale_reads} reads are stale, "
             "with {copies} copies of each key.",
         ),
@@ -95,7 +97,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "repairs: which graph holds together?",
             "lookup", "flooding:graph=random,flooding:graph=scale-free",
             "fault=crash:20%:peer@0.1,crash:best:20%:peer@0.1", ("largest_component", "success"),
-            {**STABLE, "nodes": "200", "repair": "0"},
+            {**STABLE, "nodes": "200", "repair": "0", "duration": "1.2"},
             columns=("accident", "attack"),
             says="When the best-connected peers are attacked, {largest_component} of a random graph "
             "stays connected, and {1.largest_component} of a scale-free one, which keeps "
@@ -128,7 +130,8 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         ),
         Shown(
             "What if some of the peers fail at once, without repairs of the tables?",
-            "lookup", "static_peers", CRASHES, ("timeouts", "latency p90", "success"), {"nodes": "64"},
+            "lookup", "static_peers", CRASHES, ("timeouts", "latency p90", "success"),
+            {"nodes": "64", "duration": "1.2"},
             DEAD,
             says="With half of the peers dead, {success} of the lookups succeed, and each tries {timeouts} "
             "dead peers on average.",
@@ -155,7 +158,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "What if the index is down during a load of two seconds?",
             "lookup", "central_index", "fault=crash:index@0-0.2,crash:index@0-0.5,crash:index@0-1",
-            ("success", "failed"), {"duration": "6"}, "the index down for {} s",
+            ("success", "failed"), {"duration": "2"}, "the index down for {} s",
             says="Nothing is found without the index: as its outage grows from 0.2 to 1 s, the share of "
             "lookups that succeed {success:rises}.",
         ),
@@ -231,7 +234,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "The peers' values lie between 0 and 100: how do lost messages affect the estimated mean?",
             "aggregate", "averaging",
             "fault=loss:1%@0-9,loss:10%@0-9,loss:50%@0-9", ("error",),
-            {"nodes": "64", "duration": "27", "changes": "0"}, "{} of the messages lost",
+            {"nodes": "64", "duration": "9", "changes": "0"}, "{} of the messages lost",
             says="Lost messages falsify the result: on a scale of 100, the estimated mean is off by "
             "{error@0} if one message in a hundred is lost, and by {error} if half of them are.",
         ),
@@ -240,7 +243,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "How long does it take to declare a crashed member dead, with and without time to object?",
             "membership", "swim,swim:suspicion=0", SIZES, ("detection_s", "messages_per_period"),
-            {**STABLE, "fault": "crash:4:peer@1-12", "duration": "39"}, "{} members",
+            {**STABLE, "fault": "crash:4:peer@1-12", "duration": "13"}, "{} members",
             names=("suspected first (default)", "declared dead at once"),
             says="A crashed member is declared dead late, because a suspect first gets time to object, and "
             "more in a larger group: among 256 members it takes {detection_s}, against {1.detection_s} "
@@ -251,7 +254,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "membership", "swim:suspicion=0,swim:suspicion=3",
             "fault=loss:1%@0-9,loss:10%@0-9,loss:30%@0-9",
             ("wrongly_dead", "messages_per_period", "suspicions"),
-            {**STABLE, "nodes": "32", "duration": "27"}, "{} of the messages lost",
+            {**STABLE, "nodes": "32", "duration": "9"}, "{} of the messages lost",
             names=("no suspicion", "suspicion"),
             says="With 30 % of the messages lost, living members are declared dead {wrongly_dead} times "
             "without suspicion, and {1.wrongly_dead} with it.",

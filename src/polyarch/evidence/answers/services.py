@@ -18,7 +18,7 @@ RESTARTS = Shown(
     "Deployment: what fails while one service is restarted under load?",
     "shop", "microservices",
     "fault=" + ",".join(f"crash:{one}@0.2-0.4" for one in ("users", "products", "orders", "payments")),
-    ("failed", "unknown"), {"rate": "300", "duration": "3"}, "a restart of {}",
+    ("failed", "unknown"), {"rate": "300", "duration": "1"}, "a restart of {}",
     says="A restart goes unnoticed only if the callers retry: {failed@2} operations fail while the order "
     "service restarts, and {failed@1} while the product service does, whose reads are not retried.",
 )  # fmt: skip
@@ -88,7 +88,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "An instance dies: how much do further instances help?",
             "services", "service_oriented", "instances=1,2,3", ("failed", "failed_calls"),
-            {"weather": "python", "fault": "crash:datetime-0@1-4", "duration": "12"},
+            {"weather": "python", "fault": "crash:datetime-0@1-4", "duration": "4"},
             says="With one instance {failed@0} operations fail, with two {failed@1}, and with three "
             "{failed@2}.",
         ),

@@ -42,7 +42,7 @@ ANSWERS = {
         Shown(
             "What if volunteers constantly join and crash?",
             "words", "volunteers", "churn=poisson:0.5:volunteer:crash,poisson:4:volunteer:crash",
-            ("latency p50", "wasted", "failed"), _TIMED, "{} crashes a second",
+            ("latency p50", "wasted", "failed"), {**_TIMED, "duration": "12"}, "{} crashes a second",
             says="With 0.5 to 4 crashes a second, median latency {latency p50:rises}, and {failed} jobs "
             "fail.",
         ),

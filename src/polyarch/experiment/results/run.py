@@ -104,10 +104,31 @@ def exit_code(verdicts: Iterable[Verdict], operations: Mapping[str, Operations])
     promised = [verdict for verdict in verdicts if verdict.promised]
     if any(verdict.broken for verdict in promised) or never(operations):
         return 1
+    return 3 if why_inconclusive(promised, operations) else 0
+
+
+def why_inconclusive(verdicts: Iterable[Verdict], operations: Mapping[str, Operations]) -> str:
+    """Why a result without a failure proves too little; empty if it does not."""
+    promised = [verdict for verdict in verdicts if verdict.promised]
     own = [verdict for verdict in promised if verdict.name != NO_EXCEPTION]
-    untested = own and all(verdict.holds is None for verdict in own)
-    done = operations and all(of.ok for of in operations.values())
-    return 0 if done and not untested and not any(verdict.undecided for verdict in promised) else 3
+    if not operations:
+        return "it got no operations"
+    if refused := [kind for kind, done in operations.items() if not done.ok]:
+        return f"every {' and every '.join(refused)} was refused"
+    if undecided := dict.fromkeys(verdict.name for verdict in promised if verdict.undecided):
+        return f"a check is undecided ({'; '.join(undecided)})"
+    if own and all(verdict.holds is None for verdict in own):
+        return "its operations tested none of the promises"
+    return ""
+
+
+def evidence_of(runs: Sequence[RunRecord]) -> tuple[list[Verdict], dict[str, Operations]]:
+    """The verdicts and the operations of several rounds together."""
+    operations: dict[str, Operations] = {}
+    for run in runs:
+        for kind, done in run.operations_by_kind.items():
+            operations[kind] = operations[kind] + done if kind in operations else done
+    return [verdict for run in runs for verdict in run.verdicts], operations
 
 
 def worst(codes: Iterable[int]) -> int:

@@ -83,6 +83,8 @@ class _Entry:
 
     trial: Trial
     steady: list[LoadResult] = dataclasses.field(default_factory=list)
+    repeats: list[LoadResult] = dataclasses.field(default_factory=list)
+    """The further rounds of an undivided load."""
     saturation: list[LoadResult] = dataclasses.field(default_factory=list)
     found: Saturated | None = None
     footprint: tuple[int | None, float | None] = (None, None)
@@ -122,6 +124,8 @@ def _compare(questions: Sequence[Question], pace: Pace) -> Comparison:
             audited = job.measures and not entry.trial.faults and not entry.trial.churn
             more = kills or (saturates and runtime != "sim")
             entry.metrics = entry.trial.measured(everything=bool(more or audited))
+        if pace.undivided and not load.trace:  # the orders of a trace can be placed only once
+            _repeat(entries, load, pace)
 
     def close(at: int) -> None:
         entry = entries[at]
@@ -228,7 +232,7 @@ def _stated(entries: Sequence[_Entry], load: Load, pace: Pace, loadable: bool) -
     """The rounds under the stated load, which is the only one that the systems have had until then."""
     rounds = [  # the first is the load of a run
         msgspec.structs.replace(load, name=f"round {r + 1}", changes=()) if r else load
-        for r in range(1 if load.trace else pace.rounds)  # the orders of a trace can be placed only once
+        for r in range(1 if load.trace or pace.undivided else pace.rounds)
     ]
     trials = [entry.trial for entry in entries]
     for trial in trials:
@@ -247,10 +251,25 @@ def _stated(entries: Sequence[_Entry], load: Load, pace: Pace, loadable: bool) -
         for entry in _turns(entries, round_):
             trial = entry.trial
             own = msgspec.structs.replace(planned, duration=max(planned.duration, least[id(trial)]))
-            faults = trial.faults if round_ == 0 else ()
             entry.steady.append(
-                trial.load(own, phase=f"latency, round {round_ + 1}", faults=faults, churn=True)
+                trial.load(own, phase=f"latency, round {round_ + 1}", faults=trial.faults, churn=True)
             )
+
+
+def _repeat(entries: Sequence[_Entry], load: Load, pace: Pace) -> None:
+    """Further rounds of an undivided load, by which latencies can be ranked.  Each simulated round has its
+    own deployment and seed.  A live system that was disturbed is no longer the same, so it gets none."""
+    for round_ in range(1, pace.rounds):
+        phase = f"latency, round {round_ + 1}"
+        for entry in _turns(entries, round_):
+            q = entry.trial.question
+            if q.runtime == "sim":
+                other = dataclasses.replace(q, seed=q.seed + round_, recording=None)
+                with contextlib.closing(Trial(other, duration=load.duration)) as trial:
+                    entry.repeats.append(trial.load(load, phase=phase, faults=trial.faults, churn=True))
+            elif not q.faults and not q.churn:
+                again = msgspec.structs.replace(load, name=f"round {round_ + 1}", account=0)
+                entry.repeats.append(entry.trial.load(again, phase=phase))
 
 
 def _long_enough(question: Question, pace: Pace) -> float:
@@ -437,7 +456,7 @@ def _checked(entry: _Entry, load: Load) -> RunRecord:
 def _record(entry: _Entry, record: RunRecord) -> RunRecord:
     """The record, with the figures of rounds and of saturation."""
     trial, steady, saturation, found = entry.trial, entry.steady, entry.saturation, entry.found
-    rounds = [latency_of([r]) for r in steady]
+    rounds = [latency_of([r]) for r in (*steady, *entry.repeats)]
     carried = [round(throughput(r), 1) for r in saturation]
     if carried and _idle(carried, steady):
         saturation, carried = [], []

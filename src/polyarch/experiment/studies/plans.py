@@ -18,6 +18,7 @@ from polyarch.core import Architecture, Job
 from polyarch.core.durations import NUMBER, UNIT, parse_duration
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.reserved import RESERVED
@@ -38,8 +39,6 @@ _PATIENCE = {"sim": 30.0, "local": 6.0}
 """Maximum seconds for that, at low rates."""
 _WARM = 0.2
 """Minimum seconds of closed loops for a simulated system whose maximum throughput is not measured."""
-_LONGER = 9.0
-"""Seconds of churn, in all rounds together."""
 _MOST_VALUES = 100
 
 LOADS: Mapping[str, type] = {
@@ -91,6 +90,8 @@ class ComparisonRequest:
     saturate: bool = True
     varied: str = ""
     """The varied parameter with its values."""
+    has_targets: bool = False
+    """Whether the results will be held against targets."""
 
     def questions(self) -> tuple[list[Question], Pace]:
         """One question for each architecture, and the durations; ``BadUse`` if the settings are invalid."""
@@ -109,12 +110,15 @@ class ComparisonRequest:
             rounds = self.rounds if runtime == "sim" or self.varied else 1
             enough = rounds * answers / (c.rate or job.rate)
             steady = max(steady, min(enough, _PATIENCE.get(runtime, 6.0)))
-        if c.duration is None and c.faults:
-            steady = max(steady, self.rounds * (over(c.faults) + 1.0))
-        if c.duration is None and c.churn:
-            steady = max(steady, _LONGER)
-        if c.duration is None and c.trace is not None:  # it is replayed in one round
-            steady = max(steady, self.rounds * self.job.make(job_values).replay_seconds(c.trace))
+        disturbed = bool(c.faults or c.churn)
+        # Faults, traces and targets refer to the whole load.  A part of it would be judged differently.
+        undivided = disturbed or c.trace is not None or (self.has_targets and c.duration is not None)
+        each = c.duration if undivided and c.duration is not None else steady / self.rounds
+        if c.duration is None and disturbed:
+            last = over(c.faults) if c.faults else 0.0
+            each = USUAL if last < USUAL else last + 1.0
+        if c.duration is None and c.trace is not None:
+            each = max(each, self.job.make(job_values).replay_seconds(c.trace))
         session = c.session(runtime, self.job.kind)
         questions = [
             Question(
@@ -123,7 +127,7 @@ class ComparisonRequest:
                 job=self.job.make(job_values),
                 runtime=runtime,
                 seed=c.seed,
-                duration=steady / self.rounds,
+                duration=each,
                 rate=c.rate,
                 clients=c.clients if closed else None,
                 faults=c.faults,
@@ -141,7 +145,7 @@ class ComparisonRequest:
         pace = Pace.of(runtime, rounds=self.rounds, seconds=seconds, clients=c.clients, kills=self.kills)
         # The maximum throughput does not depend on the rate.
         saturate = self.saturate and self.varied not in ("clients", "rate")
-        return questions, dataclasses.replace(pace, steady=steady / self.rounds, saturate=saturate)
+        return questions, dataclasses.replace(pace, steady=each, undivided=undivided, saturate=saturate)
 
 
 def vary(

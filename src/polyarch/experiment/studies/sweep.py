@@ -16,7 +16,7 @@ import msgspec
 from polyarch.core import Measure, Record
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import ResultRecord
-from polyarch.experiment.results.run import RunRecord, Spread, placement, worst
+from polyarch.experiment.results.run import RunRecord, Spread, evidence_of, exit_code, placement, worst
 from polyarch.experiment.studies.compare import compare
 from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.spec import Question
@@ -54,6 +54,12 @@ class SweepPoint(Record, frozen=True, kw_only=True, omit_defaults=True):
     def correct(self) -> bool:
         """Whether no error was found in any round."""
         return all(run.correct for run in self.runs)
+
+    @property
+    def exit_code(self) -> int:
+        """That of the worst round, except that one round may test what another did not."""
+        code = worst(run.exit_code for run in self.runs)
+        return exit_code(*evidence_of(self.runs)) if code == 3 and not self.runs[0].targets else code
 
 
 class BreakEven(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -99,10 +105,10 @@ class Sweep(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def exit_code(self) -> int:
-        """The exit code of the worst run; 130 if it was interrupted."""
+        """The exit code of the worst point; 130 if it was interrupted."""
         if self.interrupted:
             return 130
-        return worst(run.exit_code for point in self.points for run in point.runs)
+        return worst(point.exit_code for point in self.points)
 
     def _rows(self) -> Iterable[dict[str, Any]]:
         name = self.axis.parameter

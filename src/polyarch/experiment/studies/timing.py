@@ -42,6 +42,9 @@ class Pace:
     """From a kill to the expected takeover, if there is one: failures count only from then on."""
     replicas: int = 1
     """Number of processes of a role that are killed, one after another; the worst one is reported."""
+    undivided: bool = False
+    """Whether the first round is the whole stated load, as in a run.  Further rounds then only show how much
+    latency varies."""
 
     @classmethod
     def of(cls, runtime: str, *, rounds: int, seconds: float, clients: int | None, kills: bool) -> Pace:
