@@ -40,9 +40,6 @@ class Fake(Target):
         self.found = failing(outcome)
         return self.found is not None
 
-    def extent(self, searched):
-        return searched.plans, 20
-
     def failure(self):
         return self.found
 
@@ -113,6 +110,11 @@ def test_a_last_audit_can_clear_a_failure_but_a_missing_folder_cannot(tmp_path):
     assert Loop(Fake(finish=lambda _: None)).run(tmp_path).file is None
     searched = Loop(Fake()).run(tmp_path / "missing")
     assert (len(searched.smallest), "No such file" in searched.unsaved) == (2, True)
+
+
+def test_a_search_that_an_error_has_ended_gives_no_all_clear():
+    with pytest.raises(ValueError, match="odd"):
+        Loop(Fake(repeat=raising(ValueError("odd")), finish=lambda _: None)).run(None)
 
 
 # -- with the real targets ----------------------------------------------------------------------------------

@@ -73,11 +73,10 @@ def check(tmp_path, monkeypatch):
 
 
 def test_a_store_that_forgets_is_caught_saved_and_caught_again(check, tmp_path, monkeypatch, capsys):
-    before = {}
-    found = check(
-        ADAPTER, "forgetful", progress=lambda phase, *_: before.update({phase[:9]: capsys.readouterr().err})
-    )
-    assert before["shrinking"].startswith("polyarch: no-lost-writes is broken: A crash lost ")
+    found = check(ADAPTER, "forgetful", progress=lambda phase, *_: print(phase, file=sys.stderr))
+    said = capsys.readouterr().err
+    assert said.index("polyarch: no-lost-writes is broken: A crash lost ") < said.index("shrinking")
+    assert "It happened in 2 of 2 runs" in found.text()
     lost = len(found.violation.round.lost)
     assert (found.exit_code, found.violation.promise) == (1, "no-lost-writes")
     assert found.violation.headline.startswith(f"A crash lost {lost} write")

@@ -6,24 +6,26 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import msgspec
-
 from polyarch.api import stores
 from polyarch.api.background import Progress
+from polyarch.api.check_options import SearchOptions, SimulationOptions, say_unrecorded, seconds_of, writing
 from polyarch.core.job import Job
 from polyarch.core.parameters import field_of
 from polyarch.core.system import Architecture
 from polyarch.experiment.check.loop import examples, search
 from polyarch.experiment.check.loop.search import CheckRecord, Replay
 from polyarch.experiment.check.loop.tally import Tally
+from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.interrupts import naming_the_schedule
-from polyarch.experiment.recording.format import Recording
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results.base import shown
+from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.fault_kinds import words_of
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.options import workers as parse_workers
-from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
+from polyarch.experiment.settings.paths import check_file, check_readable
 from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.settings.resolve import one_line
 from polyarch.runtimes.hints import say
@@ -38,7 +40,7 @@ def check(
     job: str | Path | type[Job] | Job | None = None,
     *,
     seeds: int = 1000,
-    time: float | None = None,
+    time: float | str | None = None,
     seed: int = 0,
     duration: float = 10.0,
     clients: int = 5,
@@ -53,6 +55,8 @@ def check(
     workers: int | str | None = None,
     record: str | Path | None = None,
     progress: Progress | None = None,
+    strategy: str | Sequence[str] = (),
+    junit: str | Path | None = None,
     **parameters: Any,
 ) -> CheckRecord | StoreCheck | SystemCheck:
     """Explore schedules on the simulator until one breaks a promise; then shrink it and save it.
@@ -64,77 +68,115 @@ def check(
     ``workers``: number of processes (default: all cores); ``"ray"`` or ``"ray://HOST:PORT"``: the processors
     of a Ray cluster.  ``record``: a file for every message of the failing schedule.  If none fails, the file
     is not written, and a line on standard error says so.
-    ``time``: seconds of real time after which no further schedule is started.
+    ``time``: real time (``90``, ``"2min"``) after which no further schedule is started.
+    ``strategy``: the strategies that make the schedules (default: all).  ``junit``: a file for a CI's page.
     ``waivers=False``: also report violations of what the architecture does not promise under these faults.
 
     ``exhaustive``: instead, try every schedule of ``operations`` visits (default: 2; ``seed`` chooses them)
     with at most ``deviations`` late messages and crashes (default: 2).
     """
-    if stores.is_real_system(architecture):
-        given = stores.changed(locals(), {"job": None, **(check.__kwdefaults__ or {})})
-        return stores.check_system(str(architecture), **given, **parameters)
     with one_line():
-        conditions = Conditions.among(locals())
-        integer("seeds", seeds)
-        check_time(time)
-        computing = parse_workers(workers)
-        check_folder("--folder", folder)
-        check_file("--record", record)
-        setting = resolve.setting(architecture, job, conditions, random, parameters)
-        setting.waivers = bool(waivers)
-        if exhaustive:
-            deviations, operations = (
-                2 if deviations is None else deviations,
-                2 if operations is None else operations,
+        options = SearchOptions(
+            seeds=seeds, seed=seed, seconds=seconds_of(time), faults=faults, random=random,
+            strategies=tuple(words_of(strategy or ())), folder=folder, record=record, junit=junit,
+        )  # fmt: skip
+    simulation = SimulationOptions(
+        duration=duration, clients=clients, rate=rate, waivers=waivers, exhaustive=exhaustive,
+        deviations=deviations, operations=operations, workers=workers,
+    )  # fmt: skip
+    found: CheckRecord | StoreCheck | SystemCheck
+    try:
+        if not stores.is_real_system(architecture):
+            found = _simulate(architecture, job, options, simulation, parameters, progress)
+        elif job is not None:
+            raise BadUse(f"a real system takes no job: polyarch check {architecture}")
+        else:
+            found = stores.check_system(
+                str(architecture), options, simulation.changed() | parameters, progress
             )
-            integer("deviations", deviations, least=0, most=1000)
-            integer("operations", operations, most=100)
-            enumeration = Enumeration(setting, seed, operations)
-            if seeds != 1000 or clients not in (1, 2, 5):
-                say("--exhaustive ignores --seeds, and has at most two --clients")
-        elif deviations is not None or operations is not None:
-            raise BadUse(f"--{'operations' if deviations is None else 'deviations'} requires --exhaustive")
+    except Interrupted as interrupt:
+        _write_junit(interrupt.record, junit)
+        raise
+    _write_junit(found, junit)
+    return found
+
+
+def _write_junit(found: CheckRecord | StoreCheck | SystemCheck, file: str | Path | None) -> None:
+    if file is not None:
+        from polyarch.report.junit import of_check
+
+        with writing("--junit", found):
+            write_file(file, of_check(shown(found)))
+
+
+def _simulate(
+    architecture: Any,
+    job: Any,
+    options: SearchOptions,
+    simulation: SimulationOptions,
+    parameters: dict[str, Any],
+    progress: Progress | None,
+) -> CheckRecord:
+    with one_line():
+        conditions = Conditions(
+            seed=options.seed, faults=options.faults, duration=simulation.duration,
+            clients=simulation.clients, rate=simulation.rate,
+        )  # fmt: skip
+        setting = resolve.setting(architecture, job, conditions, options.random, parameters)
+        setting.waivers = bool(simulation.waivers)
+    how = _exhaust if simulation.exhaustive or "exhaustive" in options.strategies else _explore
+    found = how(setting, options, simulation, progress)
+    if options.record is not None and found.violation is not None and (example := found.violation.example):
+        from polyarch.report.checks import recording
+
+        with writing("--record", found):
+            recording(found.violation.file, example, {}).save(options.record)
+    elif options.record is not None:
+        say_unrecorded(options.record)
+    return found
+
+
+def _exhaust(
+    setting: Setting, options: SearchOptions, simulation: SimulationOptions, progress: Progress | None
+) -> CheckRecord:
+    deviations, operations = (2 if n is None else n for n in (simulation.deviations, simulation.operations))
+    with one_line():
+        if {*options.strategies} - {"exhaustive"}:
+            raise BadUse("an exhaustive search cannot be combined with another --strategy")
+        integer("deviations", deviations, least=0, most=1000)
+        integer("operations", operations, most=100)
+        workers = parse_workers(simulation.workers)
+        enumeration = Enumeration(setting, options.seed, operations)
+    if options.seeds != 1000 or simulation.clients not in (1, 2, 5):
+        say("--exhaustive ignores --seeds, and has at most two --clients")
+    folder, seconds = Path(options.folder), options.seconds
+    return exhaust(
+        enumeration, deviations, workers=workers, folder=folder, seconds=seconds, progress=progress
+    )
+
+
+def _explore(
+    setting: Setting, options: SearchOptions, simulation: SimulationOptions, progress: Progress | None
+) -> CheckRecord:
+    seeds, folder, seconds = options.seeds, Path(options.folder), options.seconds
+    with one_line():
+        if misplaced := {"deviations", "operations"} & simulation.changed().keys():
+            raise BadUse(f"--{min(misplaced)} requires --exhaustive")
+        workers = parse_workers(simulation.workers)
+        if options.strategies:
+            raise BadUse("--strategy takes exhaustive")
 
     def tell(phase: str, tally: Tally) -> None:
         speed = f" {tally.seeds / tally.seconds:.0f} schedules/s" if tally.seconds > 0.5 else ""
         if progress is not None:
             progress(phase + (speed if phase == "exploring" else ""), min(seeds, tally.seeds), seeds)
 
-    found: CheckRecord
-    if exhaustive and deviations is not None:
-        told = progress or (lambda phase, done, total: None)
-        found = exhaust(
-            enumeration, deviations, workers=computing, folder=Path(folder), seconds=time, progress=told
-        )
-    else:
-        found, _ = search.check(
-            setting, seeds, first=seed, workers=computing, folder=Path(folder), seconds=time, progress=tell
-        )
-        if time is not None and found.violation is None and found.seeds_tried == seeds:
-            say(f"--seeds {seeds} ended the search before --time did; raise it to search for longer")
-    example = None if found.violation is None else found.violation.example
-    if record is not None and example is not None:
-        from polyarch.report.closing_sentence import headlined
-
-        with naming_the_schedule(found):
-            run = headlined(example, (setting.architecture, setting.job))
-        file = found.violation.file if found.violation is not None else None
-        again = examples.command(file or "FILE", example)
-        Recording((msgspec.structs.replace(run, command=again),)).save(record)
-    elif record is not None:
-        say_unrecorded(record)
+    found, _ = search.check(
+        setting, seeds, first=options.seed, workers=workers, folder=folder, seconds=seconds, progress=tell
+    )
+    if seconds is not None and found.violation is None and found.seeds_tried == seeds:
+        say(f"--seeds {seeds} ended the search before --time did; raise it to search for longer")
     return found
-
-
-def say_unrecorded(record: str | Path) -> None:
-    """Tell the user that a search had nothing to record."""
-    say(f"--record: no schedule failed, so {record} was not written")
-
-
-def check_time(time: float | None) -> None:
-    """``BadUse`` unless it is a valid ``--time``."""
-    if time is not None and not (isinstance(time, int | float) and 0 < time < float("inf")):
-        raise BadUse(f"--time takes a number of seconds above 0, not {time!r}")
 
 
 def replay(
@@ -150,7 +192,8 @@ def replay(
     name (they are executed): a schedule that you received cannot make Polyarch execute other code.
     ``parameters``: values in place of the saved ones, to try a fix; for a real system, the options that
     ``check`` had, such as ``ask`` and ``overrides``.
-    ``record``: a file for every message of this run, whether it fails or not; not for a real system.
+    ``record``: a file for every message of this run, whether it fails or not; for a real system, only of
+    a run that fails.
     """
     if record is not None:  # it may be a parameter of the user's class
         parameters["record"] = record

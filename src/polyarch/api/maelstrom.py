@@ -17,14 +17,13 @@ import msgspec
 
 from polyarch.api import comparing, running
 from polyarch.api.background import Progress
-from polyarch.api.checking import check_time, say_unrecorded
+from polyarch.api.check_options import say_unrecorded, seconds_of, writing
 from polyarch.core import Job
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.interrupts import naming_the_schedule
 from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve
@@ -57,7 +56,7 @@ def check(
     *,
     nodes: int = 5,
     seeds: int | None = None,
-    time: float | None = None,
+    time: float | str | None = None,
     seed: int = 0,
     duration: float = 10.0,
     clients: int | None = None,
@@ -79,7 +78,7 @@ def check(
     one for each node, and at least five.  ``shrink``: the maximum number of runs for shrinking.  The other
     options are those of ``polyarch.check``."""
     with one_line():
-        check_time(time)
+        seconds = seconds_of(time)
         seeds = (checking.UNLIMITED if time else 100) if seeds is None else seeds
         integer("seeds", seeds)
         integer("workers", 1 if workers is None else workers, most=1000)
@@ -95,9 +94,11 @@ def check(
         )  # fmt: skip
         setting = _setting(architecture, job, conditions, kinds)
     target = checking.ProgramSeeds(setting, range(seed, seed + seeds), latency, real_time)
-    found = Loop(target, Budget(seconds=time, workers=workers, shrinking=shrink), progress).run(Path(folder))
+    found = Loop(target, Budget(seconds=seconds, workers=workers, shrinking=shrink), progress).run(
+        Path(folder)
+    )
     if record is not None and found.violation is not None and found.violation.example is not None:
-        with naming_the_schedule(found):
+        with writing("--record", found):
             _recording(found.violation.file, found.violation.example, (architecture, job)).save(record)
     elif record is not None:
         say_unrecorded(record)

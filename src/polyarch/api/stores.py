@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-import math
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from polyarch.api.background import Progress, performed, reporting
+from polyarch.api.check_options import SearchOptions, say_unrecorded, writing
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results.base import shown
+from polyarch.experiment.results.stored import STORE_CHECK, SYSTEM_CHECK
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.fault_kinds import fault_kinds
 from polyarch.experiment.settings.options import Conditions, integer
-from polyarch.experiment.settings.paths import check_folder
+from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.resolve import one_line
+from polyarch.faults.kinds import OF_PROGRAMS, USUAL_FOR_APPLICATIONS
 from polyarch.own_systems.readers.detect import is_system_file
 from polyarch.runtimes.hints import say
 
@@ -23,6 +26,8 @@ if TYPE_CHECKING:
     from polyarch.experiment.trial.spec import Question
     from polyarch.own_systems.workload.job import Requests
     from polyarch.stores.records import StoreCheck, StoreReplay
+
+R = TypeVar("R", bound="StoreCheck | StoreReplay | SystemCheck")
 
 _RUNS = 5
 _OF_SANDBOXES = ("allow", "overrides", "logs")
@@ -39,49 +44,36 @@ def is_saved_round(file: str | Path) -> bool:
     """Whether ``replay`` was given a round on a real store, or a schedule for an own system."""
     from polyarch.stores import saved
 
-    return saved.format_of(file) in (saved.FORMAT, saved.OF_SYSTEMS)
+    return saved.format_of(file) in (STORE_CHECK.name, SYSTEM_CHECK.name)
 
 
 def check_system(
-    file: str | Path,
-    *,
-    adapter: str | Path | None = None,
-    members: str | Sequence[str] | None = None,
-    promises: str | Sequence[str] | None = None,
-    on: str | None = None,
-    time: float | None = None,
-    seeds: int = 1000,
-    seed: int = 0,
-    random: str | Sequence[str] = "all",
-    folder: str | Path = "failing",
-    progress: Progress | None = None,
-    **others: Any,
+    file: str | Path, asked: SearchOptions, parameters: Mapping[str, Any], progress: Progress | None
 ) -> StoreCheck | SystemCheck:
-    """Start a store or an application, and try random faults on it until they break a promise.
+    """Start a store or an application, and try faults on it until they break a promise.
 
-    No round or schedule begins after ``time`` seconds (default: 60), or after ``seeds`` of them.  A failing
-    one is saved in ``folder``, and so are the histories of a store.
+    The default time is 60 s.  A failing schedule is saved in the folder, and so are the histories of a store.
     """
     from polyarch.api.own_system import in_a_sandbox
-    from polyarch.stores.nemesis import KINDS
+    from polyarch.stores.nemesis import KINDS, given_faults
     from polyarch.stores.search import Search
     from polyarch.stores.subject import chosen_promises, is_store, subject_of
 
+    others, seed, folder = dict(parameters), asked.seed, asked.folder
+    adapter, members, promises, on = (others.pop(n, None) for n in ("adapter", "members", "promises", "on"))
     with one_line():
-        if "job" in others:
-            raise BadUse(f"a real system takes no job: polyarch check {file}")
+        if {*asked.strategies} - {"timed_faults", "all"}:
+            raise BadUse("--strategy takes only timed_faults for a real store or system")
         if on not in (None, "local", "docker"):
             raise BadUse(f"--on takes local or docker for a real system, not {on!r}")
         _refuse_others(others, (*_OF_SANDBOXES, *_OF_REQUESTS), "a real store or system")
-        integer("seeds", seeds)
         integer("seed", seed, least=0, most=2**63 - 1)
-        seconds, tried = _seconds(time), range(seed, seed + seeds)
-        check_folder("--folder", folder)
+        tried, faults = range(seed, seed + asked.seeds), Conditions(faults=asked.faults).faults
 
     def of_a_store(where: str) -> StoreCheck:
         with one_line():
             _refuse_others(others, _OF_SANDBOXES, "a store")
-            kinds = [kind for kind in KINDS if kind in fault_kinds(random, KINDS)]
+            kinds = _kinds(asked.random, KINDS)
             subject = subject_of(file, adapter, members, promises, where, **others)
             if subject.adapter is None and subject.product is None:
                 raise BadUse(
@@ -89,30 +81,29 @@ def check_system(
                     "etcd, Redis, Valkey and PostgreSQL are built in"
                 )
             command = _replay_command([file, *filter(None, [subject.adapter])], others)
-            limit = None if time is None else seconds
+            given = given_faults(faults, subject, seed)
 
             def work(tell: Progress | None) -> StoreCheck:
                 search = Search(subject, Path(folder), tell, say if tell else None)
-                return search.check(tried, limit, kinds, command)
+                return search.check(tried, asked.seconds, kinds, command, given)
 
             return performed(work, where, progress)
 
     def of_a_system(where: str) -> SystemCheck:
         from polyarch.diagnosis.exploring import Plan
-        from polyarch.diagnosis.schedules import PROMISES
-        from polyarch.faults.kinds import USUAL_FOR_APPLICATIONS as WAYS
+        from polyarch.diagnosis.schedules import PROMISES, given_faults
 
         with one_line():
             options = dict(others)
             conditions = Conditions(on=where, seed=seed, rate=options.pop("rate", None))
-            if not (ways := fault_kinds(random, list(WAYS))):
+            if not (ways := _kinds(asked.random, USUAL_FOR_APPLICATIONS)) and not faults:
                 raise BadUse(f"--random leaves no fault; for a load alone: polyarch run {file} --duration 10")
-            plan = Plan(
-                seeds=tried, seconds=seconds, ways=[way for way in WAYS if way in ways], folder=str(folder),
-                promises=chosen_promises(file, promises, list(PROMISES)),
-                command=_replay_command([file], options),
-            )  # fmt: skip
             question = _question(file, conditions, options)
+            plan = Plan(
+                seeds=tried, seconds=asked.seconds or 60.0, ways=ways, folder=str(folder),
+                promises=chosen_promises(file, promises, list(PROMISES)),
+                command=_replay_command([file], options), given=given_faults(faults, question),
+            )  # fmt: skip
         return _explored(question, plan, progress)
 
     def check(chosen: Mapping[str, str]) -> StoreCheck | SystemCheck:
@@ -122,7 +113,29 @@ def check_system(
             stored = adapter or members or (not asks and is_store(file, where, **others))
         return of_a_store(where) if stored else of_a_system(where)
 
-    return in_a_sandbox(file, {**others, "on": on}, check)
+    return _recorded(in_a_sandbox(file, {**others, "on": on}, check), asked.record)
+
+
+def _kinds(random: str | Sequence[str], usual: Sequence[str]) -> list[str]:
+    """The kinds of ``--random``, in which ``all`` stands for the usual ones."""
+    known = [*dict.fromkeys([*usual, *OF_PROGRAMS])]
+    chosen = fault_kinds(random, known, unless_named=known[len(usual) :])
+    return [kind for kind in known if kind in chosen]
+
+
+def _recorded(found: R, file: str | Path | None) -> R:
+    """Write the operations and faults of the failing schedule for ``polyarch view``, if a file is given."""
+    if file is not None and found.violation is None:
+        say_unrecorded(file)
+    elif file is not None:
+        from polyarch.diagnosis.exploring import SystemCheck
+        from polyarch.report import schedules, stores
+
+        masked: Any = shown(found)
+        recording = schedules.recording if isinstance(found, SystemCheck) else stores.recording
+        with writing("--record", found):
+            recording(masked, masked.violation).save(file)
+    return found
 
 
 def replay_store(
@@ -130,11 +143,12 @@ def replay_store(
 ) -> StoreReplay | SystemCheck:
     """Perform a saved round or schedule five times on the system in the files ``own``, and count how often
     it fails."""
-    from polyarch.stores.saved import OF_SYSTEMS, format_of, load_round
+    from polyarch.stores.saved import format_of, load_round
     from polyarch.stores.search import Search
 
-    if format_of(file) == OF_SYSTEMS:
-        return _replay_schedule(Path(file), own, options, progress)
+    check_file("--record", record := options.pop("record", None))
+    if format_of(file) == SYSTEM_CHECK.name:
+        return _recorded(_replay_schedule(Path(file), own, options, progress), record)
     with one_line():
         _refuse_others(options, _OF_SANDBOXES, "the replay of a round")
         saved, subject = load_round(Path(file), [Path(name) for name in own], **options)
@@ -142,7 +156,7 @@ def replay_store(
         def work(tell: Progress | None) -> StoreReplay:
             return Search(subject, Path(file).parent, tell).replay(Path(file), saved, _RUNS)
 
-        return performed(work, subject.on, progress)
+        return _recorded(performed(work, subject.on, progress), record)
 
 
 def _replay_schedule(
@@ -181,11 +195,6 @@ def _explored(question: Question, plan: Plan, progress: Progress | None) -> Syst
     return performed(lambda tell: explore(reporting([question], tell)[0], plan), question.runtime, progress)
 
 
-def changed(given: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
-    """The keyword arguments of a call that differ from their defaults."""
-    return {name: given[name] for name, usual in defaults.items() if given[name] not in (usual, [])}
-
-
 def _refuse_others(options: Mapping[str, Any], known: Sequence[str], what: str) -> None:
     for name in (name for name in options if name not in known):
         option = {"faults": "fault"}.get(name, name).replace("_", "-")
@@ -199,13 +208,3 @@ def _replay_command(files: Sequence[str | Path], options: Mapping[str, Any]) -> 
         for value in given if isinstance(given, list | tuple) else str(given).splitlines():
             words += [f"--{name}", str(value)] if name != "logs" else []
     return lambda saved: shlex.join(["polyarch", "replay", saved, *words])
-
-
-def _seconds(time: Any) -> float:
-    try:
-        seconds = 60.0 if time is None else float(time)
-    except (TypeError, ValueError):
-        seconds = math.nan
-    if not 0 < seconds < math.inf:
-        raise BadUse(f"--time takes a positive number of seconds, not {time!r}")
-    return seconds

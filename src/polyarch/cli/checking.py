@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import sys
 from collections.abc import Callable
@@ -9,75 +10,127 @@ from pathlib import Path
 from time import monotonic
 from typing import Annotated, Any
 
+from cyclopts import Group
 from cyclopts import Parameter as Option
 
 from polyarch import api
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.summary import check_summary
-from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
+from polyarch.faults.kinds import FAULTS, OF_PROGRAMS, RANDOM_FAULTS, USUAL_FOR_APPLICATIONS, USUAL_FOR_STORES
 from polyarch.runtimes.hints import say
 
 _LOG_EVERY = 10.0  # seconds
+_ANY, _SIMULATED, _REAL, _STORES, _APPLICATIONS = (
+    Group(name, sort_key=at)
+    for at, name in enumerate(
+        ("Any target", "Simulated architectures", "Stores and applications", "Stores", "Applications")
+    )
+)
+_DRAWN = ", ".join(
+    name if FAULTS[name].example else f"{name} ({FAULTS[name].noun})" for name in RANDOM_FAULTS
+)
+_RANDOM = (
+    f"Random faults: all, none, all,-KIND, or a list of kinds.  In the simulator: {_DRAWN}.  Clients crash "
+    "if they use disks, or with all,client_crash; -client_crash spares them.  all,client_skew gives them "
+    f"wrong clocks.  Stores and applications take {', '.join(OF_PROGRAMS)}.  For a store, all means "
+    f"{', '.join(USUAL_FOR_STORES)}; for an application, {', '.join(USUAL_FOR_APPLICATIONS)}."
+)
+
+
+@Option(name="*", group=_ANY)
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class AnyTarget:
+    """The options of every search."""
+
+    seeds: Annotated[int, Option(help="Number of schedules to try.")] = 1000
+    time: options.Time = None
+    seed: Annotated[int, Option(help="The first seed.")] = 0
+    faults: options.Faults = ()
+    random: Annotated[str, Option(help=_RANDOM)] = "all"
+    folder: Annotated[str, Option(help="Folder for failing schedules.")] = "failing"
+    record: Annotated[str | None, Option(help="Record the failing schedule in a file for polyarch view.")] = (
+        None
+    )
+    junit: Annotated[str | None, Option(help="Write the verdicts as JUnit XML to this file.")] = None
+
+
+@Option(name="*", group=_SIMULATED)
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Simulated:
+    """The options for an architecture."""
+
+    strategy: Annotated[
+        tuple[str, ...],
+        Option(help="How schedules are made: exhaustive.", negative=(), show_default=False),
+    ] = ()
+    duration: Annotated[
+        float, Option(help="Simulated seconds of a schedule; those of long_waits and volume last longer.")
+    ] = 10.0
+    clients: Annotated[int, Option(help="Number of clients, each with one operation in flight.")] = 5
+    rate: Annotated[
+        float,
+        Option(
+            help="Operations per second in the longest schedules; short ones are denser.  "
+            "For an application: requests per second."
+        ),
+    ] = 10.0
+    waivers: Annotated[
+        bool, Option(help="Only count violations of what the architecture does not promise, and go on.")
+    ] = True
+    exhaustive: Annotated[
+        bool, Option(negative=(), help="Try every order of deliveries and crashes up to a bound.")
+    ] = False
+    deviations: Annotated[
+        int | None, Option(help="--exhaustive: most crashes, delays and so on in a schedule.  [default: 2]")
+    ] = None
+    operations: Annotated[
+        int | None, Option(help="--exhaustive: operations, shared by two clients.  [default: 2]")
+    ] = None
+    workers: options.Workers = None
+
+
+@Option(name="*", group=_REAL)
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class RealPrograms:
+    """The options for a Compose file or a Procfile.  The API takes them as parameters."""
+
+    on: Annotated[str | None, Option(help="local or docker.  [default: as for run]")] = None
+    promises: Annotated[str | None, Option(help="The promises to check, with commas.  [default: all]")] = None
+    overrides: Annotated[str | None, Option(help="A Compose file to merge into the first.")] = None
+    allow: options.Allow = None
+    logs: Annotated[str | None, Option(help="The folder for logs.  [default: in ~/.cache/polyarch]")] = None
+    adapter: Annotated[str | None, Option(help="A Python file with a Client class.", group=_STORES)] = None
+    members: Annotated[str | None, Option(help="The store's services, with commas.", group=_STORES)] = None
+    ask: Annotated[
+        tuple[str, ...],
+        Option(help="A request of its users.  Repeatable.", group=_APPLICATIONS, show_default=False),
+    ] = ()
+    audit: Annotated[
+        str | None, Option(help="A request that lists the completed work.", group=_APPLICATIONS)
+    ] = None
+    front: Annotated[str | None, Option(help="The service that users call.", group=_APPLICATIONS)] = None
 
 
 def check_(
-    architecture: options.Arch,
+    architecture: Annotated[
+        str,
+        Option(help="A name from polyarch list, a Python file (./mine.py), a Compose file or a Procfile."),
+    ],
     job: options.JobName | None = None,
     /,
     *,
-    seeds: Annotated[int, Option(help="Number of schedules to try.")] = 1000,
-    time: Annotated[
-        float | None, Option(help="Stop starting new schedules after this many seconds of real time.")
-    ] = None,
-    seed: Annotated[int, Option(help="The first seed.")] = 0,
-    duration: Annotated[
-        float, Option(help="Simulated seconds of the longest schedules, without lulls and surges.")
-    ] = 10.0,
-    clients: Annotated[int, Option(help="Number of clients, each with one operation in flight.")] = 5,
-    rate: Annotated[
-        float, Option(help="Operations per second in the longest schedules; short ones are denser.")
-    ] = 10.0,
-    fault: options.Faults = (),
-    random: Annotated[
-        str,
-        Option(
-            help=f"Random faults: all, none, all,-KIND, or some of {', '.join(RANDOM_FAULTS)}.  torn: a crash"
-            " that keeps a part of the unsynced writes; drift: a clock at the wrong speed; operate: a call of"
-            " the architecture's operate hook; lasting: an outage or a delay of more than 10 s."
-            "  Clients crash if they use disks, or with all,client_crash; -client_crash spares them."
-            "  all,client_skew gives them wrong clocks."
-        ),
-    ] = "all",
-    waivers: Annotated[
-        bool, Option(help="Only count violations of what the architecture does not promise, and go on.")
-    ] = True,
-    exhaustive: Annotated[
-        bool, Option(negative=(), help="Try every order of deliveries and crashes up to a bound.")
-    ] = False,
-    deviations: Annotated[
-        int | None, Option(help="--exhaustive: most crashes, delays and so on in a schedule.  [default: 2]")
-    ] = None,
-    operations: Annotated[
-        int | None, Option(help="--exhaustive: operations, shared by two clients.  [default: 2]")
-    ] = None,
-    folder: Annotated[str, Option(help="Folder for failing schedules.")] = "failing",
-    adapter: Annotated[
-        str | None, Option(help="Real stores: a Python file that defines a Client class.")
-    ] = None,
-    ask: Annotated[tuple[str, ...], Option(help="Your own system: a request of its users.")] = (),
-    on: Annotated[str | None, Option(help="Real systems: local or docker.  [default: as for run]")] = None,
-    workers: options.Workers = None,
-    record: options.Recorded = None,
-    json: options.Json = None,
-    report: options.Report = None,
+    of_any_target: AnyTarget = AnyTarget(),
+    of_simulations: Simulated = Simulated(),
+    of_real_programs: RealPrograms = RealPrograms(),
+    json: Annotated[options.Json, Option(group=_ANY)] = None,
+    report: Annotated[options.Report, Option(group=_ANY)] = None,
     **parameters: options.Parameters,
 ) -> int:
     """Search random schedules for one that breaks a promise; shrink it, save it and explain it.
 
     Given a Compose file, it checks the real store in it, or else the application under its users' requests
-    (--ask), with random faults for --time seconds (default: 60); --members and --promises take names with
-    commas.
+    (--ask), with random faults for --time (default: 60 s).
 
     Each seed decides the operations of the clients, their times, the faults, and the delays of messages.
     ``polyarch replay FILE`` reruns a saved schedule.
@@ -86,15 +139,11 @@ def check_(
 
     Given a Markdown file (summary.md), it runs the commands that back its claims, each with --expect.
     """
-    parameters |= {name: value for name, value in (("adapter", adapter), ("on", on)) if value is not None}
-    parameters |= {"ask": "\n".join(ask)} if ask else {}
+    real = {**vars(of_real_programs), "ask": "\n".join(of_real_programs.ask) or None}
+    parameters |= {name: value for name, value in real.items() if value is not None}
     if architecture.endswith(".md"):
         return check_summary(Path(architecture))
-    given = {
-        "seeds": seeds, "seed": seed, "duration": duration, "clients": clients, "rate": rate, "faults": fault,
-        "random": random, "folder": folder, "workers": workers, "record": record, "time": time,
-        "exhaustive": exhaustive, "deviations": deviations, "operations": operations, "waivers": waivers,
-    }  # fmt: skip
+    given = {**vars(of_any_target), **vars(of_simulations), "strategy": ",".join(of_simulations.strategy)}
     verb = api.check if sys.stderr.isatty() or json == "-" else _logged(api.check)
     return answer(verb, architecture, job, options=given, parameters=parameters, json=json, report=report)
 

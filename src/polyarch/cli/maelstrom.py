@@ -131,9 +131,7 @@ class ProgramSearch:
     seeds: Annotated[int | None, Option(help="Schedules to try.  [default: 100; unlimited with --time]")] = (
         None
     )
-    time: Annotated[
-        float | None, Option(help="Stop starting new schedules after this many seconds of real time.")
-    ] = None
+    time: options.Time = None
     seed: Annotated[int, Option(help="The first seed.")] = 0
     duration: Duration = 10.0
     clients: Annotated[int | None, Option(help="Number of clients.  [default: one per node, at least 5]")] = (

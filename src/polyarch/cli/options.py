@@ -43,6 +43,10 @@ Recorded = Annotated[
     str | None,
     Option(name="--record", help="Record every message, operation and fault in a file for polyarch view."),
 ]
+Time = Annotated[str | None, Option(help="Start no schedule after this much real time, such as 90 or 2min.")]
+Allow = Annotated[
+    str | None, Option(help="Containers: allow any of privileged,network,processes,devices,socket,mounts.")
+]
 AsJson = Annotated[bool, Option(help="Print JSON.", negative=())]
 Report = Annotated[str | None, Option(help="Write an HTML report to a folder.")]
 Expect = Annotated[

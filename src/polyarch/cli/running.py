@@ -73,10 +73,7 @@ def run_(
     ] = (),
     quick: Annotated[bool, Option(help="Your own system: inject only crashes.", negative=())] = False,
     examination: Examination = Examination(),
-    allow: Annotated[
-        str | None,
-        Option(help="Containers: allow any of privileged,network,processes,devices,socket,mounts."),
-    ] = None,
+    allow: options.Allow = None,
     logs: Annotated[
         str | None, Option(help="Your own system: the folder for its logs.  [default: in ~/.cache/polyarch]")
     ] = None,

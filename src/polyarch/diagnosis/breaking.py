@@ -17,7 +17,8 @@ from polyarch.diagnosis.costs import repeated_writes, service_of
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.stores import Loss, Stores, loss_of
 from polyarch.diagnosis.subject import awaited
-from polyarch.experiment.studies.outage import Outage, Repair, break_process
+from polyarch.experiment.studies.outage import Outage, Repair, break_process, healing
+from polyarch.faults import spec
 from polyarch.faults.kinds import FAULTS
 from polyarch.own_systems.description import Service, members_with
 from polyarch.own_systems.sandbox.messages import Ended
@@ -91,6 +92,8 @@ class Observed:
     lasting: Sequence[str] = ()
     faults: Sequence[Observed] = ()
     """If it stands for a schedule of several faults: each of them."""
+    given: spec.Fault | None = None
+    """If the user chose its links and its amount: that fault."""
 
 
 class Breaker:
@@ -194,7 +197,10 @@ class Breaker:
         if seen.way == "crash":
             seen.before = await awaited(self.stores.watched(seen.part))
         seen.outage.kill = x.now
-        repair = await break_process(x.control, seen.process, seen.way)
+        if seen.given is None:
+            repair = await break_process(x.control, seen.process, seen.way)
+        else:
+            repair = healing(x.control, await spec.disturb(x.control, seen.given))
         seen.outage.struck = x.now
         return repair
 

@@ -101,6 +101,22 @@ class Examiner:
         self.audit_failure = ""
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
+        self.prove(early)
+        try:
+            if self.prepare():
+                self.break_all()
+        except KeyboardInterrupt:
+            raise Interrupted(msgspec.structs.replace(self.stop(), interrupted=True)) from None
+        return self.record()
+
+    def stop(self) -> Diagnosis:
+        """The results so far, without another look at the system."""
+        self.trial.stopped = True
+        self.users.close()
+        return self.record()
+
+    def prove(self, early: Callable[[Costs], None] | None) -> None:
+        """Learn what the system does without faults."""
         trial, prover = self.trial, self.prover
         self.proof = prover.run()
         if early is not None:
@@ -121,17 +137,15 @@ class Examiner:
             )
         self.breaker = Breaker(prover, self.stores)
         self.findings = Findings(self.subject, self.scope.repeat, list(prover.fronts), prover.links)
-        try:
-            if prover.usual and not prover.unsteady:  # otherwise faults have no visible effect
-                self.subject.wait(self.stores.watch)
-                trial.perform(self.prove_the_audit)
-                self.subject.wait(self.stores.watch)
-                self.break_all()
-        except KeyboardInterrupt:
-            trial.stopped = True
-            self.users.close()
-            raise Interrupted(msgspec.structs.replace(self.record(), interrupted=True)) from None
-        return self.record()
+
+    def prepare(self) -> bool:
+        """Get ready to look for lost work.  Returns whether faults could have a visible effect."""
+        if not self.prover.usual or self.prover.unsteady:
+            return False
+        self.subject.wait(self.stores.watch)
+        self.trial.perform(self.prove_the_audit)
+        self.subject.wait(self.stores.watch)
+        return True
 
     def check_machines(self) -> None:
         """``SessionError`` if a machine was lost: its effects would be attributed to the broken part."""

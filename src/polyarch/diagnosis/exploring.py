@@ -9,9 +9,10 @@ from __future__ import annotations
 import secrets
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -21,14 +22,18 @@ from polyarch.diagnosis.breaking import Observed
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.record import Diagnosis, Finding, Proof
-from polyarch.diagnosis.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache, rebased
+from polyarch.diagnosis.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache
 from polyarch.diagnosis.stores import counted, held
 from polyarch.diagnosis.users import Scripted
-from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.check.loop.driver import Budget, Loop
+from polyarch.experiment.check.loop.exit_codes import exit_code
+from polyarch.experiment.check.loop.target import Batch, Searched, Target
+from polyarch.experiment.check.shrinking.reducer import FewerFaults
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.faults.kinds import FAULTS
 
 __all__ = ["Plan", "Request", "SystemCheck", "Violation", "explore"]
 
@@ -86,13 +91,23 @@ class SystemCheck(ResultRecord, frozen=True, kw_only=True):
     limits: tuple[str, ...] = ()
     wall_s: float = 0.0
     interrupted: bool = False
+    repetitions: int = 0
+    """How often the failing schedule was run again unchanged.  That ends as soon as it fails."""
+    repeats: bool | None = None
+    """Whether the violation happened again, or None if that was not tried."""
+    strategy: str | None = None
+    """The strategy that found the violation."""
+
+    @property
+    def doubts(self) -> Sequence[str]:
+        """Why finding no violation is not an all-clear."""
+        return self.undecided
 
     @property
     def exit_code(self) -> int:
         """0: no promise was broken; 1: one was; 3: the schedules prove too little."""
-        if self.interrupted:
-            return 130
-        return 1 if any(verdict.broken for verdict in self.verdicts) else 3 if self.undecided else 0
+        broken = any(verdict.broken for verdict in self.verdicts)
+        return exit_code(interrupted=self.interrupted, broken=broken, doubts=self.doubts)
 
 
 class Plan(Record, frozen=True, kw_only=True):
@@ -102,6 +117,8 @@ class Plan(Record, frozen=True, kw_only=True):
     seconds: float = float("inf")
     """After which no further schedule begins."""
     ways: Sequence[str] = ()
+    given: Sequence[Fault] = ()
+    """The faults that every schedule has."""
     promises: Sequence[str] = ()
     """Empty: all that can be tested."""
     saved: Saved | None = None
@@ -116,14 +133,19 @@ def explore(question: Question, plan: Plan) -> SystemCheck:
     try:
         users = Scripted(trial)
         explorer = _Explorer(trial, users, plan)
-        try:
-            return explorer.result(explorer.run(None))
-        except Interrupted as interrupt:
-            raise Interrupted(explorer.result(interrupt.record)) from None
+        explorer.prove(None)
+        loop = Loop(_Schedules(explorer), Budget(seconds=plan.seconds), question.progress)
+        return loop.run(None if plan.saved else Path(plan.folder))
     finally:
         trial.close()
         if users is not None:
             users.close()
+
+
+class _Failure(NamedTuple):
+    promise: str
+    at: int
+    """The number of the experiment that broke it."""
 
 
 class _Explorer(Examiner):
@@ -132,7 +154,7 @@ class _Explorer(Examiner):
     breaker: Scheduler
 
     def __init__(self, trial: Trial, users: Scripted, plan: Plan) -> None:
-        super().__init__(trial, users, Scope(ways=plan.ways or Scope().ways))
+        super().__init__(trial, users, Scope(ways=plan.ways or ["crash"]))
         self.plan = plan
         self.promises = [name for name in PROMISES if name in (plan.promises or PROMISES)]
         self.schedules: list[Sequence[Fault]] = []
@@ -142,27 +164,14 @@ class _Explorer(Examiner):
 
     # -- experiments --------------------------------------------------------------------------------------
 
-    def break_all(self) -> None:
-        self.breaker = Scheduler(self.prover, self.stores)
-        plan, choices, until = self.plan, self.choices(), time.monotonic() + self.plan.seconds
-        self.blamed = self.work.totals(self.users.history, self.audit) if self.audit else {}
-        testable = {"no-lost-writes": self.audit or self.stores.names, "no-duplicates": self.audit}
-        gravest = next((name for name in self.promises if testable.get(name, True)), None)
-        for seed in plan.seeds if choices or plan.saved else ():
-            self.perform(plan.saved.faults if plan.saved else draw(seed, choices, self.breaker.down))
-            is_found = not plan.saved and gravest and self.breaking(gravest)
-            if is_found or not self.breaker.usual or time.monotonic() > until:
-                break
-        if not plan.saved and (promise := next(filter(self.breaking, self.promises), None)):
-            self.shrink(promise)
-
     def choices(self) -> list[tuple[str, str]]:
         """The experiments of a diagnosis for each process, beginning with the kills of stores and workers."""
         reached, first = self.prover.reach.services, [*self.stores.names, *self.breaker.consumers]
         pairs = sorted(
             self.experiments(), key=lambda p: (p[1] != "crash", p[0] not in first, p[0] not in reached)
         )
-        programs = self.subject.programs
+        given = {fault.process for fault in self.plan.given if FAULTS[fault.way].process}
+        programs = [process for process in self.subject.programs if self.plan.ways and process not in given]
         return [(process, way) for part, way in pairs for process in programs if service_of(process) == part]
 
     def perform(self, faults: Sequence[Fault]) -> None:
@@ -177,21 +186,6 @@ class _Explorer(Examiner):
             self.blamed = self.work.totals(self.users.history, self.audit)
         if given_up := ", ".join(kind for kind in before if kind not in self.breaker.usual):
             self.undecided.append(f"{given_up} never worked again, so later schedules could not use it")
-
-    def shrink(self, promise: str) -> None:
-        """Run the schedule again without each fault, and drop those that the violation does not need."""
-        kept = list(self.schedules[self.smallest(promise)])
-        suspect = self.breaker.suspect(kept)
-        trials = [[suspect]] if len(kept) > 2 else []
-        for fault in sorted(kept, key=lambda fault: fault is suspect):
-            trials.append([other for other in kept if other is not fault])
-        tried: list[list[Fault]] = []
-        for wanted in trials:
-            fewer = [fault for fault in kept if fault in wanted]
-            if fewer and fewer != kept and fewer not in tried and self.breaker.usual:
-                tried.append(fewer)
-                self.perform(rebased(fewer))
-                kept = fewer if len(self.observed) - 1 in self.breaking(promise) else kept
 
     # -- judgements ---------------------------------------------------------------------------------------
 
@@ -230,11 +224,15 @@ class _Explorer(Examiner):
             evidence += [f"{contents} in {name}" for name, contents in stores.items()]
         return Verdict(promise, bool(evidence) or None, ", ".join(evidence) or "no write was read back")
 
-    def violation(self) -> Violation | None:
+    def failure(self) -> _Failure | None:
         saved = [self.plan.saved.promise] if self.plan.saved else []
-        if (promise := next(filter(self.breaking, [*saved, *self.promises]), None)) is None:
+        promise = next(filter(self.breaking, [*saved, *self.promises]), None)
+        return None if promise is None else _Failure(promise, self.smallest(promise))
+
+    def violation(self) -> Violation | None:
+        if (failure := self.failure()) is None:
             return None
-        found, at = self.breaking(promise), self.smallest(promise)
+        (promise, at), found = failure, self.breaking(failure.promise)
         seen = self.observed[at]
         zero = seen.outage.kill
         requests = (
@@ -246,7 +244,7 @@ class _Explorer(Examiner):
 
     # -- the record ---------------------------------------------------------------------------------------
 
-    def result(self, found: Diagnosis) -> SystemCheck:
+    def result(self, found: Diagnosis, searched: Searched[_Failure]) -> SystemCheck:
         """The record, given the diagnosis that sums up the same experiments."""
         plan, faults = self.plan, [one for seen in self.observed for one in seen.faults]
         verdicts, violation = tuple(map(self.verdict, self.promises)), self.violation()
@@ -272,10 +270,13 @@ class _Explorer(Examiner):
         if plan.saved:
             more = {"promise": plan.saved.promise, "broke": len(self.breaking(plan.saved.promise))}
         elif violation is not None:
-            try:
-                more = {"file": (file := self.save(violation)), "command": plan.command(file)}
-            except OSError as error:
-                warnings.append(f"the schedule could not be saved: {error.strerror}")
+            file = searched.file
+            more = {"file": file, "command": plan.command(file) if file else "", "strategy": "timed_faults"}
+            if searched.first is not None and searched.first.promise == violation.promise:
+                repeats = searched.repeats and len(self.breaking(violation.promise)) > 1
+                more |= {"repetitions": searched.repetitions, "repeats": repeats}
+            if searched.unsaved:
+                warnings.append(f"the schedule could not be saved: {searched.unsaved}")
         return SystemCheck(
             system=self.subject.system.file, on=found.runtime, kind="replay" if plan.saved else "check",
             services=tuple(self.subject.parts), proof=found.proof, schedules=len(self.observed),
@@ -283,22 +284,80 @@ class _Explorer(Examiner):
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
             violation=violation, undecided=tuple(dict.fromkeys(undecided)), limits=found.notes,
             warnings=tuple(text for text in dict.fromkeys(warnings) if text not in undecided),
-            wall_s=round(time.monotonic() - self.trial.began, 3), interrupted=found.interrupted, **more,
+            wall_s=round(time.monotonic() - self.trial.began, 3), interrupted=searched.interrupted, **more,
         )  # fmt: skip
 
-    def save(self, violation: Violation) -> str:
-        question = self.trial.question
+
+class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
+    """The target of the loop.  The explorer keeps all outcomes, because later audits revise them."""
+
+    repeatable = False
+
+    def __init__(self, explorer: _Explorer) -> None:
+        self.explorer, self.plan = explorer, explorer.plan
+        self.diagnosis: Diagnosis | None = None
+
+    def batches(self) -> Iterator[Batch[Sequence[Fault]]]:
+        x, plan = self.explorer, self.plan
+        if not x.prepare():
+            return
+        x.breaker = Scheduler(x.prover, x.stores)
+        x.blamed = x.work.totals(x.users.history, x.audit) if x.audit else {}
+        choices, fixed = x.choices(), plan.saved.faults if plan.saved else plan.given
+        for number, seed in enumerate(plan.seeds if choices or fixed else (), 1):
+            drawn = draw(seed, choices, x.breaker.down) if choices else ()
+            yield Batch(f"schedule {number}", [(*fixed, *drawn)])
+
+    def perform(self, plan: Sequence[Fault]) -> None:
+        self.explorer.perform(plan)
+
+    def count(self, outcome: None) -> bool:
+        """The search goes on until the gravest promise that can be tested is broken."""
+        x = self.explorer
+        testable = {"no-lost-writes": x.audit or x.stores.names, "no-duplicates": x.audit}
+        gravest = next((name for name in x.promises if testable.get(name, True)), None)
+        return not x.breaker.usual or bool(not self.plan.saved and gravest and x.breaking(gravest))
+
+    def failure(self) -> _Failure | None:
+        return self.explorer.failure()
+
+    def can_repeat(self) -> bool:
+        return not self.plan.saved and bool(self.explorer.breaker.usual)
+
+    def faults_of(self, failure: _Failure) -> tuple[Fault, ...]:
+        return tuple(self.explorer.schedules[failure.at])
+
+    def repeat(self, failure: _Failure, faults: Sequence[Fault] = ()) -> _Failure | None:
+        at = len(self.explorer.observed)
+        if self.can_repeat():
+            self.perform(faults or self.faults_of(failure))
+        return failure._replace(at=at) if at in self.explorer.breaking(failure.promise) else None
+
+    def reducer(self, failure: _Failure) -> FewerFaults[_Failure]:
+        suspect = self.explorer.breaker.suspect(self.faults_of(failure))
+        return FewerFaults(failure, self.faults_of, partial(self.repeat, failure), guess=(suspect,))
+
+    def finish(self, searched: Searched[_Failure]) -> _Failure | None:
+        self.diagnosis = self.explorer.stop() if searched.interrupted else self.explorer.record()
+        return self.failure()
+
+    def save(self, failure: _Failure, folder: Path) -> Path:
+        x, (promise, at) = self.explorer, failure
         saved = Saved(
-            "system check 1", violation.promise, violation.finding.evidence, question.seed, self.users.rate,
-            tuple(self.schedules[self.smallest(violation.promise)]),
-            "docker" if self.subject.system.engine else "local", tuple(self.plan.promises),
+            "system check 1", promise, x.breaking(promise)[at].evidence, x.trial.question.seed, x.users.rate,
+            self.faults_of(failure), "docker" if x.subject.system.engine else "local",
+            tuple(self.plan.promises),
         )  # fmt: skip
-        name = Path(self.subject.system.file).stem
-        file = Path(self.plan.folder, f"{name}-{secrets.token_hex(3)}.json")
+        file = folder / f"{Path(x.subject.system.file).stem}-{secrets.token_hex(3)}.json"
         write_file(file, msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
-        return str(file)
+        return file
+
+    def record(self, searched: Searched[_Failure]) -> SystemCheck:
+        return self.explorer.result(self.diagnosis or self.explorer.stop(), searched)
 
 
 def _as_it_happened(seen: Observed, zero: float) -> Fault:
     outage = seen.outage
-    return Fault(seen.process, seen.way, round(outage.kill - zero, 3), round(outage.back - outage.kill, 3))
+    return Fault(
+        seen.process, seen.way, round(outage.kill - zero, 3), round(outage.back - outage.kill, 3), seen.given
+    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import combinations
 from pathlib import Path
 from random import Random
 from typing import Literal, cast
@@ -15,17 +16,29 @@ from polyarch.core.records import Record
 from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.subject import awaited
+from polyarch.experiment.check.shrinking.reducer import rebased
+from polyarch.experiment.results.stored import SYSTEM_CHECK
 from polyarch.experiment.studies.outage import Outage, Repair
 from polyarch.experiment.trial.spec import Question
-from polyarch.faults.kinds import OF_PROGRAMS
+from polyarch.faults import spec
+from polyarch.faults.kinds import FAULTS
+from polyarch.faults.programs import MOST_GIVEN, check_saved, parse_all
 from polyarch.own_systems.system import OwnSystem
 
-__all__ = ["PROMISES", "Fault", "Saved", "Scheduler", "draw", "is_cache", "load_schedule", "rebased"]
+__all__ = [
+    "PROMISES",
+    "Fault",
+    "Saved",
+    "Scheduler",
+    "draw",
+    "given_faults",
+    "is_cache",
+    "load_schedule",
+    "rebased",
+]
 
 PROMISES = {"no-lost-writes": "lost", "no-duplicates": "twice", "recovers": "stuck"}
 """Each promise, the gravest first, and the kind of finding that breaks it."""
-_LONGEST, _MOST_FAULTS = 600.0, 20
-"""Limits of a saved schedule: seconds of any time in it, and the number of faults."""
 
 
 class Fault(Record, frozen=True):
@@ -35,6 +48,12 @@ class Fault(Record, frozen=True):
     way: str
     start: float
     seconds: float
+    given: spec.Fault | None = None
+    """For a link fault from ``--fault``: its links and its amount.  ``process`` is at one of their ends."""
+
+    @property
+    def kind(self) -> str:
+        return self.way
 
 
 class Saved(Record, frozen=True):
@@ -53,13 +72,43 @@ class Saved(Record, frozen=True):
     def check_fits(self, question: Question, file: Path) -> None:
         """``ValueError`` unless the system has the processes that the faults name."""
         system = cast("OwnSystem", question.architecture)
-        servers = [service for service in system.description.services if not service.completes]
-        known = {f"{service.name}-{n}" for service in servers for n in range(service.replicas)}
-        if unknown := [fault.process for fault in self.faults if fault.process not in known]:
-            raise ValueError(f"{file} breaks the process {unknown[0]!r}, which {system.file} does not have")
+        known = {process for processes in _processes(system).values() for process in processes}
+        sides = [name for f in self.faults if f.given for name in (*f.given.sources, *f.given.targets)]
+        if unknown := ({fault.process for fault in self.faults} | {*sides} - {spec.CLIENT}) - known:
+            raise ValueError(f"{file} breaks the process {min(unknown)!r}, which {system.file} does not have")
 
 
-def draw(seed: int, choices: Sequence[tuple[str, str]], scale: float) -> list[Fault]:
+def _processes(system: OwnSystem) -> dict[str, list[str]]:
+    servers = [service for service in system.description.services if not service.completes]
+    return {service.name: [f"{service.name}-{n}" for n in range(service.replicas)] for service in servers}
+
+
+def given_faults(texts: Sequence[str], question: Question) -> list[Fault]:
+    """The faults of ``--fault``; one that strikes several processes becomes a fault for each."""
+    faults = []
+    for one in parse_all(texts, _processes(cast("OwnSystem", question.architecture)), question.seed):
+        kind, times = FAULTS[one.kind], (one.start, (one.end or 0.0) - one.start)
+        if kind.process or kind.answers_only:
+            faults += [Fault(process, one.kind, *times) for process in one.sources]
+        else:
+            ends = (name for side in sorted((one.targets, one.sources), key=len) for name in side)
+            faults.append(Fault(next(name for name in ends if name != spec.CLIENT), one.kind, *times, one))
+    if len(faults) > MOST_GIVEN:
+        raise ValueError(f"--fault can strike at most {MOST_GIVEN} processes of an application")
+    _check_overlaps(faults, "--fault")
+    return faults
+
+
+def _check_overlaps(faults: Sequence[Fault], where: object) -> None:
+    stopping = sorted((fault for fault in faults if FAULTS[fault.way].process), key=lambda fault: fault.start)
+    for one, later in combinations(stopping, 2):
+        if one.process == later.process and later.start <= one.start + one.seconds:
+            raise ValueError(
+                f"{where}: the {one.way} of {one.process} must end before its {later.way} begins"
+            )
+
+
+def draw(seed: int, choices: Sequence[tuple[str, str]], scale: float) -> Sequence[Fault]:
     """Two or three faults of different processes, which often overlap.  Successive seeds include each of the
     ``choices`` of process and way in turn, so that few schedules cover the first ones.  ``scale``: the
     seconds in which each kind of request meets a fault."""
@@ -76,27 +125,18 @@ def draw(seed: int, choices: Sequence[tuple[str, str]], scale: float) -> list[Fa
     )
 
 
-def rebased(faults: Sequence[Fault]) -> list[Fault]:
-    """The faults in order, with the first at time 0."""
-    ordered = sorted(faults, key=lambda fault: fault.start)
-    return [msgspec.structs.replace(f, start=round(f.start - ordered[0].start, 2)) for f in ordered]
-
-
 def load_schedule(file: Path) -> Saved:
     """Read a saved schedule.  ``ValueError`` if it is invalid."""
     try:
-        saved = msgspec.json.decode(SCHEDULE.json(file), type=Saved)
+        saved = SYSTEM_CHECK.decode(SCHEDULE.json(file), Saved, file)
     except msgspec.DecodeError as error:
         raise ValueError(f"{file} is not a file of polyarch check: {error}") from None
     if unknown := [name for name in (saved.promise, *saved.promises) if name not in PROMISES]:
         raise ValueError(f"{file}: unknown promise {unknown[0]!r}")
-    if unknown := [fault.way for fault in saved.faults if fault.way not in OF_PROGRAMS]:
-        raise ValueError(f"{file}: unknown fault {unknown[0]!r}")
-    times = [time for fault in saved.faults for time in (fault.start, fault.seconds)]
-    if not 0 < len(saved.faults) <= _MOST_FAULTS or not all(0 <= time <= _LONGEST for time in times):
-        raise ValueError(f"{file}: a schedule has 1 to {_MOST_FAULTS} faults, and times up to {_LONGEST:g} s")
-    if len({fault.process for fault in saved.faults}) < len(saved.faults):
-        raise ValueError(f"{file}: a schedule has at most one fault for each process")
+    check_saved(saved.faults, file)
+    _check_overlaps(saved.faults, file)
+    if not saved.faults or any(fault.given and not FAULTS[fault.way].link for fault in saved.faults):
+        raise ValueError(f"{file}: a schedule needs a fault, and only a link fault can name links")
     return saved
 
 
@@ -133,8 +173,12 @@ class Scheduler(Breaker):
             clock, fault = time, self.schedule[at]
             part = service_of(fault.process)
             if not ends and (not struck or part not in await self._stay_down()):
+                for dead in [dead for dead in due if active[dead][0].process == fault.process]:
+                    due.remove(dead)  # it must run to be struck again
+                    await self._repair(x, *active.pop(dead))
                 outage = Outage(frozenset(), self.usual)
                 struck.append(one := Observed(part, fault.process, fault.way, outage, peers=self.peers(part)))
+                one.given = fault.given
                 active[at] = one, await self._strike(x, one)
                 one.before = before[part] if fault.way == "crash" else None
             elif ends and at in active:

@@ -135,6 +135,12 @@ def changes_of(texts: Sequence[str]) -> tuple[tuple[float, float, float], ...]:
     return tuple((f.start, f.end, f.amount) for f in _valid(texts) if f.kind == "load" and f.end is not None)
 
 
+def is_as_written(fault: Fault) -> bool:
+    """Whether a fault from a file affects some process, and has the kind and the amount of its text."""
+    written = [(one.kind, one.amount) for one in _valid([fault.text])]
+    return bool(fault.sources) and written == [(fault.kind, fault.amount)]
+
+
 def _valid(texts: Sequence[str]) -> Iterator[_Written]:
     for text in texts:
         with contextlib.suppress(BadFault):

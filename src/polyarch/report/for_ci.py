@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from xml.etree import ElementTree
 
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.report.diagnosis import conclusion, failures_grid, outcome
 from polyarch.report.document import Cell
+from polyarch.report.junit import Case, printable, suite_xml, whole_run
 
 __all__ = ["junit_xml", "markdown"]
 
@@ -16,14 +16,7 @@ __all__ = ["junit_xml", "markdown"]
 def junit_xml(found: Diagnosis) -> str:
     """A test case for each experiment, and one for the run.  A case fails if its findings fail the run; it is
     skipped if it shows nothing."""
-    suite = ElementTree.Element("testsuite", name=_printable(f"polyarch {found.system}"))
-
-    def case(group: str, name: str, state: str, message: str, text: str) -> None:
-        made = ElementTree.SubElement(suite, "testcase", classname=_printable(group), name=name)
-        if state:
-            ElementTree.SubElement(made, state, message=_printable(message))
-        ElementTree.SubElement(made, "system-out").text = _printable(text)
-
+    cases = []
     findings = found.findings or ()
     cards = {(card.role, card.way): card for card in found.failures}
     for place in dict.fromkeys((*cards, *((one.part, one.fault) for one in findings))):
@@ -32,17 +25,10 @@ def junit_xml(found: Diagnosis) -> str:
         failing = [one.evidence for one in own if _fails(one, found)]
         state = "failure" if failing else "skipped" if cell.tone == "quiet" else ""
         text = "\n".join(f"{one.kind}: {one.evidence}\n{one.advice}\n{one.repeat}" for one in own)
-        case(*place, state, " ".join(failing) or cell.text, text or cell.text)
+        cases.append(Case(*place, state, " ".join(failing) or cell.text, text or cell.text))
     said = " ".join(conclusion(found))
-    case(found.system, "the whole run", {0: "", 1: "failure"}.get(found.exit_code, "error"), said, said)
-    suite.set("tests", str(len(suite)))
-    for name, state in ("failures", "failure"), ("errors", "error"), ("skipped", "skipped"):
-        suite.set(name, str(len(suite.findall(f"testcase/{state}"))))
-    suite.set("time", f"{found.run.wall_s or 0.0:.1f}")
-    root = ElementTree.Element("testsuites")
-    root.append(suite)
-    ElementTree.indent(root)
-    return ElementTree.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
+    cases.append(whole_run(found.system, found.exit_code, said, said))
+    return suite_xml(found.system, cases, found.run.wall_s or 0.0)
 
 
 def _fails(finding: Finding, found: Diagnosis) -> bool:
@@ -76,8 +62,4 @@ def _table(names: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
 
 def _text(text: str) -> str:
     """A text that Markdown shows as it is."""
-    return re.sub(r"[\\`*_\[\]<>|&~$#@]", lambda found: "\\" + found[0], " ".join(_printable(text).split()))
-
-
-def _printable(text: str) -> str:
-    return "".join(c if c.isprintable() or c == "\n" else " " for c in text)
+    return re.sub(r"[\\`*_\[\]<>|&~$#@]", lambda found: "\\" + found[0], " ".join(printable(text).split()))

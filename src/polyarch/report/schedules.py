@@ -20,11 +20,13 @@ from polyarch.experiment.recording.format import (
 )
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.faults.kinds import FAULTS
+from polyarch.faults.programs import amount_of, not_injected
+from polyarch.faults.spec import CLIENT
 from polyarch.report.diagnosis import costs_document
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, several
 from polyarch.report.page import write_page
-from polyarch.report.stores import verdicts_grid
+from polyarch.report.stores import as_given, repeated, verdicts_grid
 from polyarch.report.table import shown
 from polyarch.report.view.page import write_recording
 
@@ -35,22 +37,18 @@ def _name(process: str) -> str:
     return process.removesuffix("-0")
 
 
-def _story(violation: Violation) -> Grid:
-    lines = [
-        (at, words)
-        for fault in violation.faults
-        for at, words in zip(
-            (fault.start, fault.start + fault.seconds), FAULTS[fault.way].clauses(_name(fault.process))
-        )
-    ]
+def _story(record: SystemCheck, violation: Violation) -> Grid:
+    lines = []
+    for fault in violation.faults:
+        begins, ends = FAULTS[fault.way].clauses(_name(fault.process))
+        lines += [(fault.start, begins + as_given(fault.given)), (fault.start + fault.seconds, ends)]
     if failed := [request for request in violation.requests if request.outcome != "ok"]:
         first, last = (pick(failed, key=lambda request: request.end) for pick in (min, max))
         lines.append((first.end, f"{first.name} fails: {first.answer}"))
         lines += [(last.end, f"the last of {len(failed):,} failed requests ends")] if failed[1:] else []
     rows = [[f"{at:.3f} s".rjust(9, "\u00a0"), words] for at, words in sorted(lines)]
-    note = violation.finding.advice
-    if violation.found_with > (left := len(violation.faults)):
-        note = f"Found with {counted(violation.found_with, 'fault')}; it happened again with {left}.\n{note}"
+    again = repeated(violation.found_with, len(violation.faults), record.repetitions, record.repeats)
+    note = f"{again}\n{violation.finding.advice}".strip()
     return Grid(violation.finding.evidence, ["", ""], rows, words=True, note=note)
 
 
@@ -74,13 +72,14 @@ def answer(record: SystemCheck) -> Iterator[str]:
             yield f"No schedule killed {several(record.not_killed, 'or')}."
     if record.proof and (unreached := record.proof.unreached):
         yield f"Not exercised: no request was seen to reach {several(unreached, 'or')}."
-    yield from (f"{'Undecided' if broken else 'No verdict'}: {reason}." for reason in record.undecided)
+    yield from (f"{'Undecided' if broken else 'No verdict'}: {reason}." for reason in record.doubts)
     if not record.schedules and not record.interrupted:
         yield "Say what users do with --ask or in polyarch.yaml; to check a store, give --adapter."
 
 
 def _document(record: SystemCheck) -> Document:
     kinds = ", ".join(f"{way} {count}" for way, count in record.faults.items())
+    untried = not_injected(record.faults) if record.kind == "check" and record.exit_code == 0 else []
     return Document(
         title=f"{record.system}: {', '.join(record.services)}",
         about=f"{counted(record.schedules, 'schedule')} with {counted(record.requests, 'request')}"
@@ -89,15 +88,15 @@ def _document(record: SystemCheck) -> Document:
         warnings=record.warnings,
         brief=[
             *costs_document(Costs(system=record.system, requests=(), proof=record.proof)).brief,
-            *([_story(record.violation)] if record.violation else []),
-            verdicts_grid(record.verdicts, _PAGE_CACHE),
+            *([_story(record, record.violation)] if record.violation else []),
+            verdicts_grid(record.verdicts, " ".join([_PAGE_CACHE, *untried])),
         ],
         notes=record.limits,
         commands=[record.command] if record.command else [],
     )
 
 
-def _recording(record: SystemCheck, violation: Violation) -> Recording:
+def recording(record: SystemCheck, violation: Violation) -> Recording:
     """The failing schedule for the page of counterexamples."""
     requests = violation.requests
     zero = min((0.0, *(request.start for request in requests)))
@@ -116,13 +115,20 @@ def _recording(record: SystemCheck, violation: Violation) -> Recording:
         asked=[0] * len(requests),
         got=[texts.index(request.answer) for request in requests],
     )
-    places = list(dict.fromkeys((*record.services, *(_name(fault.process) for fault in violation.faults))))
+    places = {name: at for at, name in enumerate(record.services, 1)}
+
+    def those(processes: Iterable[str]) -> tuple[int, ...]:
+        return tuple(0 if p == CLIENT else places.setdefault(_name(p), len(places) + 1) for p in processes)
+
     faults = []
     for fault in violation.faults:
-        kind, who = FAULTS[fault.way], places.index(_name(fault.process)) + 1
-        others = [at for at in range(len(places) + 1) if at != who and kind.link]
+        kind, given, who = FAULTS[fault.way], fault.given, those([fault.process])
+        others = tuple(at for at in range(len(places) + 1) if at not in who and kind.link)
+        sides = (those(given.sources), those(given.targets)) if given else (who, others)
+        both_ways = given.both_ways if given else kind.link and not kind.answers_only
         times = micros(fault.start), micros(fault.start + fault.seconds)
-        faults.append(Disturbance(kind.recorded_as, (who,), tuple(others), *times, kind.amount))
+        for ends in [sides, sides[::-1]] if both_ways else [sides]:
+            faults.append(Disturbance(kind.recorded_as, *ends, *times, amount_of(fault)))
     end, finding = max((*columns.end, *(fault.end or 0 for fault in faults))), violation.finding
     run = Run(
         Path(record.system).name, "check", record.on, 0, record.command, {}, end, None, None,
@@ -142,7 +148,7 @@ def _(record: SystemCheck, width: int, full: bool = False) -> Iterable[Renderabl
 def _(record: SystemCheck, folder: Path) -> Path:
     if record.violation is None:
         return write_page(_document(record), record, folder)
-    return write_recording(_recording(record, record.violation), folder / "index.html")
+    return write_recording(recording(record, record.violation), folder / "index.html")
 
 
 page.register(SystemCheck, as_text)

@@ -23,6 +23,9 @@ from polyarch.experiment.recording.format import (
     Violated,
 )
 from polyarch.experiment.results.base import as_text, page, parts, write
+from polyarch.faults.kinds import FAULTS
+from polyarch.faults.programs import amount_of, not_injected
+from polyarch.faults.spec import Fault
 from polyarch.report.document import Cell, Document, Grid
 from polyarch.report.figures import counted
 from polyarch.report.page import write_page
@@ -44,11 +47,10 @@ def _listed(names: Sequence[str]) -> str:
 def _fault(one: Injected) -> tuple[str, str]:
     """Its beginning and its end, in words."""
     who = _listed([f"{name} (the leader)" if name == one.leader else name for name in one.victims])
-    are, plain, s = "are" if one.victims[1:] else "is", _listed(one.victims), "" if one.victims[1:] else "s"
-    if one.fault.kind == "crash":
-        return f"{who} {are} killed", f"{plain} start{s} again"
-    if one.fault.kind == "pause":
-        return f"{who} {are} paused", f"{plain} continue{s}"
+    kind, plain, several = FAULTS[one.fault.kind], _listed(one.victims), len(one.victims) > 1
+    begins, ends = kind.clauses(who, several=several)[0], kind.clauses(plain, several=several)[1]
+    if kind.name != "partition":
+        return begins + as_given(one.fault.given), ends
     if one.fault.shape == "ring":
         return (
             f"each machine reaches only its neighbours; {who} not {_listed(one.others)}",
@@ -56,7 +58,20 @@ def _fault(one: Injected) -> tuple[str, str]:
         )
     if one.fault.shape == "one-way":
         return f"nothing from {who} reaches {_listed(one.others)}", f"{plain} can be heard again"
-    return f"{who} {are} cut off from {_listed(one.others)}", f"{plain} can be reached again"
+    return f"{begins} from {_listed(one.others)}", ends
+
+
+def as_given(fault: Fault | None) -> str:
+    """The amount and the links of a user's link fault, in brackets."""
+    return f" ({fault.text.rpartition('@')[0]})" if fault is not None and fault.targets else ""
+
+
+def repeated(found_with: int, left: int, repetitions: int, repeats: bool | None) -> str:
+    """Whether a violation of real programs happened again, and with how many faults."""
+    if found_with > left:
+        return f"Found with {counted(found_with, 'fault')}; it happened again with {left or 'none'}."
+    runs = f"{1 + bool(repeats)} of {1 + repetitions} runs"
+    return f"It happened in {runs} of this schedule." if repetitions else ""
 
 
 def _asked(one: Operation) -> str:
@@ -113,15 +128,9 @@ def answer(record: Tried) -> str:
         return f"The promise {record.promise} {again}{f', but {other.promise} did' if other else ''}."
     if record.violation is not None:
         return record.violation.headline
-    if record.unwell:
-        return f"No verdict: the store did not recover after its faults were healed: {record.unwell}"
-    if record.harmless:
-        return "No verdict: no fault had any effect.  Does the adapter use the members that were disturbed?"
-    if record.untested:
-        return f"No verdict: {record.untested}."
-    if unknown := [verdict for verdict in record.verdicts if not verdict.holds]:
-        reasons = "; ".join(dict.fromkeys(verdict.detail for verdict in unknown))
-        return f"No verdict on {_listed([verdict.name for verdict in unknown])}: {reasons}."
+    if record.doubts:
+        hint = "  Does the adapter use the members that were disturbed?" * record.harmless
+        return f"No verdict: {'; '.join(record.doubts)}.{hint}"
     faults = counted(sum(record.faults.values()), "fault")
     return " ".join(
         [f"No promise was broken in {counted(record.rounds, 'round')} with {faults}.", *_gaps(record)]
@@ -139,7 +148,7 @@ def _gaps(record: Tried) -> Iterator[str]:
 
 
 def _about(record: Tried) -> str:
-    kinds = _listed([counted(n, kind).replace("crashs", "crashes") for kind, n in record.faults.items()])
+    kinds = _listed([FAULTS[kind].counted(n) for kind, n in record.faults.items()])
     faults = f"{kinds}, of which {record.noticed:,} had an effect" if kinds else "no faults"
     text = f"{counted(record.rounds, 'round')} with {counted(record.operations, 'operation')}; {faults}."
     if isinstance(record, StoreCheck) and record.failover_s is not None:
@@ -179,13 +188,14 @@ def _parts(record: Tried, width: int, full: bool = False) -> Iterator[Renderable
             yield table
         for anomaly in violation.anomalies[:1]:
             yield from list(anomaly_lines(anomaly))[1:]  # the first repeats the headline
-        if isinstance(record, StoreCheck) and record.found_with > (left := len(violation.round.faults)):
-            found = counted(record.found_with, "fault")
-            yield f"Found with {found}; it happened again with {left or 'none'}."
+        if isinstance(record, StoreCheck):
+            left = len(violation.round.faults)
+            yield from filter(None, [repeated(record.found_with, left, record.repetitions, record.repeats)])
         yield ""
     yield from grid_lines(verdicts_grid(record.verdicts), width)
     yield ""
-    yield Text(" ".join(record.limits), "dim")
+    untried = not_injected(record.faults) if record.kind == "check" and violation is None else []
+    yield Text(" ".join([*record.limits, *untried]), "dim")
     unwell = [f"the store did not recover: {record.unwell}"] if record.unwell and violation else []
     yield from (Text(printable(f"warning: {text}"), "yellow") for text in (*record.warnings, *unwell))
     for file in record.histories:
@@ -221,8 +231,9 @@ def recording(record: Tried, violation: Violation) -> Recording:
     )
     faults = tuple(
         Disturbance(
-            one.fault.kind, tuple(places[name] for name in one.victims),
+            FAULTS[one.fault.kind].recorded_as, tuple(places[name] for name in one.victims),
             tuple(places[name] for name in one.others), round(one.start * 1e6), round(one.end * 1e6),
+            amount_of(one.fault),
         )
         for one in done.faults
     )  # fmt: skip

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from polyarch.checkers import linearizability, list_append
 from polyarch.checkers.calls import Call
 from polyarch.checkers.staleness import stale_reads
+from polyarch.faults.kinds import FAULTS
 from polyarch.stores.records import Operation, Round, Violation
 
 _SLOW = 0.2
@@ -56,7 +57,7 @@ def _durability(done: Round, store: str) -> Finding:
         return Finding(
             "no-lost-writes", len(confirmed), doubt or "the store did not recover" * bool(done.unwell)
         )
-    kinds = {one.fault.kind for one in done.faults}
+    kinds = {FAULTS[one.fault.kind].noun for one in done.faults}
     cause = "failover" if len(done.leaders) > 1 else kinds.pop() if len(kinds) == 1 else "series of faults"
     writes = _some(len(done.lost), "write")
     headline = f"A {cause} lost {writes} that {store} had confirmed."

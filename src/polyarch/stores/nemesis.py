@@ -7,14 +7,18 @@ import signal
 from collections.abc import Sequence
 from itertools import combinations, product
 from random import Random
+from typing import Any
 
 from polyarch.components.base import ComponentError
+from polyarch.faults import spec
+from polyarch.faults.kinds import FAULTS, USUAL_FOR_STORES
+from polyarch.faults.programs import amount_of, parse_all
 from polyarch.own_systems.sandbox.messages import Rule
 from polyarch.stores.records import Fault, Kind, Shape
 from polyarch.stores.site import Site
 from polyarch.stores.subject import Subject
 
-KINDS: tuple[Kind, ...] = ("partition", "crash", "pause")
+KINDS: tuple[Kind, ...] = USUAL_FOR_STORES
 
 Link = tuple[str, str]
 """From one service to another."""
@@ -45,20 +49,59 @@ def draw(seed: int, machines: Sequence[str], kinds: Sequence[Kind], scale: float
     return faults
 
 
+def given_faults(texts: Sequence[str], subject: Subject, seed: int) -> list[Fault]:
+    """The faults of ``--fault``."""
+    services = {service.name: subject.processes([service.name]) for service in subject.servers}
+    faults = []
+    for one in parse_all(texts, services, seed, led=True):
+        check_given(one, subject, f"--fault {one.text!r}")
+        shape: Shape = "one-way" if one.kind == "partition" and not one.both_ways else "group"
+        faults.append(Fault(one.kind, (), 0, shape, False, one.start, (one.end or 0.0) - one.start, one))
+    return faults
+
+
+def check_given(fault: spec.Fault, subject: Subject, where: str) -> None:
+    """``ValueError`` unless the store has what a fault names."""
+    known = {*subject.processes([service.name for service in subject.servers])}
+    for side in fault.sources, fault.targets:
+        if spec.CLIENT in side and not known <= {*side}:
+            raise ValueError(f"{where}: a store's clients share their member's links, so name the member")
+        if unknown := {*side} - known - {spec.CLIENT, spec.LEADER, spec.OTHERS}:
+            raise ValueError(f"{where}: the store has no process {min(unknown)!r}")
+
+
 class Strike:
     """The services and links that a fault affects, given the leader."""
 
     def __init__(self, fault: Fault, subject: Subject, leader: str | None) -> None:
-        self.kind = fault.kind
-        order = [subject.machines[name] for name in fault.order]
-        if fault.aimed:
-            order.sort(key=lambda machine: leader not in machine)
-        self.victims = tuple(name for machine in order[: fault.size] for name in machine)
-        self.links: list[Link] = []
-        if fault.kind == "partition":
-            rest = [service.name for service in subject.servers if service.name not in self.victims]
-            self.links = _cut(fault.shape, order, self.victims, rest)
+        self.kind, self.amount = FAULTS[fault.kind], amount_of(fault)
+        everybody = [service.name for service in subject.servers]
+        if (given := fault.given) is not None:
+            if given.aims and leader is None:
+                raise ValueError(
+                    f"--fault {given.text!r}: the leader is unknown; name a member, or give the adapter a "
+                    "method leader()"
+                )
+            self.victims, targets = (
+                _named(side, leader, everybody) for side in (given.sources, given.targets)
+            )
+            links = [*product(self.victims, targets), *product(targets, self.victims * given.both_ways)]
+        else:
+            order = [subject.machines[name] for name in fault.order]
+            if fault.aimed:
+                order.sort(key=lambda machine: leader not in machine)
+            self.victims = tuple(name for machine in order[: fault.size] for name in machine)
+            rest = [name for name in everybody if name not in self.victims or not self.kind.isolates]
+            links = _cut("one-way" if self.kind.answers_only else fault.shape, order, self.victims, rest)
+        # The link from a member to itself is that of its clients, which stay on its side of a partition.
+        self.links = [(a, b) for a, b in links if self.kind.link and (a != b or not self.kind.isolates)]
         self.others = tuple(dict.fromkeys(to for source, to in self.links if source in self.victims))
+
+
+def _named(side: Sequence[str], leader: str | None, services: Sequence[str]) -> tuple[str, ...]:
+    """The services on one side of a given fault."""
+    processes = spec.resolve_leader(side, f"{leader}-0", [f"{name}-0" for name in services])
+    return tuple(name for name in services if any(one.rpartition("-")[0] == name for one in processes))
 
 
 def _cut(
@@ -80,7 +123,7 @@ class Nemesis:
     def __init__(self, subject: Subject, site: Site) -> None:
         self._subject, self._site, self._sandbox = subject, site, site.sandbox
         self._strikes: list[Strike] = []
-        self._down: dict[str, Kind] = {}
+        self._down: dict[str, str] = {}
         self._starting: dict[str, asyncio.Task[str]] = {}
         self._turn = asyncio.Lock()
 
@@ -116,29 +159,32 @@ class Nemesis:
     async def _apply(self) -> None:
         async with self._turn:
             processes = self._subject.processes
-            links = dict.fromkeys(link for strike in self._strikes for link in strike.links)
-            rules = [Rule(sources=processes([a]), targets=processes([b]), loss=1.0) for a, b in links]
+            rules = []
+            for strike in self._strikes:
+                effect: dict[Any, Any] = {strike.kind.link: strike.amount}
+                links = dict.fromkeys(strike.links)
+                rules += [Rule(sources=processes([a]), targets=processes([b]), **effect) for a, b in links]
             await self._sandbox.disturb(rules)
-            wanted: dict[str, Kind] = {}
-            for kind in ("pause", "crash"):
-                victims = [name for s in self._strikes if s.kind == kind for name in s.victims]
+            wanted: dict[str, str] = {}
+            for kind in ("stop", "kill"):
+                victims = [name for s in self._strikes if s.kind.process == kind for name in s.victims]
                 wanted.update(dict.fromkeys(processes(victims), kind))
             changed = [p for p in {**self._down, **wanted} if self._down.get(p) != wanted.get(p)]
             await asyncio.gather(*(self._change(process, wanted.get(process)) for process in changed))
 
-    async def _change(self, process: str, wanted: Kind | None) -> None:
+    async def _change(self, process: str, wanted: str | None) -> None:
         was = self._down.get(process)
-        if was == "crash" and wanted == "pause":
+        if was == "kill" and wanted == "stop":
             return  # it stays down until the pause is over too
         if wanted is None:
             del self._down[process]
         else:
             self._down[process] = wanted
-        if wanted == "crash":
+        if wanted == "kill":
             if (starting := self._starting.pop(process, None)) is not None:
                 starting.cancel()
             await self._sandbox.kill(process)
-        elif was == "crash":
+        elif was == "kill":
             self._starting[process] = asyncio.create_task(self._start(process))
         else:
             await self._sandbox.kill(process, signal.SIGSTOP if wanted else signal.SIGCONT)

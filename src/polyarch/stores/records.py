@@ -6,13 +6,14 @@ from typing import Any, Literal
 
 from polyarch.checkers.list_append import Anomaly
 from polyarch.core import Record, Verdict
+from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.faults import spec
 
-Kind = Literal["crash", "pause", "partition"]
+Kind = str
+"""One of ``faults.kinds.OF_PROGRAMS``."""
 Shape = Literal["group", "one-way", "link", "bridge", "ring"]
 Outcome = Literal["ok", "fail", "info"]
-
-FORMAT = "store check 1"
 
 
 class Fault(Record):
@@ -31,6 +32,8 @@ class Fault(Record):
     """Whether the leader's machine, if it is known, moves to the front."""
     start: float = 0.0
     seconds: float = 1.0
+    given: spec.Fault | None = None
+    """If it comes from ``--fault``: its processes and its amount, which replace the order and the shape."""
 
 
 class Injected(Record):
@@ -40,7 +43,7 @@ class Injected(Record):
     victims: tuple[str, ...]
     """Services."""
     others: tuple[str, ...]
-    """For a partition: the services that lose a connection with the victims."""
+    """For a link fault: the services at the other ends of the links."""
     leader: str | None
     start: float
     end: float
@@ -152,14 +155,21 @@ class _Tried(ResultRecord, kw_only=True):
         return bool(self.faults) and not self.noticed
 
     @property
+    def doubts(self) -> list[str]:
+        """Why finding no violation is not an all-clear, the gravest reason first."""
+        reasons = {
+            f"the store did not recover after its faults were healed: {self.unwell}": self.unwell,
+            "no fault had any effect": self.harmless,
+            self.untested: self.untested,
+            **{f"{v.name} is not decided: {v.detail}": v.holds is None for v in self.verdicts},
+        }
+        return [reason for reason, applies in reasons.items() if applies]
+
+    @property
     def exit_code(self) -> int:
         """0: all promises were kept; 1: one was broken; 3: the rounds do not tell."""
-        if self.interrupted:
-            return 130
-        if self.violation is not None:
-            return 1
-        proves_little = self.unwell or self.untested or self.harmless
-        return 3 if proves_little or not all(v.holds for v in self.verdicts) else 0
+        broken = self.violation is not None or any(verdict.broken for verdict in self.verdicts)
+        return exit_code(interrupted=self.interrupted, broken=broken, doubts=self.doubts)
 
 
 class StoreCheck(_Tried, kw_only=True):
@@ -179,6 +189,12 @@ class StoreCheck(_Tried, kw_only=True):
     """The saved round."""
     command: str = ""
     """The command that repeats it."""
+    repetitions: int = 0
+    """How often the failing schedule was run again unchanged.  That ends as soon as it fails."""
+    repeats: bool | None = None
+    """Whether the violation happened again, or None if that was not tried."""
+    strategy: str | None = None
+    """The strategy that found the violation."""
     kind: Literal["check"] = "check"
 
 

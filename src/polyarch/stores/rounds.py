@@ -7,9 +7,11 @@ import math
 import time
 from collections import Counter
 from collections.abc import Sequence
+from statistics import fmean
 
 import msgspec
 
+from polyarch.faults.kinds import FAULTS
 from polyarch.stores.clients import Client
 from polyarch.stores.cluster import RECOVERY, Cluster, together
 from polyarch.stores.nemesis import Nemesis, Strike
@@ -22,6 +24,8 @@ _CALM = 0.7
 """Seconds of load before the first fault and after the last."""
 _RESTART = 10.0
 """Seconds for which the load goes on while a process is starting, or too few transactions have committed."""
+_SLOWER = 0.02
+"""Seconds by which operations must be late, beyond twice their usual time, to count as slowed down."""
 _DIVIDED = 1.5
 """Seconds for which a measured fault goes on after the others have taken over."""
 
@@ -122,7 +126,8 @@ class Performance:
 
     def _noticed(self, fault: Injected) -> bool:
         """Whether the leader changed, or a client that had been served got an error, or nothing at all in the
-        fault's second half.  Transactions are aborted without faults too."""
+        fault's second half.  Transactions are aborted without faults too.  A fault that only slows links
+        down is also noticed if a client's operations take much longer."""
         if any(fault.start < at for at, _ in self.leaders[1:]):
             return True
         clients: dict[int, list[Operation]] = {}
@@ -145,4 +150,12 @@ class Performance:
                 starved or (first and first.end > fault.start and first.start < fault.end)
             ):
                 return True
-        return False
+        return FAULTS[fault.fault.kind].unit is not None and any(
+            _slowed(done, fault) for done in clients.values()
+        )
+
+
+def _slowed(done: Sequence[Operation], fault: Injected) -> bool:
+    before = [one.end - one.start for one in done if one.end < fault.start]
+    during = [one.end - one.start for one in done if fault.start < one.start < fault.end]
+    return bool(before and during) and fmean(during) > 2 * fmean(before) + _SLOWER

@@ -12,31 +12,28 @@ from typing import Any
 import msgspec
 
 from polyarch.core.limits import SCHEDULE
+from polyarch.experiment.results.stored import STORE_CHECK
+from polyarch.faults.programs import check_saved
 from polyarch.own_systems.readers.detect import is_system_file
-from polyarch.stores.records import FORMAT, Saved
+from polyarch.stores.nemesis import check_given
+from polyarch.stores.records import Saved
 from polyarch.stores.subject import Subject, subject_of
 
-__all__ = ["FORMAT", "OF_SYSTEMS", "format_of", "load_round"]
-
-OF_SYSTEMS = "system check 1"
-"""The format of a schedule for a system without an adapter."""
-_LONGEST = 600.0
-"""Seconds that a saved round may ask for."""
-_MOST_FAULTS = 20
+__all__ = ["format_of", "load_round"]
 
 
 def format_of(file: str | Path) -> object:
-    """What a saved file says that it is; None if it does not say."""
+    """What a saved file says that it is, without the version; None if it does not say."""
     with contextlib.suppress(OSError, ValueError, msgspec.DecodeError):
         if Path(file).is_file():
-            return msgspec.json.decode(SCHEDULE.json(file), type=dict).get("polyarch")
+            return str(msgspec.json.decode(SCHEDULE.json(file), type=dict).get("polyarch")).rpartition(" ")[0]
     return None
 
 
 def load_round(file: Path, own: Sequence[Path], **sandbox: Any) -> tuple[Saved, Subject]:
     """The round, and the store in the files ``own``.  ``ValueError`` if they do not belong together."""
     try:
-        saved = msgspec.json.decode(SCHEDULE.json(file), type=Saved)
+        saved = STORE_CHECK.decode(SCHEDULE.json(file), Saved, file)
     except msgspec.DecodeError as error:
         raise ValueError(f"{file} is not a file of polyarch check: {error}") from None
     systems = [path for path in own if is_system_file(path)]
@@ -52,11 +49,12 @@ def load_round(file: Path, own: Sequence[Path], **sandbox: Any) -> tuple[Saved, 
         subject = dataclasses.replace(subject, adapter=_trusted(subject, saved.adapter))
     if subject.adapter is None and subject.product is None:
         raise ValueError(f"{systems[0]} needs an adapter: name its file too")
-    times = [saved.seconds, *(time for fault in saved.faults for time in (fault.start, fault.seconds))]
-    if not all(0 <= time <= _LONGEST for time in times) or len(saved.faults) > _MOST_FAULTS:
-        raise ValueError(f"{file}: a round has at most {_MOST_FAULTS} faults, and times up to {_LONGEST:g} s")
+    check_saved(saved.faults, file, saved.seconds)
     for fault in saved.faults:
-        least = 2 if fault.kind == "partition" else 1
+        if fault.given is not None:
+            check_given(fault.given, subject, str(file))
+            continue
+        least = 2 if fault.kind == "partition" or fault.shape != "group" else 1
         if sorted(fault.order) != sorted(subject.machines) or len(fault.order) < max(least, fault.size):
             raise ValueError(
                 f"{file} was saved for the machines {', '.join(sorted(fault.order))}, "

@@ -3,25 +3,30 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import secrets
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, cast
 
 import msgspec
 
 from polyarch.components.base import ComponentError
 from polyarch.core import Verdict
-from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.check.loop.driver import Budget, Loop
+from polyarch.experiment.check.loop.target import Batch, Searched, Target
+from polyarch.experiment.check.shrinking.reducer import FewerFaults
 from polyarch.experiment.results.files import write_file
+from polyarch.faults.kinds import FAULTS
 from polyarch.stores.cluster import Cluster, running
 from polyarch.stores.histories import Histories
 from polyarch.stores.judging import Finding, judge
 from polyarch.stores.nemesis import draw
-from polyarch.stores.records import Fault, Kind, Saved, StoreCheck, StoreReplay, Violation
+from polyarch.stores.records import Fault, Kind, Round, Saved, StoreCheck, StoreReplay, Violation
 from polyarch.stores.rounds import SURELY_A_FAILOVER, Performance
 from polyarch.stores.subject import Subject
 from polyarch.stores.workload import FEWEST_TRANSACTIONS
@@ -42,9 +47,17 @@ _LIMITS = (
 )
 
 
-class Search:
-    """The rounds on one cluster, and what they have shown."""
+class _Plan(NamedTuple):
+    seed: int
+    faults: Sequence[Fault]
+    measure: bool = False
+    seconds: float = 0.0
 
+
+class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreReplay]):
+    """The target of the loop: the rounds on one cluster, and what they have shown."""
+
+    repeatable = False
     cluster: Cluster
 
     def __init__(
@@ -62,114 +75,94 @@ class Search:
         self.began = time.monotonic()
         self.findings: dict[str, list[Finding]] = {}
         self.faults: Counter[str] = Counter()
-        self.rounds = self.operations = self.noticed = self.found_with = 0
+        self.rounds = self.operations = self.noticed = self.broke = 0
         self.failover: float | None = None
         self.measured = False
         """Whether a fault has struck the leader."""
         self.leader_known = False
         self.irreplaceable: list[str] = []
         """The services whose failure stopped the writes at the others for as long as a round waited."""
-        self.spared: tuple[str, ...] = ()
-        """If the leader is unknown: the machines that no round has made fail alone."""
+        self.probes: list[Fault] = []
+        """The faults that are still needed to measure a failover."""
         self.failed_over = False
         """Whether the leader has changed."""
-        self.untested = ""
-        """Why the rounds do not tell what a failover does."""
         self.violation: Violation | None = None
         self.unwell = ""
-        self.interrupted = False
+        self.replayed: tuple[Path, Saved, int] | None = None
 
     def check(
-        self, seeds: range, seconds: float | None, kinds: Sequence[Kind], command: Callable[[str], str]
+        self,
+        seeds: range,
+        seconds: float | None,
+        kinds: Sequence[Kind],
+        command: Callable[[str], str],
+        given: Sequence[Fault] = (),
     ) -> StoreCheck:
         """Try a round for each seed, but begin none after ``seconds``; shrink and save a failing one.  The
         default limit applies only to random rounds.  ``command`` gives the command that replays a file."""
         self._possible(kinds)
-        self._run(lambda: self._explore(seeds, seconds, kinds))
-        file = self._save(self.violation) if self.violation else None
-        record = StoreCheck(
-            **self._common(), failover_s=self.failover, untested=self.untested, found_with=self.found_with,
-            file=file, command=command(file) if file else "", leader_known=self.leader_known,
-            spared=self.spared, irreplaceable=tuple(self.irreplaceable),
-        )  # fmt: skip
-        if self.interrupted:
-            raise Interrupted(record)
-        return record
+        self.seeds, self.limit, self.kinds, self.command, self.given = seeds, seconds, kinds, command, given
+        return cast("StoreCheck", self._run(Budget(seconds=seconds or _SECONDS), self.stem.parent))
 
     def replay(self, file: Path, saved: Saved, runs: int) -> StoreReplay:
         """Perform a saved round several times."""
-        broke = 0
+        self.replayed = file, saved, runs
+        return cast("StoreReplay", self._run(Budget(), None))
 
-        async def repeat() -> None:
-            nonlocal broke
-            while self.rounds < runs and not self.unwell:
-                self.progress("running it again", self.rounds, runs)
-                found = await self._round(saved.seed, saved.faults, saved.seconds)
-                broke += saved.promise in found
-                self.violation = (
-                    found.get(saved.promise) or self.violation or next(iter(found.values()), None)
-                )
-
-        self._run(repeat)
-        record = StoreReplay(**self._common(), file=str(file), promise=saved.promise, broke=broke)
-        if self.interrupted:
-            raise Interrupted(record)
-        return record
-
-    def _run(self, work: Callable[[], Awaitable[None]]) -> None:
-        async def main() -> None:
-            self.progress("starting the store", 0, None)
-            async with running(self.subject) as self.cluster:
-                self.subject = self.cluster.subject  # some of its services may have turned out to be tasks
-                await work()
-
+    def _run(self, budget: Budget, folder: Path | None) -> StoreCheck | StoreReplay:
+        self.progress("starting the store", 0, None)
+        store, record = running(self.subject), None
         try:
-            asyncio.run(main())
+            with asyncio.Runner() as self.runner, contextlib.ExitStack() as stack:
+                self.cluster = self.runner.run(store.__aenter__())
+                stack.push(lambda *raised: self.runner.run(store.__aexit__(*raised)))
+                self.subject = self.cluster.subject  # some of its services may have turned out to be tasks
+                record = Loop(self, budget, self.progress).run(folder)
         except ComponentError as error:
             raise ValueError(str(error)) from None
         except KeyboardInterrupt:
-            if not self.rounds:
+            if record is None:  # otherwise it came while the store was stopping
                 raise
-            self.interrupted = True
+        return record
 
     # -- rounds -------------------------------------------------------------------------------------------
 
-    async def _explore(self, seeds: range, limit: float | None, kinds: Sequence[Kind]) -> None:
-        machines, began, seconds = list(self.subject.machines), time.monotonic(), limit or _SECONDS
-        probes = self._probes(kinds := self._possible(kinds))
+    def batches(self) -> Iterator[Batch[_Plan]]:
+        if self.replayed is not None:
+            _, saved, runs = self.replayed
+            yield Batch("running it again", [_Plan(saved.seed, saved.faults, False, saved.seconds)] * runs)
+            return
+        machines, kinds = list(self.subject.machines), self._possible(self.kinds)
+        self.probes = self._probes(kinds)
         # Few random rounds might lack the fault from which a store has the most to lose.
         blackout = [Fault("crash", tuple(machines), len(machines), seconds=0.5)] if "crash" in kinds else []
-        for seed in seeds:
-            spent = time.monotonic() - began
-            is_needed = not self.rounds or (limit is None and bool(probes or blackout))
-            if self.unwell or (spent > seconds and not is_needed):
-                break
-            self.progress("measuring a failover" if probes else f"round {self.rounds + 1}", spent, seconds)
-            if probes:
-                found = await self._round(seed, [probes.pop(0)], measure=True)
-                probes = [] if self.measured else probes
+        for seed in self.seeds:
+            required = self.limit is None and bool(self.probes or blackout)
+            if self.given and not self.rounds:
+                yield Batch("round 1", [_Plan(seed, self.given)])
+            elif self.probes:
+                yield Batch("measuring a failover", [_Plan(seed, self.probes[:1], measure=True)], required)
+                self.probes = [] if self.measured else self.probes[1:]
             else:
                 faults = blackout or draw(seed, machines, kinds, max(_SCALE, self.failover or 0.0))
                 blackout = []
-                found = await self._round(seed, faults, 0.0 if faults else _QUIET)
-            if found:
-                self.violation = next(iter(found.values()))
-                self._announce(self.violation)
-                await self._look_for_lost_writes()
-                self.found_with = len(self.violation.round.faults)
-                await self._shrink()
+                yield Batch(f"round {self.rounds + 1}", [_Plan(seed, [*self.given, *faults])], required)
+            if self.violation is not None:
+                yield from self._look_for_lost_writes(self.violation.round)
                 return
-        self.spared = tuple(probe.order[0] for probe in probes)
-        if probes and not self.irreplaceable and (self.failover or 0.0) <= SURELY_A_FAILOVER:
-            self.untested = (
-                "the rounds ended before a fault struck the leader; allow more --time or --seeds, or give "
-                "the adapter a method leader()"
-            )
-        elif self.cluster.elects and self.faults and len(machines) > 1 and not self.failover:
-            what = "its clients could not write again" if self.failed_over else "it chose no new leader"
-            self.untested = (
-                f"the store is set up to fail over, but {what} within {self.cluster.failover_within:g} s"
-            )
+
+    def count(self, outcome: dict[str, Violation]) -> bool:
+        sought, known = self.replayed[1].promise if self.replayed else "no-lost-writes", self.violation
+        self.broke += sought in outcome
+        self.violation = outcome.get(sought) or known or next(iter(outcome.values()), None)
+        if self.say is not None and self.violation is not None and self.violation is not known:
+            self.say(f"{self.violation.promise} is broken: {self.violation.headline}")
+        return bool(self.unwell)
+
+    def extent(self, searched: Searched[Violation]) -> tuple[float, float | None]:
+        if self.replayed is not None:
+            return self.rounds, self.replayed[2]
+        return (self.rounds, None) if self.violation else (searched.seconds, self.limit or _SECONDS)
 
     def _possible(self, kinds: Sequence[Kind]) -> list[Kind]:
         possible = [kind for kind in kinds if kind != "partition" or len(self.subject.machines) > 1]
@@ -180,19 +173,18 @@ class Search:
     def _probes(self, kinds: Sequence[Kind]) -> list[Fault]:
         """The first faults, which measure a failover: the leader fails, or else each machine in turn.  An
         outage does not reveal the leader: a follower's failure can stall the writes that wait for it."""
-        names = tuple(self.subject.machines)
+        names, kinds = tuple(self.subject.machines), [kind for kind in kinds if FAULTS[kind].isolates]
         if len(names) == 1 or not kinds:
             return []
         seconds = self.cluster.failover_within or _QUIET
         orders = [(*names[at:], *names[:at]) for at in range(len(names))]
         return [Fault(kinds[0], order, aimed=True, seconds=seconds) for order in orders]
 
-    async def _round(
-        self, seed: int, faults: Sequence[Fault], seconds: float = 0.0, *, measure: bool = False
-    ) -> dict[str, Violation]:
+    def perform(self, plan: _Plan) -> dict[str, Violation]:
         """Perform and judge a round; returns the violations by promise, the gravest first."""
+        seed, faults, measure, seconds = plan
         performance = Performance(self.cluster, seed)
-        done = await performance.perform(faults, seconds, measure=measure)
+        done = self.runner.run(performance.perform(faults, seconds or _QUIET * (not faults), measure=measure))
         outage, changed = performance.outage, len(done.leaders) > 1
         if outage is not None and (
             changed or (outage > _OUTAGE and not done.leaders) or outage > SURELY_A_FAILOVER
@@ -217,47 +209,62 @@ class Search:
         self.unwell = done.unwell
         return {finding.promise: finding.violation for finding in findings if finding.violation}
 
-    async def _look_for_lost_writes(self) -> None:
+    def _look_for_lost_writes(self, done: Round) -> Iterator[Batch[_Plan]]:
         """If a replaced leader went on confirming writes, and none of those with a key of its own was among
         them, repeat the round: the search would otherwise end with that promise unbroken by luck."""
-        assert self.violation is not None
-        done, promise = self.violation.round, "no-lost-writes"
         is_divided = len(done.leaders) > 1 and any(
             one.name == "put" and one.outcome == "ok" and one.member in cut.victims
             for cut in done.faults
             for one in done.registers
             if cut.fault.kind == "partition" and cut.start < one.start and one.end < cut.end
         )
-        for _ in range(_REPEATS if is_divided and promise in self.cluster.promises else 0):
-            if self.violation.promise != promise and not self.unwell:
-                self.progress("looking for lost writes", 0, None)
-                found = await self._round(done.seed, [one.fault for one in done.faults])
-                if promise in found:
-                    self.violation = found[promise]
-                    self._announce(self.violation)
+        for _ in range(_REPEATS if is_divided and "no-lost-writes" in self.cluster.promises else 0):
+            if not self.broke:
+                yield Batch("looking for lost writes", [_Plan(done.seed, _planned(done))], required=True)
 
-    def _announce(self, violation: Violation) -> None:
-        if self.say is not None:
-            self.say(f"{violation.promise} is broken: {violation.headline}")
+    def failure(self) -> Violation | None:
+        return self.violation
 
-    async def _shrink(self) -> None:
-        """Run it again without faults, and then without each one; keep what still breaks the promise."""
-        assert self.violation is not None
-        promise, seed = self.violation.promise, self.violation.round.seed
-        kept = [one.fault for one in self.violation.round.faults]
-        for dropped in [kept, *([fault] for fault in kept)] if kept else []:
-            fewer = [fault for fault in kept if fault not in dropped]
-            if self.unwell or (not fewer and dropped is not kept):
-                continue
-            self.progress(f"shrinking: {len(fewer)} of {self.found_with} faults", 0, None)
-            first = min((fault.start for fault in fewer), default=0.0)
-            early = [msgspec.structs.replace(fault, start=round(fault.start - first, 2)) for fault in fewer]
-            if again := (await self._round(seed, early, 0.0 if fewer else _QUIET)).get(promise):
-                self.violation, kept = again, fewer
-                if not kept:
-                    return
+    def can_repeat(self) -> bool:
+        return self.replayed is None and not self.unwell
+
+    def repeat(self, failure: Violation, faults: Sequence[Fault] | None = None) -> Violation | None:
+        plan = _Plan(failure.round.seed, _planned(failure.round) if faults is None else faults)
+        return self.perform(plan).get(failure.promise) if self.can_repeat() else None
+
+    def reducer(self, failure: Violation) -> FewerFaults[Violation]:
+        return FewerFaults(failure, lambda one: _planned(one.round), partial(self.repeat, failure), guess=())
 
     # -- results ------------------------------------------------------------------------------------------
+
+    def record(self, searched: Searched[Violation]) -> StoreCheck | StoreReplay:
+        self.violation, first, file = searched.smallest, searched.first, searched.file
+        if searched.unsaved:
+            self.cluster.warnings[f"the round could not be saved: {searched.unsaved}"] = None
+        common = self._common() | {"interrupted": searched.interrupted}
+        if self.replayed is not None:
+            path, saved, _ = self.replayed
+            return StoreReplay(**common, file=str(path), promise=saved.promise, broke=self.broke)
+        return StoreCheck(
+            **common, failover_s=self.failover, untested="" if first else self._untested(),
+            found_with=len(first.round.faults) if first else 0, file=file,
+            command=self.command(file) if file else "", leader_known=self.leader_known,
+            spared=() if first else tuple(probe.order[0] for probe in self.probes),
+            irreplaceable=tuple(self.irreplaceable), repetitions=searched.repetitions,
+            repeats=searched.repeats, strategy="timed_faults" if first else None,
+        )  # fmt: skip
+
+    def _untested(self) -> str:
+        """Why the rounds do not tell what a failover does."""
+        if self.probes and not self.irreplaceable and (self.failover or 0.0) <= SURELY_A_FAILOVER:
+            return (
+                "the rounds ended before a fault struck the leader; allow more --time or --seeds, or give "
+                "the adapter a method leader()"
+            )
+        if self.cluster.elects and self._probes(self.kinds) and not self.failover:
+            what = "its clients could not write again" if self.failed_over else "it chose no new leader"
+            return f"the store is set up to fail over, but {what} within {self.cluster.failover_within:g} s"
+        return ""
 
     def _verdict(self, promise: str) -> Verdict:
         findings = self.findings[promise]
@@ -292,20 +299,20 @@ class Search:
             "warnings": tuple(self.cluster.warnings),
             "limits": (*_LIMITS, *self.cluster.site.limits),
             "wall_s": round(time.monotonic() - self.began, 3),
-            "interrupted": self.interrupted,
         }
 
-    def _save(self, violation: Violation) -> str | None:
+    def save(self, violation: Violation, folder: Path) -> Path:
         subject, done = self.subject, violation.round
         saved = Saved(
             "store check 1", violation.promise, violation.headline, done.seed, 0.0 if done.faults else _QUIET,
-            tuple(one.fault for one in done.faults),
+            _planned(done),
             os.path.relpath(subject.adapter, subject.description.root) if subject.adapter else "",
             subject.members, self.cluster.promises, subject.on,
         )  # fmt: skip
-        try:
-            write_file(f"{self.stem}.json", msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
-        except OSError as error:
-            self.cluster.warnings[f"the round could not be saved: {error.strerror}"] = None
-            return None
-        return f"{self.stem}.json"
+        file = folder / f"{self.stem.name}.json"
+        write_file(file, msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
+        return file
+
+
+def _planned(done: Round) -> tuple[Fault, ...]:
+    return tuple(one.fault for one in done.faults)

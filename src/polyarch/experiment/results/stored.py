@@ -96,5 +96,8 @@ PROFILE = Format("profile", limits.PROFILE)
 RECORDING = Format("recording", limits.RECORDING)
 SCHEDULE = Format("check", limits.SCHEDULE, (_unchanged,))
 """Version 2 names the classes of the catalogue by their names."""
+STORE_CHECK = Format("store check", limits.SCHEDULE)
+SYSTEM_CHECK = Format("system check", limits.SCHEDULE)
+"""The failing schedules of real stores, and of applications."""
 
 FORMATS = RECORD, PROFILE, RECORDING, SCHEDULE

@@ -25,7 +25,7 @@ class _Options(UserList[str]):
         return self._known
 
 
-RESERVED = _Options(["help"])
+RESERVED = _Options(["help", "fault", "adapter"])
 """The options of the functions and commands that also take parameters; ``reserve`` fills it."""
 
 

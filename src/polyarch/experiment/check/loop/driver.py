@@ -43,6 +43,7 @@ class Loop(Generic[F, R]):
     ) -> None:
         self.target, self.budget, self.progress = target, budget, progress
         self.searched: Searched[F] = Searched()
+        self._error: Exception | None = None
 
     def run(self, folder: Path | None) -> R:
         """Search, and save a failure in ``folder``.  After Ctrl-C, ``Interrupted`` has the record so far."""
@@ -51,7 +52,12 @@ class Loop(Generic[F, R]):
         searched.first = searched.smallest = target.failure()
         if explored and searched.first is not None and target.can_repeat():
             self._completes(self._follow_up)
-        self._completes(self._finish)
+        if not self._completes(self._finish) and not target.repeatable:
+            searched.smallest = target.failure()  # an earlier audit may have cleared a smaller one
+        if (error := self._error) is not None:
+            if searched.smallest is None:
+                raise error
+            say(f"an error ended the search after it had found a violation: {type(error).__name__}: {error}")
         if searched.smallest is not None and folder is not None:
             try:
                 searched.file = str(target.save(searched.smallest, folder))
@@ -152,7 +158,7 @@ class Loop(Generic[F, R]):
         except Exception as error:
             if self.target.failure() is None:
                 raise
-            say(f"an error ended the search after it had found a violation: {type(error).__name__}: {error}")
+            self._error = self._error or error
         else:
             return True
         return False

@@ -70,9 +70,9 @@ class Target(abc.ABC, Generic[P, T, F, R]):
     def count(self, outcome: T) -> bool:
         """Take in an outcome, in the order of the plans.  Returns whether it ends the search."""
 
-    @abc.abstractmethod
     def extent(self, searched: Searched[F]) -> tuple[float, float | None]:
         """For the line of progress: how much is done, and the total if it is known."""
+        return searched.plans, None
 
     @abc.abstractmethod
     def failure(self) -> F | None:
