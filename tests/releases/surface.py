@@ -6,7 +6,6 @@ pins them; the files of earlier releases stay.  Compiled functions have no signa
 
 from __future__ import annotations
 
-import ast
 import importlib
 import inspect
 import json
@@ -19,18 +18,21 @@ from polyarch.cli.main import app
 SOURCE = Path(pa.__file__).parent
 
 
+DOCUMENTED = {
+    "polyarch.jobs.kv": ["KeyValue", "Kv", "Value"],
+    "polyarch.api.maelstrom": ["check", "compare", "replay", "run", "run_test"],
+    "polyarch.jobs.workload.almanac": ["iso", "seconds_of"],
+}
+"""What the docs and the examples name outside every ``__all__``."""
+
+
 def names() -> dict[str, list[str]]:
-    """For each module, the names in its ``__all__``, and its public classes and functions."""
-    found = {}
+    """The names that are offered: in an ``__all__``, or by the docs.  Others may change."""
+    found = dict(DOCUMENTED)
     for path in sorted(SOURCE.rglob("*.py")):
         module = ".".join(path.relative_to(SOURCE.parent).with_suffix("").parts).removesuffix(".__init__")
-        public = set()
-        for node in ast.parse(path.read_text()).body:
-            if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
-                public |= {node.name} if node.name[0] != "_" else set()
-            elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
-                public |= set(ast.literal_eval(node.value))
-        found[module] = sorted(public)
+        if "\n__all__ = " in path.read_text():
+            found[module] = sorted({*found.get(module, ()), *importlib.import_module(module).__all__})
     return found
 
 

@@ -80,3 +80,12 @@ def test_a_stored_file_opens(python, case):
 def test_a_program_runs(python, program):
     code, said = python(f"programs/{program}", "failing")
     assert code == 0, said
+
+
+@pytest.mark.systems
+def test_the_files_and_programs_of_release_43c6957_work():
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    done = subprocess.run(
+        ["bash", STORED / "43c6957/check.sh"], env=os.environ | {"PATH": path}, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
