@@ -57,6 +57,7 @@ run_simple("127.0.0.1", int(sys.argv[1]), shop)
 def test_a_service_calls_the_others_without_a_connection(tmp_path: Path) -> None:
     """Each keeps its modules and its variables; only the last one listens."""
     (tmp_path / "werkzeug").mkdir()
+    (tmp_path / "werkzeug" / "__init__.py").touch()  # an installed package would win over a mere folder
     (tmp_path / "werkzeug" / "serving.py").write_text(SERVER)
     port, told = free_port(), []
     for name, text, *words in ("users", USERS), ("shop", SHOP, str(port)):
