@@ -11,14 +11,14 @@ import re
 import sys
 import sysconfig
 import traceback
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from types import ModuleType
 from typing import Any, TypeVar
 
 import msgspec
 
-from polyarch.core import Record
+from polyarch.core import Architecture, Job, Node, Record
 from polyarch.moved import current
 
 T = TypeVar("T")
@@ -46,7 +46,10 @@ class ImportPath(Record):
 
     @classmethod
     def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:
-        return cls.to(type(instance), values)
+        """A class that was generated at run time cannot be imported.  Its ``generated_from`` names one that
+        can, and the further arguments that make it equivalent."""
+        kind, arguments = getattr(type(instance), "generated_from", (type(instance), {}))
+        return cls.to(kind, {**arguments, **values})
 
     @classmethod
     def to(cls, kind: type, values: dict[str, Any] | None = None) -> ImportPath:
@@ -105,11 +108,32 @@ def users_line(error: BaseException | None) -> str:
     return users_line(error.__cause__) or (own[-1] if own else "")
 
 
-@functools.lru_cache(1024)
 def is_users(file: str) -> bool:
-    """Whether a file belongs neither to Polyarch, nor to Python or an installed package."""
-    installed = file.startswith((*_OTHERS, "<frozen")) or re.search(r"[/\\](site|dist)-packages[/\\]", file)
-    return bool(file) and not installed
+    """Whether a file belongs neither to Polyarch, nor to Python or an installed library.  A distribution that
+    defines a node, a job or an architecture is the user's, wherever it is installed."""
+    package = _installed_as(file)
+    if package is None:
+        return bool(file) and not file.startswith((*_OTHERS, "<frozen"))
+    kinds: list[type] = [Architecture, Job, Node]
+    for kind in kinds:  # which grows
+        kinds += kind.__subclasses__()
+    files = (getattr(sys.modules.get(name), "__file__", None) for name in {kind.__module__ for kind in kinds})
+    own = {*filter(None, map(_installed_as, filter(None, files)))}
+    return package in own or any(_distributions().get(one) == _distributions().get(package) for one in own)
+
+
+@functools.lru_cache(4096)
+def _installed_as(file: str) -> str | None:
+    """The top-level package of an installed file, unless that is Polyarch."""
+    found = re.search(r".*[/\\](?:site|dist)-packages[/\\]([^/\\.]+)", file)
+    return found[1] if found and not file.startswith(_PACKAGE) else None
+
+
+@functools.cache
+def _distributions() -> Mapping[str, list[str]]:
+    from importlib.metadata import packages_distributions  # it takes long, and is seldom needed
+
+    return packages_distributions()
 
 
 def our_line(error: BaseException) -> str:
