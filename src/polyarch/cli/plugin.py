@@ -1,41 +1,5 @@
-"""``polyarch check`` from pytest: the fixture ``polyarch_check``.
+"""The released path of the pytest plugin, for ``pytest -p polyarch.cli.plugin``."""
 
-    def test_my_store_is_linearizable(polyarch_check):
-        polyarch_check(MyStore(servers=3), Kv(keys=3), seeds=200)
+from pytest_polyarch import polyarch_check, pytest_addoption
 
-A failing test shows the explanation, the seed, and the command that replays the schedule.  Failing seeds are
-saved in ``.polyarch/failing`` (``--polyarch-folder``) and tried first the next time, until they pass.
-"""
-
-from __future__ import annotations
-
-import re
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
-
-import pytest
-
-if TYPE_CHECKING:
-    from polyarch.cli.testing import Check
-
-
-def pytest_addoption(parser: Any) -> None:
-    """Options for the number of schedules, and for the folder of failing ones."""
-    group = parser.getgroup("polyarch")
-    group.addoption(
-        "--polyarch-seeds", type=int, help="schedules to try in each test, overriding the test's own number"
-    )
-    kept = "folder for failing schedules (%(default)s)"
-    group.addoption("--polyarch-folder", default=".polyarch/failing", help=kept)
-
-
-@pytest.fixture
-def polyarch_check(request: Any) -> Check:
-    """Check an architecture in this test."""
-    from polyarch.cli.testing import Check  # imported late, so that other tests start without delay
-
-    folder = Path(request.config.getoption("--polyarch-folder"))
-    if not folder.is_absolute():
-        folder = request.config.rootpath / folder
-    name = re.sub(r"\W+", "-", request.node.nodeid).strip("-")
-    return Check(folder / name, request.config.getoption("--polyarch-seeds"))
+__all__ = ["polyarch_check", "pytest_addoption"]

@@ -1,16 +1,25 @@
-"""Checks in tests: the object returned by the pytest fixture ``polyarch_check`` (``plugin.py``)."""
+"""Checks in tests: the object returned by the pytest fixture ``polyarch_check`` (``pytest_polyarch.py``)."""
 
 from __future__ import annotations
 
 import warnings
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import pytest
 
 from polyarch.core import Architecture, Job
-from polyarch.experiment.check.loop.search import CheckRecord, check, command, load
+from polyarch.experiment.check.loop.search import (
+    CheckRecord,
+    Example,
+    check,
+    command,
+    load,
+    paths_of,
+    replay,
+    with_classes,
+)
 from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.report.exhaustive import escapes
@@ -24,6 +33,8 @@ class Check:
         self.folder = folder
         """The folder for this test's failing schedules."""
         self.most = most
+        self._passed: set[Path] = set()
+        self._failing: set[Path] = set()
 
     def __call__(
         self,
@@ -38,7 +49,7 @@ class Check:
         random: Sequence[str] = RANDOM_FAULTS,
         workers: int | None = None,
     ) -> CheckRecord:
-        """Try ``seeds`` schedules, previously failing ones first.  Fails the test with an explanation if one
+        """Replay the saved schedules, and try ``seeds`` others.  Fails the test with an explanation if one
         breaks a promise, or if the check is inconclusive; otherwise returns the record."""
         kind: Any = architecture.jobs[0]
         setting = Setting(
@@ -49,50 +60,62 @@ class Check:
             rate=rate,
             kinds=tuple(random),
         )
-        record, example = check(
-            setting,
-            self.most or seeds,
-            first=first,
-            again=self._failed_before(setting),
-            workers=workers,
-            folder=self.folder,
-        )
-        found = record.violation
-        if found is None:
-            if record.exit_code:
-                pytest.fail(f"the check did not pass\n\n{record.text()}", pytrace=False)
-            for caveat in _caveats(record):
-                warnings.warn(caveat, stacklevel=2)
-            for path in self.folder.glob("*.json"):  # fixed
-                path.unlink()
-            return record
-        assert example is not None
-        story = tell(example, (setting.architecture, setting.job))
-        pytest.fail(
-            "\n".join(
-                [
-                    f"{story.title}",
-                    "",
-                    *story.summary,
-                    "",
-                    *(line for _, line in diagram(story)),
-                    "",
-                    f"seed {found.seed}; reduced from {found.events} events to {found.shrunk_events}",
-                    found.unsaved or command(found.file or "", example),
-                ]
-            ),
-            pytrace=False,
-        )
-
-    def _failed_before(self, setting: Setting) -> list[int]:
-        """The seeds of the schedules saved for this test."""
-        seeds: list[int] = []
         for path in sorted(self.folder.glob("*.json")):
-            try:
-                seeds.append(load(path).found_with_seed)
-            except ValueError:  # in an older format
-                path.unlink()
-        return seeds
+            self._replay(path, setting)
+        record, example = check(setting, self.most or seeds, first=first, workers=workers, folder=self.folder)
+        if (found := record.violation) is not None:
+            assert example is not None
+            self._failing.add(Path(found.file or ""))
+            reduced = f"seed {found.seed}; reduced from {found.events} events to {found.shrunk_events}"
+            made = setting.architecture, setting.job
+            _fail(example, made, reduced, found.unsaved or command(found.file or "", example))
+        if record.exit_code:
+            pytest.fail(f"the check did not pass\n\n{record.text()}", pytrace=False)
+        for caveat in _caveats(record):
+            warnings.warn(caveat, stacklevel=2)
+        return record
+
+    def _replay(self, path: Path, setting: Setting) -> None:
+        """Fail the test if a saved schedule still fails.  A file that cannot be replayed is kept."""
+        try:
+            example = load(path)
+            saved = example.schedule
+            if saved.job.name != type(setting.job).__qualname__:
+                raise ValueError(f"it is for the job {saved.job.name}")
+            if unwanted := _unwanted(example, setting):
+                raise ValueError(f"this check leaves out its faults ({', '.join(unwanted)})")
+            made = setting.architecture, type(setting.job)(**saved.job.values)  # which has made its visits
+            result = replay(example, made)
+        except ValueError as error:
+            warnings.warn(f"{path} is kept, but was not replayed: {error}", stacklevel=3)
+            return
+        if result.violations:
+            self._failing.add(path)
+            again = f"seed {example.found_with_seed}; this saved schedule still fails"
+            _fail(with_classes(example, paths_of(made)), made, again, command(path, example))
+        if result.undecided or result.doubt:
+            warnings.warn(f"{path} is kept, because its replay was inconclusive", stacklevel=3)
+        elif saved.architecture == paths_of(made)[0]:
+            path.unlink()
+        else:  # it may belong to a later check in the same test
+            self._passed.add(path)
+
+    def forget_passed(self) -> None:
+        """When the test has passed, delete the schedules that passed with a changed architecture."""
+        for path in self._passed - self._failing:
+            path.unlink(missing_ok=True)
+
+
+def _unwanted(example: Example, setting: Setting) -> list[str]:
+    """The kinds of faults in a saved schedule that a check with this setting would not inject."""
+    wanted = {*setting.kinds, *(["crash"] if {"torn", "client_crash"} & {*setting.kinds} else [])}
+    return sorted({fault.kind for fault in example.schedule.faults}.intersection(RANDOM_FAULTS) - wanted)
+
+
+def _fail(example: Example, made: tuple[Architecture, Job], *last_lines: str) -> NoReturn:
+    story = tell(example, made)
+    lines = [story.title, "", *story.summary, "", *(line for _, line in diagram(story)), "", *last_lines]
+    pytest.fail("\n".join(lines), pytrace=False)
 
 
 def _caveats(record: CheckRecord) -> Iterator[str]:
