@@ -185,8 +185,8 @@ def test_async_invariants_are_refused_with_their_line(check, body):
     assert ".py:26: One.invariants is not awaited: write def, without async" in done.err
 
 
-CHECK = "    def check(self, history, audit):\n        "
 MORE = "    def more(self, history):\n        "
+CALLED = f"\n{ASK}list(self.more(history))\n        return []"
 HELPER = "\n    async def kept(self, client):\n        return await client.has(1)"
 
 
@@ -195,13 +195,13 @@ HELPER = "\n    async def kept(self, client):\n        return await client.has(1
     [
         (MORE + "return [d for d in history if d.outcome == 'success']", "the outcome 'success'"),
         (MORE + "return [d for d in history if d.outcome in ('fail', 'timeout')]", "the outcome 'timeout'"),
-        (MORE + "return [d for d in sorted(history) if 'hass' == d.name and d.ok]", "the operation 'hass'"),
+        (MORE + "return [d for d in reversed(history) if 'hass' == d.name and d.ok]", "the operation 'hass'"),
         (
             MORE + "return [one.name != 'get' for one in history]",
             "the operation 'get'",
         ),
-        (ASK + "pa.Verdict('kept', await client.has(1)); return []", "a Verdict"),
-        (ASK + "if history: pa.Verdict('kept', False)\n        return []", "a Verdict"),
+        (ASK + "pa.Verdict('kept', await client.has(1)); return []", "the Verdict 'kept'"),
+        (ASK + "if history: pa.Verdict('kept', False)\n        return []", "the Verdict 'kept'"),
         (MORE + "return [pa.Verdict('kept', not history)]", "the Verdict 'kept'"),
         (MORE + "return filter(lambda d: (d.name, d.ok) == ('Has', True), history)", "the operation 'Has'"),
         (ASK + "return [pa.Verdict('kept', all([self.kept(client)]))]" + HELPER, "the result of kept"),
@@ -209,35 +209,29 @@ HELPER = "\n    async def kept(self, client):\n        return await client.has(1
 )
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 def test_a_slip_in_a_rule_is_pointed_out_with_its_line(check, job, said):
-    (slip,) = json.loads(check("--json", "-", job=job).out)["misnamed"]
+    (slip,) = json.loads(check("--json", "-", job=job + CALLED * (MORE in job)).out)["misnamed"]
     assert re.fullmatch(rf"{said} \(idle_.*\.py:19\)", slip["name"])
 
 
-def test_a_hook_that_is_replaced_or_follows_a_return_is_pointed_out(check):
-    late = "\n        async def audit(self, client): ..."
-    said = " ".join(check(job=CHECK + "return [pa.Verdict('any', True)]" + late).out.split())
-    assert re.search(r"Not used: the first Keeping.check \(.*:16\). Did you mean to join the two\?", said)
-    assert re.search(r"Not used: Keeping.check.audit \(.*:20\). Did you mean Job.audit\?", said)
+def test_a_method_with_a_verdict_that_nothing_calls_is_pointed_out(check):
+    assert "Not used: Keeping.more. Did you mean to call it?" in check(job=MORE + "pa.Verdict('a', 0)").out
 
 
 @pytest.mark.parametrize(
     "job",
     [
         MORE + "return [d for d in history if d.outcome in ('ok', 'unknown') and d.name == 'has']",
-        MORE + "return [d for d in history if d.value.outcome == 'commit' or d.name in 'has or not']",
-        MORE + "return [d.outcome == 'commit' for d in history] + [self.decide('commit')]",
+        MORE + "return [d for d in history if d.name in 'has or not']",
         MORE + "return [d for d in history if d.name in ('has', 'contains')]",
         MORE + "return [v for v in self.check(history, None) if v.outcome == 'violated']",
-        ASK + "strict = pa.Verdict('strict', not history)\n        return [] if history else [strict]",
         ASK + "return [pa.Verdict('all', pa.Verdict('part', bool(history)).holds)]",
         ASK + "if history: return []\n        return [pa.Verdict('idle', not history)]",
         ASK + "return [pa.Verdict('empty', not history)] if await client.has(1) else []",
-        MORE + "return [pa.Operation('has', kind='rare') for d in history if d.name == 'rare']",
         ASK + "return [pa.Verdict('empty', not any(await pa.gather(self.kept(client))))]" + HELPER,
     ],
 )
 def test_a_sound_rule_is_not_taken_for_a_slip(check, job):
-    assert json.loads(check("--json", "-", job=job).out)["misnamed"] == []
+    assert json.loads(check("--json", "-", job=job + CALLED * (MORE in job)).out)["misnamed"] == []
 
 
 @pytest.mark.parametrize(("use", "slips"), [("", 1), ("\n        self.invariants()", 0)])

@@ -27,7 +27,9 @@ class Faulty(SingleServer):
 @pytest.mark.parametrize("hook", ["def visits(self, random):", "def check(self, history, audit):"])
 def test_a_mistake_in_a_job_shows_its_line(polyarch, tmp_path, hook, command):
     (tmp_path / "faulty.py").write_text(FAULTY.format(hook))
-    line = polyarch.complaint(*command.split(), "faulty.py", "--duration", 0.2)
+    code, out, err = polyarch(*command.split(), "faulty.py", "--duration", 0.2)
+    assert code == (1 if "check" in hook else 2), "a wrong answer may be what makes a rule raise"
+    line = " ".join((out if code == 1 else err).split())
     assert "faulty.py:7" in line
     assert "KeyError: 'oops'" in line
 

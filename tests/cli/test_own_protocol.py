@@ -104,7 +104,9 @@ def test_replicas_that_agree_by_chance_are_waited_for(changed):
 
 @pytest.mark.parametrize("wrong", ["client.read", "Replica.merge", "Replica.start", "'read'"])
 def test_what_is_no_request_of_the_replicas_is_refused(polyarch, changed, wrong):
-    code, out, complaint = polyarch("run", changed("(Replica.read)", f"({wrong})"), "--duration", 0.1)
+    file = changed("(Replica.read)", f"({wrong})")
+    file.write_text(file.read_text().replace("history, expect", "history, client, expect"))
+    code, out, complaint = polyarch("run", file, "--duration", 0.1)
     assert code != 0
     assert "converged() takes an @rpc method" in " ".join((out + complaint).split())
 
@@ -114,7 +116,7 @@ def test_the_page_of_a_violation_that_the_audit_finds_opens_at_its_cause(changed
     example = pa.check(file, random="crash", workers=1, folder=tmp_path).violation.example
     run = search.recorded(example, search.remake(example, [file]))
     told = tell(run)
-    assert told.headline.startswith("Broken: every add counts once (counted ")
+    assert told.headline.startswith("Broken: every add counts once (got ")
     last = max(*run.operations.begin, *(crash.start for crash in run.disturbances))
     assert told.begin <= last <= told.end < run.violated.at
 

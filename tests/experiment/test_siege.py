@@ -7,7 +7,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment.check.loop.search import check
-from polyarch.experiment.check.rules.aftermath import HANGS
+from polyarch.experiment.check.rules.progress import HANGS
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
+from polyarch.experiment.check.diagnostics.coverage import Watch
 from polyarch.experiment.check.diagnostics.own_code import functions_of
-from polyarch.experiment.check.diagnostics.unreached import Watch
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.presets import attempt

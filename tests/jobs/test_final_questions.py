@@ -7,10 +7,11 @@ import pytest
 import polyarch as pa
 from polyarch.core import Done
 from polyarch.core.job import ALL_BACK
-from polyarch.experiment.check.rules.final_questions import UNANSWERED, all_verdicts
+from polyarch.experiment.check.rules.eventually import all_verdicts
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.trial.rules import UNANSWERED
 from polyarch.jobs import (
     broadcast,
     election,

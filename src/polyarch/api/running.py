@@ -140,7 +140,7 @@ def _warning_of_escapes(question: Question) -> Iterator[None]:
     if question.runtime != "sim" or type(question.architecture).__module__.startswith("polyarch."):
         yield
         return
-    from polyarch.experiment.check.diagnostics.escapes import Escapes, warnings
+    from polyarch.experiment.check.diagnostics.shared_state.escapes import Escapes, warnings
 
     escapes = Escapes(question.architecture)
     with escapes.watching():

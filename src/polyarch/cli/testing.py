@@ -10,15 +10,14 @@ from typing import Any, NoReturn
 import pytest
 
 from polyarch.core import Architecture, Job
+from polyarch.experiment.check.loop.examples import paths_of, with_classes
 from polyarch.experiment.check.loop.search import (
     CheckRecord,
     Example,
     check,
     command,
     load,
-    paths_of,
     replay,
-    with_classes,
 )
 from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting

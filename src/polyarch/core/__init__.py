@@ -38,7 +38,9 @@ from polyarch.core.errors import (
     UnknownMethod,
     Unreachable,
 )
+from polyarch.core.expectations import Expect
 from polyarch.core.framed import Framed
+from polyarch.core.history import History
 from polyarch.core.http import Http, Over, Request, Response, Web, get, post
 from polyarch.core.job import Done, Job, Measure, Operation, Visit
 from polyarch.core.messages import Reference, oneway, rpc
@@ -47,6 +49,7 @@ from polyarch.core.parameters import parameter
 from polyarch.core.pool import Pool
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
+from polyarch.core.rules import progress, rule
 from polyarch.core.system import Architecture, Component, OneServer, System, Verdict
 from polyarch.core.tasks import Future, Task, Timer, answers, first, gather, settle
 from polyarch.core.threads import Thread
@@ -68,10 +71,12 @@ __all__ = [
     "DnsReply",
     "Done",
     "Env",
+    "Expect",
     "Experimenter",
     "Failure",
     "Framed",
     "Future",
+    "History",
     "Http",
     "Job",
     "Measure",
@@ -107,7 +112,9 @@ __all__ = [
     "oneway",
     "parameter",
     "post",
+    "progress",
     "rpc",
+    "rule",
     "services",
     "settle",
 ]

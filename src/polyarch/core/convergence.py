@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core.env import Env
+from polyarch.core.errors import MalformedRule
 from polyarch.core.messages import schema_of
 from polyarch.core.node import Node
 from polyarch.core.system import Architecture, System, Verdict
@@ -50,9 +51,9 @@ async def converged(
     although none has heard from the others."""
     audit = _running.get((await running_task()).env)
     if audit is None:
-        raise RuntimeError("converged() can only be awaited in a job's audit")
+        raise RuntimeError("converged() can only be awaited in a job's audit or rules")
     if not 0 < stable_for <= within:
-        raise ValueError(f"converged() requires 0 < stable_for <= within (got {stable_for} and {within})")
+        raise MalformedRule(f"converged() requires 0 < stable_for <= within (got {stable_for} and {within})")
     x, replicas = audit.auditor, _replicas(audit.architecture, read)
     calls = [getattr(x.at(address, kind), read.__name__) for address, kind in replicas.items()]
     within *= max(1.0, getattr(x, "patience", 1.0))
@@ -93,8 +94,8 @@ def _replicas(architecture: Architecture, read: Callable[..., Any]) -> dict[str,
     if not methods or any(method is None or method.is_oneway for method in methods):
         given = getattr(read, "__qualname__", repr(read))
         if any(vars(base).get(name) is read for base in type(system.client).__mro__) and not methods:
-            raise TypeError(f"converged() asks the nodes of roles, but {given} belongs to the clients")
-        raise TypeError(
+            raise MalformedRule(f"converged() asks the nodes of roles, but {given} belongs to the clients")
+        raise MalformedRule(
             f"converged() takes an @rpc method of the replicas' class, such as Replica.read, not {given}"
         )
     return found

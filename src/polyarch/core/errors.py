@@ -59,6 +59,10 @@ def in_words(error: BaseException) -> str:
     return words
 
 
+class MalformedRule(TypeError, ValueError):
+    """A hook that judges is written in a way that could never give a verdict."""
+
+
 class Refused(Failure, code="refused"):
     """The operation did not happen, and will not.  Services raise it (or a subclass) to reject a request."""
 

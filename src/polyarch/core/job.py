@@ -11,14 +11,14 @@ the history of operations and of the final state).
             while True:
                 yield (Operation("increment", (random.choice("abc"),)),)
 
-        def check(self, history, audit):
-            ...
+        @rule("no number is given out twice")
+        def distinct(self, history, expect):
+            expect.unique((one.args.key, one.value) for one in history.of(Counter.increment).ok)
 """
 
 from __future__ import annotations
 
 import abc
-import enum
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Literal
@@ -26,9 +26,15 @@ from typing import Any, ClassVar, Literal
 import msgspec
 
 from polyarch.core.convergence import converged
+from polyarch.core.errors import MalformedRule
+from polyarch.core.expectations import Expect, raised_in, verdict_of
+from polyarch.core.history import history_of
+from polyarch.core.outcomes import Done as Done
+from polyarch.core.outcomes import Spellings
 from polyarch.core.parameters import Parameterised
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
+from polyarch.core.rules import ProgressRule, RuleMethod, rules_of
 from polyarch.core.system import Verdict
 
 
@@ -47,68 +53,6 @@ ALL_BACK = "every member is back when all is healed"
 
 Visit = tuple[Operation, ...]
 """Operations of one client, one after another; if one fails, the rest are skipped."""
-
-
-class _Outcome(enum.StrEnum):
-    """An outcome that is stored under Jepsen's word, and also equals the word that tables print."""
-
-    failed = "fail"
-    unknown = "info"
-
-    def __eq__(self, other: object) -> bool:
-        return other in (self._value_, self._name_) if type(other) is str else self is other
-
-    def __ne__(self, other: object) -> bool:
-        return not self == other
-
-    __hash__ = str.__hash__
-    __repr__ = str.__repr__
-
-
-_OUTCOMES = {word: outcome for outcome in _Outcome for word in (outcome.value, outcome.name)}
-
-
-class Done(Record):
-    """One operation as its client saw it: a line of the history."""
-
-    client: int
-    """Operations with the same number never overlap.  In a run each visit has its own number; in a check it
-    is the client's, which makes many visits."""
-    name: str
-    arguments: tuple[Any, ...]
-    intended: float
-    """When it was due (open loop) or sent, in seconds since the start of the load."""
-    start: float
-    """When it was sent, in seconds."""
-    end: float
-    """When its outcome was known, in seconds."""
-    outcome: Literal["ok", "fail", "info"]
-    """``fail``: Refused, it did not happen.  ``info``: Timeout, it may have.  They also compare equal to
-    ``failed`` and ``unknown``, but as keys of a set or a dict they are only ``fail`` and ``info``."""
-    value: Any = None
-    """The result, as plain values."""
-    code: str = ""
-    """The failure's code."""
-    detail: str = ""
-
-    def __post_init__(self) -> None:
-        if self.outcome != "ok":
-            msgspec.structs.force_setattr(self, "outcome", _OUTCOMES.get(self.outcome, self.outcome))
-
-    @property
-    def ok(self) -> bool:
-        """Whether the operation succeeded."""
-        return self.outcome == "ok"
-
-    @property
-    def failed(self) -> bool:
-        """Whether the operation was refused, and so had no effect."""
-        return self.outcome == "fail"
-
-    @property
-    def unknown(self) -> bool:
-        """Whether the operation got no answer, and so may or may not have had an effect."""
-        return self.outcome == "info"
 
 
 class Measure(Record, omit_defaults=True):
@@ -130,7 +74,7 @@ def verdicts_in(returned: Any, method: str) -> list[Verdict]:
     found = [*returned] if isinstance(returned, Iterable) else None
     if found is None or not all(isinstance(one, Verdict) for one in found):
         what = "a single one" if isinstance(returned, Verdict) else f"{returned!r:.60}"
-        raise ValueError(f"{method} must return a list of Verdict(name, holds, evidence), not {what}")
+        raise MalformedRule(f"{method} must return a list of Verdict(name, holds, evidence), not {what}")
     return found
 
 
@@ -192,6 +136,17 @@ class Job(Parameterised, abc.ABC):
     small: ClassVar[dict[str, Any]] = {}
     """Parameters that make few operations conflict often; ``polyarch check`` uses them."""
 
+    declared_rules: ClassVar[tuple[RuleMethod | ProgressRule, ...]] = ()
+    """The rules that ``@rule`` and ``progress`` have registered."""
+
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        cls.declared_rules = tuple(rules_of(cls))
+
+    def rule_names(self) -> tuple[str, ...]:
+        """The names of the rules for which a check must find evidence."""
+        return tuple(one.name for one in self.declared_rules if isinstance(one, RuleMethod) or one.within)
+
     async def prepare(self, client: Any) -> None:
         """Fill the system before the load, through the port and the client's other methods."""
 
@@ -240,7 +195,7 @@ class Job(Parameterised, abc.ABC):
     async def converged(
         self, read: Callable[..., Any], *arguments: Any, stable_for: float = 1.0, within: float = 30.0
     ) -> Any:
-        """In ``audit``: wait until all replicas return the same value, and return it.
+        """In a rule or in ``audit``: wait until all replicas return the same value, and return it.
 
         ``read`` is an ``@rpc`` method, such as ``Replica.read``; it is called with ``arguments`` on every
         node of that class.  The value must stay the same for ``stable_for`` seconds.  This adds the verdict
@@ -248,13 +203,17 @@ class Job(Parameterised, abc.ABC):
         the first replica's value is returned."""
         return await converged(read, arguments, stable_for, within)
 
-    @abc.abstractmethod
     def check(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
-        """What must hold in every run, whatever failed."""
+        """What must hold in every run, whatever failed, as a list of verdicts.  Prefer ``@rule``."""
+        return []
 
     def judge(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
-        """The verdicts of ``check``; but if no operation succeeded, no promise counts as kept."""
-        verdicts = verdicts_in(self.check(history, audit), f"{type(self).__name__}.check")
+        """The verdicts of ``check``, and of the rules about the history alone.  If no operation succeeded, no
+        promise counts as kept."""
+        spellings = Spellings(self.check, history)
+        for spelled in spellings:
+            spellings.results.append(_checked(self, spelled, audit))
+        verdicts = [*spellings.verdicts(), *judge_history(self, history)]
         if any(done.outcome == "ok" for done in history):
             return verdicts
         return [msgspec.structs.replace(v, holds=None) if v.holds else v for v in verdicts]
@@ -267,3 +226,26 @@ class Job(Parameterised, abc.ABC):
         """If ``check`` found an error in the history: a minimal set of operations that contradict each other,
         for the explanation."""
         return ()
+
+
+def _checked(job: Job, history: Sequence[Done], audit: Any) -> list[Verdict]:
+    """The verdicts of ``check``, including those that it yields before an exception."""
+    verdicts: list[Verdict] = []
+    try:
+        returned: Any = job.check(history, audit)
+        for part in ([one] for one in returned) if isinstance(returned, Iterator) else [returned]:
+            verdicts += verdicts_in(part, f"{type(job).__name__}.check")
+    except Exception as error:
+        verdicts.append(raised_in(job, "check", error))
+    return verdicts
+
+
+def judge_history(job: Job, history: Sequence[Done]) -> Iterator[Verdict]:
+    """The verdicts of the rules about the history alone."""
+    for rule in job.declared_rules:
+        if isinstance(rule, RuleMethod) and not rule.asks:
+            expect = Expect()
+            try:
+                yield verdict_of(rule.name, expect, rule.call(job, history_of(job.port, history), expect))
+            except Exception as error:
+                yield verdict_of(rule.name, expect, error=error)

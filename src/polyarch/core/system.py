@@ -34,6 +34,7 @@ from typing import Any, ClassVar, Literal, TypeVar
 import msgspec
 
 from polyarch.core.env import Env
+from polyarch.core.errors import MalformedRule
 from polyarch.core.hooks import open_hooks
 from polyarch.core.node import Attachable, Node, config_of, fields_of
 from polyarch.core.overrides import check_hooks, check_node, check_operations, check_plain, not_taken
@@ -83,9 +84,9 @@ class Verdict(Record):
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or (isinstance(self.holds, str) and type(self.detail) is bool):
-            raise TypeError("a Verdict takes its name, whether it holds, and the evidence, in this order")
+            raise MalformedRule("a Verdict takes its name, whether it holds, and the evidence, in this order")
         if type(self.holds) is not bool and (advice := _not_an_answer(self.holds)):
-            raise TypeError(f"the verdict {self.name!r} would always hold, because it was given {advice}")
+            raise MalformedRule(f"the verdict {self.name!r} would always hold, because it was given {advice}")
         if self.holds is not None:  # 0 and NumPy's False are violations too
             msgspec.structs.force_setattr(self, "holds", bool(self.holds))
         words: dict[bool | None, Outcome] = {True: "holds", False: "violated"}

@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 from polyarch.core.awaited import awaited_lines
+from polyarch.core.errors import MalformedRule
 
 T = TypeVar("T")
 _Calls = dict[tuple[str, int, str], list[Any]]
@@ -28,9 +29,11 @@ async def asking(hook: Callable[..., Awaitable[T]], client: Any, *arguments: Any
     result = await hook(_Noting(client, calls), *arguments)
     for (file, line, name), made in calls.items():
         if all(map(_was_left, made)) and not _is_in_reserve(file, line, name):
-            raise ValueError(f"{os.path.basename(file)}:{line}: client.{name}(…) does nothing without await")
+            raise MalformedRule(
+                f"{os.path.basename(file)}:{line}: client.{name}(…) does nothing without await"
+            )
     if inspect.isawaitable(result) and _was_left(result):
-        raise ValueError(f"{hook.__qualname__} returns a call without await")
+        raise MalformedRule(f"{hook.__qualname__} returns a call without await")
     return result
 
 

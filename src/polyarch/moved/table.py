@@ -162,6 +162,6 @@ experiment.check.execute -> experiment.check.simulated.execute
 experiment.check.shrink -> experiment.check.shrinking.shrink
 experiment.check.search -> experiment.check.loop.search
 experiment.check.history -> experiment.verify.history
-experiment.check.escapes -> experiment.check.diagnostics.escapes
+experiment.check.escapes -> experiment.check.diagnostics.shared_state.escapes
 experiment.check.records -> experiment.check.loop.records
 """

@@ -23,7 +23,7 @@ from polyarch.experiment.check.loop.search import (
     load,
     remake,
 )
-from polyarch.experiment.check.rules.aftermath import HANGS
+from polyarch.experiment.check.rules.progress import HANGS
 from polyarch.experiment.check.simulated.execute import STUCK
 from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, CLIENT_SKEW
 from polyarch.experiment.check.simulated.moments import lasting
@@ -155,9 +155,9 @@ def _perhaps_stuck(record: CheckRecord) -> Iterator[RenderableType]:
         yield Text.assemble(("Perhaps stuck", "bold yellow"), text)
         yield f"  To see it, add: --no-waivers --seed {doubt.seed}"
     if doubt or record.ending_without_faults:
-        yield "  If that is an error, name the operation in the job's must_succeed."
+        yield "  If that is an error, give it a deadline in the job: pa.progress(…, within=30)"
     if doubt and doubt.caused:
-        yield "  If it is right, give the refusal a code, and tell the job:"
+        yield "  If it is right, name it in the job's may_block, or give a refusal a code:"
         yield Text('    class UsedUp(pa.Refused, code="used-up"): ...')
         yield Text('    expected_refusals = {"used-up"}')
 

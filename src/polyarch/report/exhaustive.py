@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.experiment.check.diagnostics.escapes import warnings
+from polyarch.experiment.check.diagnostics.shared_state.escapes import warnings
 from polyarch.experiment.check.loop.search import CheckRecord
 from polyarch.experiment.check.strategies.exhaustive.exhaustive import ExhaustiveCheck
 from polyarch.experiment.check.strategies.exhaustive.stepper import LONGEST_WAIT

@@ -63,7 +63,7 @@ def _texts(values: Sequence[Any]) -> Iterator[str]:
 def _shows_without_audit(result: Result, job: Job) -> bool:
     """Whether the history alone gives the same violation."""
     try:
-        broken = {(v.name, v.detail) for v in job.check(result.history, None) if v.holds is False}
+        broken = {(v.name, v.detail) for v in job.judge(result.history, None) if v.holds is False}
     except Exception:  # the job needs its audit
         return False
     return any((violation.kind, violation.detail) in broken for violation in result.violations[:1])

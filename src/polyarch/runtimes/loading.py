@@ -48,7 +48,7 @@ class ImportPath(Record):
     def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:
         """A class that was generated at run time cannot be imported.  Its ``generated_from`` names one that
         can, and the further arguments that make it equivalent."""
-        kind, arguments = getattr(type(instance), "generated_from", (type(instance), {}))
+        kind, arguments = getattr(type(instance), "generated_from", (type(instance), values))
         return cls.to(kind, {**arguments, **values})
 
     @classmethod

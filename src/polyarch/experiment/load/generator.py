@@ -31,6 +31,7 @@ from polyarch.experiment.results.utilisation import Utilisation
 from polyarch.measure.histogram import Histogram
 from polyarch.runtimes.loading import ImportPath
 
+_PROBED = 600  # visits among which one with a certain operation is looked for
 _MANY = 1_000_000
 """Maximum number of visits of one load client: its numbers begin at a multiple of this."""
 _INSTANT = 1e-6
@@ -174,6 +175,23 @@ class LoadClient(Node):
             self.looped += 1
             next(self.visits)
         return self.looped
+
+    @rpc
+    async def probe(self, method: str) -> list[Done]:
+        """After the load: make the next visit that calls a method, and return its history.  The visits
+        before it are made meanwhile, because it may need them."""
+        drawn: list[Visit] = []
+        for visit in itertools.islice(self.visits, _PROBED):
+            drawn.append(visit)
+            if any(operation.name == method for operation in visit):
+                break
+        else:
+            return []
+        tally, first = _Tally(self, Load(0.0, account=0)), len(self.history)
+        for task in [self.spawn(self._visit(visit, 0.0, tally)) for visit in drawn]:
+            await task
+        last = max(done.client for done in self.history[first:])
+        return [done for done in self.history[first:] if done.client == last]
 
     @rpc
     async def finish(self) -> None:
@@ -332,6 +350,7 @@ class LoadClient(Node):
         done = Done(
             visit, kind, operation.arguments, tally.begin + intended, tally.begin + start,
             tally.begin + end, outcome, msgspec.to_builtins(value), code, detail,  # type: ignore[arg-type]
+            operation.name if operation.kind else "",
         )  # fmt: skip
         self.history.append(done)
         self.numbered.append(env.current.operation)

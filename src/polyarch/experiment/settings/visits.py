@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import difflib
+import inspect
 import itertools
 from collections.abc import Sized
 
@@ -18,6 +20,7 @@ def check_visits(job: Job) -> None:
     """``BadUse`` if one of its first visits has such an operation."""
     if type(job).__module__.startswith("polyarch."):
         return
+    _check_rules(type(job))
     operations: list[Operation] = []
     with contextlib.suppress(Exception):  # the run tells where its own code has failed
         visits = itertools.islice(type(job)(**job.values).visits(Random(0)), _VISITS)
@@ -32,6 +35,14 @@ def check_visits(job: Job) -> None:
             how = "" if isinstance(given, tuple | list) else ", which are no tuple"
             raise BadUse(f"{made} with the arguments {given!r:.60}{how}; {port} has {method.signature()}")
     _check_names(job, operations)
+
+
+def _check_rules(kind: type[Job]) -> None:
+    """A job needs no ``check``, so a misspelled one would be taken for none."""
+    if kind.check is Job.check and not kind.declared_rules:
+        for name, method in inspect.getmembers(kind, inspect.isfunction):
+            if name not in vars(Job) and difflib.get_close_matches(name.lower(), ["check"], 1, 0.75):
+                raise BadUse(f"nothing calls {method.__qualname__}; name it check, or write it with @pa.rule")
 
 
 def _check_names(job: Job, operations: list[Operation]) -> None:

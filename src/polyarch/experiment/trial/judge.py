@@ -18,13 +18,18 @@ from polyarch.core import Architecture, Done, Failure, Job, Timeout, Verdict
 from polyarch.core.control import Control, Experimenter
 from polyarch.core.convergence import CONVERGE, auditing
 from polyarch.core.errors import failure_from_wire
+from polyarch.core.expectations import NO_RULE_RAISED, raised_in
+from polyarch.core.job import judge_history
 from polyarch.core.retry import retry
 from polyarch.core.system import NO_EXCEPTION, RECOVERY
 from polyarch.core.unawaited import asking
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.evidence import readable, with_limits
 from polyarch.faults.spec import together
+from polyarch.runtimes.base import SessionError
 
 T = TypeVar("T")
+_NOT_OF_A_RULE = (Failure, BadUse, SessionError)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,6 +44,8 @@ class Findings:
     """The architecture's own verdicts."""
     bugs: Sequence[str] = ()
     """The unexpected exceptions that nodes have raised."""
+    audited: bool = True
+    """False if the audit raised an exception, which is then among the verdicts."""
 
 
 async def examine(
@@ -75,9 +82,20 @@ async def examine(
     if before_audit is not None:
         await before_audit()
     audit, converging = await patiently(x, lambda: run_audit(x, architecture, job), retry_for)
-    observe = partial(architecture.observe, x)
+    audited = all(verdict.name != NO_RULE_RAISED for verdict in converging)
+    observe = partial(_observe, x, architecture)
     metrics, verdicts = await (patiently(x, observe, retry_for) if pass_or_fail else observe())
-    return Findings(missing, audit, metrics, [*converging, *verdicts], (await x.control.traffic()).bugs)
+    bugs = (await x.control.traffic()).bugs
+    return Findings(missing, audit, metrics, [*converging, *verdicts], bugs, audited)
+
+
+async def _observe(x: Experimenter, architecture: Architecture) -> tuple[dict[str, Any], Sequence[Verdict]]:
+    try:
+        return await architecture.observe(x)
+    except _NOT_OF_A_RULE:
+        raise
+    except Exception as error:
+        return {}, [raised_in(architecture, "observe", error)]
 
 
 async def with_grace(x: Experimenter, look: Callable[[], Awaitable[Findings]], seconds: float) -> Findings:
@@ -101,16 +119,22 @@ def allowed(x: Experimenter, architecture: Architecture, usual: float) -> float:
 async def run_audit(x: Experimenter, architecture: Architecture, job: Job) -> tuple[Any, list[Verdict]]:
     """Run the job's audit.  Returns its result, and the verdict of ``Job.converged`` if it was called."""
     with auditing(x, architecture) as verdicts:
-        return await asking(job.audit, x.client), verdicts
+        try:
+            return await asking(job.audit, x.client), verdicts
+        except _NOT_OF_A_RULE:
+            raise
+        except Exception as error:
+            return None, [*verdicts, raised_in(job, "audit", error)]
 
 
 def judge(job: Job, history: Sequence[Done], found: Findings) -> list[Verdict]:
     """Return the verdicts of the job and the architecture, and those that apply to every system."""
+    own = job.judge(history, found.audit) if found.audited else judge_history(job, history)
     verdicts = [
         msgspec.structs.replace(verdict, detail=readable(verdict.detail))
         if verdict.holds is False
         else verdict
-        for verdict in (*job.judge(history, found.audit), *found.verdicts)
+        for verdict in (*own, *found.verdicts)
     ]
     if found.missing:
         verdicts.append(Verdict("it is ready again when all is healed", False, found.missing))

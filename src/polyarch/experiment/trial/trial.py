@@ -29,6 +29,7 @@ from polyarch.experiment.results.run import RunRecord, by_kind, environment, ope
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate, waiting
 from polyarch.experiment.trial.judge import Findings, examine, heal, judge, run_audit, wait_until_ready
+from polyarch.experiment.trial.rules import ask_progress, ask_rules, deadlines_of
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.faults.spec import Fault, inject, lasts
 from polyarch.measure.histogram import Histogram
@@ -343,10 +344,11 @@ class Trial:
                     await churning.all_back(x)
 
             crashed = [p.name for p in self.system.processes()] if self.faults or self.stopped else []
-            return await examine(
+            found = await examine(
                 x, q.architecture, q.job, paused=self._paused(), crashed=crashed, skewed=self._skewed(),
                 ready_within=_HEALED, before_restart=all_back,
             )  # fmt: skip
+            return await self._with_rules(x, history, found) if q.job.declared_rules else found
 
         try:
             found = self.perform(look)
@@ -360,7 +362,12 @@ class Trial:
         deaths = self.session.deaths
         if deaths:
             verdicts.append(Verdict("no process ended by itself", False, deaths[0]))
-        metrics = {**found.metrics, **self.under_faults, **q.job.figures(history, found.audit)}
+        metrics = {**found.metrics, **self.under_faults}
+        try:
+            metrics |= q.job.figures(history, found.audit)
+        except Exception:
+            if not any(verdict.broken for verdict in promised_by(q, verdicts)):  # which it must not hide
+                raise
         if self.cut_short:
             metrics["healed_with_the_load"] = tuple(self.cut_short)
         if self.aimed:
@@ -368,6 +375,23 @@ class Trial:
         if self.sides is not None:
             metrics = {**metrics, **self.sides.metrics()}
         return promised_by(q, verdicts), metrics
+
+    async def _with_rules(self, x: Experimenter, history: Sequence[Done], found: Findings) -> Findings:
+        """Add the verdicts of the rules that ask the healed system."""
+        q = self.question
+        verdicts = await ask_rules(
+            x,
+            q.architecture,
+            q.job,
+            history,
+            q.architecture.recovers_within,
+            lambda name: q.architecture.promises(name, [*q.faults, *q.churn]),
+        )
+        for rule in deadlines_of(q.job):
+            attempt = partial(x.at("loadclient", LoadClient).probe, rule.operation)
+            verdicts.append(await ask_progress(x, q.job, rule, attempt))
+        bugs = (await x.control.traffic()).bugs
+        return dataclasses.replace(found, verdicts=[*found.verdicts, *verdicts], bugs=bugs)
 
     def whole_again(self, limit: float = 10.0) -> None:
         """Wait until the system is ready, but at most ``limit`` seconds."""

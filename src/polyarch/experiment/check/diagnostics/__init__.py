@@ -1,1 +1,1 @@
-"""Reports shared state and code that was never reached.  Nothing here chooses a schedule."""
+"""Reports shared state, code that never ran and unused hooks.  Nothing here chooses a schedule."""

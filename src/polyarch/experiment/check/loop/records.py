@@ -8,11 +8,11 @@ from typing import Any, ClassVar, Literal
 import msgspec
 
 from polyarch.core import Record
-from polyarch.experiment.check.diagnostics.escapes import Escape
-from polyarch.experiment.check.diagnostics.unreached import Unreached
+from polyarch.experiment.check.diagnostics.coverage import Unreached
+from polyarch.experiment.check.diagnostics.shared_state.escapes import Escape
+from polyarch.experiment.check.diagnostics.unused import Misnamed
 from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.check.loop.tally import PerhapsStuck, Timer, Waived
-from polyarch.experiment.check.rules.misnamed import Misnamed
 from polyarch.experiment.check.simulated.execute import Result, Violation
 from polyarch.experiment.check.simulated.schedule import Schedule
 from polyarch.experiment.results.base import ResultRecord
@@ -149,7 +149,7 @@ class CheckRecord(ResultRecord):
         if not self.operations_by_kind:
             return ["nothing was tested"]
         idle = ", ".join(kind for kind, done in self.operations_by_kind.items() if not done.ok)
-        untested = ", ".join(repr(promise) for promise in self.required if promise in self.untested)
+        untested = ", ".join(repr(promise) for promise in self.required if promise not in self.tested)
         under, wanted = " under faults" * bool(self.faults_injected), self.schedules_as_wanted
         reasons = {
             f"no promise was tested{under}": self.no_promise_tested and wanted and not self.waived,
@@ -159,7 +159,7 @@ class CheckRecord(ResultRecord):
             "no fault was injected": not wanted and not self.sieges_undecided,
             "a checker gave up": self.undecided,
             f"{idle} never succeeded": idle,
-            "only faults or races lead to this refusal": self.perhaps_stuck and self.perhaps_stuck.caused,
+            "only faults or races lead to this failure": self.perhaps_stuck and self.perhaps_stuck.caused,
         }
         return [reason for reason, applies in reasons.items() if applies]
 

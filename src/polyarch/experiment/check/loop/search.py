@@ -11,10 +11,11 @@ import msgspec
 
 from polyarch.core import Architecture, Job
 from polyarch.core.relay import is_caller
-from polyarch.experiment.check.diagnostics.escapes import Escapes
-from polyarch.experiment.check.diagnostics.memory import Origin
-from polyarch.experiment.check.diagnostics.separation import judged
-from polyarch.experiment.check.diagnostics.unreached import Watch
+from polyarch.experiment.check.diagnostics.coverage import Watch
+from polyarch.experiment.check.diagnostics.shared_state.escapes import Escapes
+from polyarch.experiment.check.diagnostics.shared_state.memory import Origin
+from polyarch.experiment.check.diagnostics.shared_state.separation import judged
+from polyarch.experiment.check.diagnostics.unused import unused
 from polyarch.experiment.check.loop import garbage
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.loop.examples import (
@@ -31,9 +32,6 @@ from polyarch.experiment.check.loop.records import CheckRecord, Example, FoundVi
 from polyarch.experiment.check.loop.stopwatch import TooSlow, limited
 from polyarch.experiment.check.loop.tally import Tally, Tried, summary
 from polyarch.experiment.check.loop.target import Batch, P, R, Searched, T, Target
-from polyarch.experiment.check.rules.misnamed import misnamed
-from polyarch.experiment.check.rules.slips import slips
-from polyarch.experiment.check.rules.suspects import endings
 from polyarch.experiment.check.shrinking.shrink import ScheduleReducer, describe
 from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, RANDOM_FAULTS
@@ -46,6 +44,7 @@ from polyarch.experiment.check.strategies.presets import (
     size_for,
     sizes_for,
 )
+from polyarch.experiment.check.strategies.support.probes import endings
 from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.experiment.results.run import never
 from polyarch.runtimes.sim.agenda import no_collector
@@ -235,10 +234,8 @@ def record_of(
         operations_by_kind=dict(sorted(tally.operations.items())),
         untested=tuple(promise for promise, tested in tally.tested.items() if not tested),
         tested=tuple(promise for promise, tested in tally.tested.items() if tested),
-        misnamed=(
-            *misnamed(a, j, setting.system),
-            *slips(setting, tally.operations, () if found else tally.tested),
-        ),
+        required=j.rule_names(),
+        misnamed=() if found or interrupted else unused(setting, tally.operations, tally.tested),
         undecided=tally.undecided,
         cores=tally.workers,
         wall_s=round(time.monotonic() - began, 3),

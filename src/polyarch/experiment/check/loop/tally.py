@@ -10,9 +10,9 @@ from collections import Counter
 from msgspec.structs import replace
 
 from polyarch.core import Record
-from polyarch.experiment.check.diagnostics.escapes import Escape
-from polyarch.experiment.check.diagnostics.memory import Origin
-from polyarch.experiment.check.diagnostics.unreached import Watch
+from polyarch.experiment.check.diagnostics.coverage import Watch
+from polyarch.experiment.check.diagnostics.shared_state.escapes import Escape
+from polyarch.experiment.check.diagnostics.shared_state.memory import Origin
 from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.given import kinds_for_user
 from polyarch.experiment.check.simulated.moments import implied, lasting
@@ -69,7 +69,7 @@ class Tried(Record, array_like=True):
     surged: int = 0
     """The number of operations in its surges, apart from those that read the new subjects."""
     marks: bytes = b""
-    """Which blocks of the user's code have run in its worker (``unreached.py``)."""
+    """Which blocks of the user's code have run in its worker (``coverage.py``)."""
     given_up: bool = False
     subjects: int = 0
     """The number of new ones that its surges have changed and then read."""

@@ -6,7 +6,6 @@ work again, and the history seen by the clients is judged.  The first violation 
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import operator
 from collections.abc import Callable, Coroutine, Iterable, Sequence
@@ -20,7 +19,6 @@ from polyarch.core import (
     Failure,
     Job,
     Random,
-    Timeout,
     Verdict,
     Visit,
     settle,
@@ -28,16 +26,16 @@ from polyarch.core import (
 from polyarch.core.control import Experimenter
 from polyarch.core.convergence import CONVERGE
 from polyarch.core.errors import failure_from_wire
-from polyarch.core.job import ALL_BACK
+from polyarch.core.expectations import NO_RULE_RAISED, raised_in
+from polyarch.core.job import ALL_BACK, judge_history
 from polyarch.core.relay import choices
 from polyarch.core.system import NO_EXCEPTION, RECOVERY
 from polyarch.core.tasks import Future, Task
 from polyarch.core.unawaited import asking
 from polyarch.core.wire import BASE
-from polyarch.experiment.check.rules.aftermath import HANGS, REFUSED, Aftermath, Tries
-from polyarch.experiment.check.rules.final_questions import UNANSWERED, all_verdicts, final_verdicts
-from polyarch.experiment.check.rules.invariants import texts_in
-from polyarch.experiment.check.rules.vigil import Vigil
+from polyarch.experiment.check.rules.eventually import all_verdicts, final_verdicts
+from polyarch.experiment.check.rules.invariants import EventChecker, texts_in
+from polyarch.experiment.check.rules.progress import HANGS, REFUSED, ProgressCheck, Tries, saved_tries
 from polyarch.experiment.check.simulated.aims import Aims
 from polyarch.experiment.check.simulated.fault_kinds import UNSYNCED, waits
 from polyarch.experiment.check.simulated.given import clients_hit, giving_way, is_given, kinds_for_user
@@ -56,11 +54,13 @@ from polyarch.experiment.check.simulated.result import Violation as Violation
 from polyarch.experiment.check.simulated.revisions import Since
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule
 from polyarch.experiment.check.simulated.script import Plan, Script
+from polyarch.experiment.check.simulated.slowdowns import Slowdowns
 from polyarch.experiment.check.simulated.subjects import NewSubjects, new_subjects_in, subject_of
 from polyarch.experiment.check.simulated.timers import idle_steps
 from polyarch.experiment.check.strategies.exhaustive.stepper import Stepper
 from polyarch.experiment.results.evidence import without_made_up_times
 from polyarch.experiment.trial.judge import allowed, examine, with_grace
+from polyarch.experiment.trial.rules import UNANSWERED, ask_rules
 from polyarch.faults.spec import LEADER, OTHERS, Fault, inject
 from polyarch.runtimes.base import EXPERIMENTER, describe_bug, given
 from polyarch.runtimes.hints import expect
@@ -137,16 +137,22 @@ def perform(
         run = Performance(schedule, architecture, job, session, plan, adversary, patience)
         session.kernel.progress = run.limit
         if schedule.vigilant and run.has_invariants:
-            session.kernel.between = Vigil(run, _STEP).look
+            session.kernel.between = EventChecker(run, _STEP).look
         try:
             result = run.result(session.perform(run.experiment))
         except _EndlessError:
             run.endless()
             return run.result(None)
+        except Exception:  # of a hook, which may have met a system that is already broken
+            if run.end:
+                run.look()
+            if not run.violations:
+                raise
+            return run.result(None)
         if not result.violations and (aftermath or schedule.aftermath):
-            tries = aftermath(run) if aftermath else Tries(schedule.aftermath, schedule.excused)
+            tries = aftermath(run) if aftermath else saved_tries(schedule)
             try:
-                return Aftermath(run, tries).added_to(result, perform) if tries else result
+                return ProgressCheck(run, tries).added_to(result, perform) if tries else result
             except _EndlessError:
                 result.undecided.append(HANGS)
         return result
@@ -181,8 +187,11 @@ class Performance:
         """For each verdict, whether it was promised and had evidence."""
         self.tested: dict[str, bool] = {}
         """For each of the job's rules, whether it had evidence."""
-        self.final: Sequence[Verdict] = ()
-        """Those of the job's final questions."""
+        self.final: list[Verdict] = []
+        """Those of the job's rules that ask the healed system."""
+        self.raised: Verdict | None = None
+        """The first exception in a rule.  The run goes on, because it must not hide a violation."""
+        self.audited = True
         self.faults = list(schedule.faults)
         self.visits = list(schedule.visits)
         self.begin = self.end = 0
@@ -194,10 +203,6 @@ class Performance:
         self._given = [place for place, fault in enumerate(self.faults) if is_given(fault)]
         self._injections: list[Task] = []
         self._undone: dict[int, Future[None]] = {}
-        self._speeds: dict[tuple[str, str], list[int]] = {}
-        """For each disk or core that was slowed, its usual time and those of the faults that last."""
-        self._slowest = 1.0
-        """The speed of the slowest clock so far."""
         self._scripts: list[Any] = []
         kind = type(architecture)
         self.has_invariants = kind.invariants is not Architecture.invariants
@@ -206,7 +211,7 @@ class Performance:
 
     async def experiment(self, x: Experimenter) -> Any:
         schedule, plan = self.schedule, self.plan
-        self.x = x
+        self.x, self._slowdowns = x, Slowdowns(x, self.session)
         await self.architecture.ready(x)
         await asking(self.job.prepare, x.client)
         begin = plan.begin = x.now
@@ -237,7 +242,7 @@ class Performance:
         names = [process.name for process in self.processes]
         # A timer keeps the speed at which it was set, however briefly its clock was slow.
         x.patience = self.patience / (
-            self._slowest if self.session.kernel.revision >= Since.GRACE_FOR_SLOW_CLOCKS else 1.0
+            self._slowdowns.slowest if self.session.kernel.revision >= Since.GRACE_FOR_SLOW_CLOCKS else 1.0
         )
         look = functools.partial(
             examine, x, self.architecture, self.job, paused=names, crashed=names,
@@ -257,17 +262,25 @@ class Performance:
             return self._violated(_UNREADY, f"not ready {healing:g} s later")
         self.look()
         for verdict in found.verdicts:
-            self._judged(verdict)
+            self.judge(verdict)
             if verdict.name == CONVERGE and verdict.holds is not None:
                 self.tested[CONVERGE] = True
+        self.audited, within = found.audited, allowed(x, self.architecture, RECOVERY) + grace
+        if self.job.declared_rules and not self.violations:
+            self.final = await ask_rules(
+                x, self.architecture, self.job, plan.history, within, self.would_promise
+            )
+            self.look()
         asks = type(self.job).finally_ask is not Job.finally_ask
         if asks and not self.violations and self.session.kernel.revision >= Since.FINAL_QUESTIONS:
-            within = allowed(x, self.architecture, RECOVERY) + grace
-            self.final = await final_verdicts(x, self.job, plan.history, within, self.would_promise)
+            self.final += await final_verdicts(x, self.job, plan.history, within, self.would_promise)
             self.look()
         return found.audit
 
-    def _judged(self, verdict: Verdict) -> None:
+    def judge(self, verdict: Verdict) -> None:
+        if verdict.name == NO_RULE_RAISED:
+            self.raised = self.raised or verdict
+            return
         self.telling.append(self._promises(verdict.name) and (verdict.holds is not None or verdict.undecided))
         if verdict.holds is False:
             self._violated(verdict.name, verdict.detail)
@@ -349,7 +362,7 @@ class Performance:
         if is_of_one_flush(fault):  # which begins when this returns
             begin = self.plan.begin
             self._injections.append(
-                self.x.spawn(self._slow(fault, begin, begin + self.schedule.duration, None))
+                self.x.spawn(self._slowdowns.slow(fault, begin, begin + self.schedule.duration, None))
             )
         else:
             self._inject(place, fault)
@@ -419,9 +432,9 @@ class Performance:
                     script.cancel()
             self.plan.crashed(client, x.now - begin)
         if fault.kind == "drift":
-            await self._drift(fault, begin, end, self._undone.get(place))
+            await self._slowdowns.drift(fault, begin, end, self._undone.get(place))
         elif fault.kind in ("slow_disk", "slow_core"):
-            await self._slow(fault, begin, end, self._undone.get(place))
+            await self._slowdowns.slow(fault, begin, end, self._undone.get(place))
         elif fault.kind == "operate":
             await self.architecture.operate(x, Random(int(fault.amount)))
         else:
@@ -429,49 +442,6 @@ class Performance:
         for client in clients.values():
             if client in self.plan.visits and self.session.kernel.directory[_script_of(client)].up:
                 self._let_perform(client)
-
-    async def _drift(self, fault: Fault, begin: float, end: float, undone: Future[None] | None) -> None:
-        """Make clocks run faster or slower for a while.  They are set right only after the load."""
-        control, kernel = self.x.control, self.session.kernel
-
-        async def run_at(speed: float) -> None:
-            for name in fault.sources:
-                clock, now = kernel.processes[name].spec, kernel.now * 1e-9
-                await control.skew(name, offset=now * (clock.drift - speed) + clock.offset, drift=speed)
-
-        self._slowest = min(self._slowest, fault.amount)
-        await run_at(fault.amount)
-        await self._over(fault, begin, end, undone)
-        await run_at(1.0)
-        if kernel.revision < Since.DRIFTED_CLOCKS_STAY_WRONG:
-            for name in fault.sources:
-                await control.skew(name)
-        else:  # a timer keeps the speed at which it was set, so the audit waits for those of up to a second
-            self.x.delayed_until = max(self.x.delayed_until, self.x.now + 1 / fault.amount - 1)
-
-    async def _slow(self, fault: Fault, begin: float, end: float, undone: Future[None] | None) -> None:
-        """Make flushes, or messages, slow on a machine."""
-        what = "flush_ns" if fault.kind == "slow_disk" else "cost_ns"
-        machines = [self.session.kernel.processes[name] for name in fault.sources]
-        usual = [getattr(machine.spec, what) for machine in machines]
-        revision = self.session.kernel.revision
-        decisive = max if revision >= Since.GREATEST_SLOWDOWN_COUNTS else operator.itemgetter(-1)
-        for machine, before in zip(machines, usual):
-            (speeds := self._speeds.setdefault((machine.name, what), [before])).append(ns(fault.amount))
-            machine.change(**{what: decisive(speeds)})
-        await self._over(fault, begin, end, undone)
-        # A cost of 1 ns makes later messages queue behind those that still wait for the core.
-        least = int(what == "cost_ns" and not self.session.kernel.legacy)
-        for machine, before in zip(machines, usual):
-            (speeds := self._speeds[machine.name, what]).pop(speeds.index(ns(fault.amount), 1))
-            overlaps = revision >= Since.SLOWDOWNS_OVERLAP  # earlier, two such faults could leave it slow
-            machine.change(**{what: max(decisive(speeds) if overlaps else before, least)})
-
-    async def _over(self, fault: Fault, begin: float, end: float, undone: Future[None] | None = None) -> None:
-        until = end if fault.end is None else min(end, begin + fault.end)
-        left = max(0.0, until - self.x.now)
-        with contextlib.suppress(Timeout):
-            await (self.x.sleep(left) if undone is None else undone.within(left))
 
     def look(self) -> None:
         """Check the invariants, and that no node has raised an unexpected exception."""
@@ -481,13 +451,17 @@ class Performance:
             if where != EXPERIMENTER:
                 self._violated(NO_EXCEPTION, describe_bug(where, error))
                 return
-        if self.has_invariants:
+        if not self.has_invariants:
+            return
+        try:
             said = self.architecture.invariants(self.control.nodes(), self.seen)
             for text in texts_in(said, self.architecture):
                 kind, _, detail = text.partition(": ")
                 self._violated(kind, detail)
                 if self.violations:  # one that was waived must not hide the next
                     return
+        except Exception as error:
+            self.raised = self.raised or raised_in(self.architecture, "invariants", error)
 
     def _violated(self, kind: str, detail: str) -> None:
         """Record a violation, if the property was promised."""
@@ -512,6 +486,11 @@ class Performance:
             return False
         return not self.schedule.waivers or self.architecture.promises(kind, faults)
 
+    def _verdicts(self, history: Sequence[Done], audit: Any) -> list[Verdict]:
+        if self.audited:
+            return all_verdicts(self.job, history, audit, self.final)
+        return [*judge_history(self.job, history), *self.final]
+
     def result(self, audit: Any) -> Result:
         """Judge the history, if there was no violation before."""
         kernel, plan = self.session.kernel, self.plan
@@ -520,7 +499,18 @@ class Performance:
         history = [
             *plan.history,
             *(
-                Done(client, plan.name_of(o), o.arguments, start, start, now, "info", None, "running")
+                Done(
+                    client,
+                    plan.name_of(o),
+                    o.arguments,
+                    start,
+                    start,
+                    now,
+                    "info",
+                    None,
+                    "running",
+                    method=o.name if o.kind else "",
+                )
                 for client, o, start in plan.open.values()
             ),
         ]
@@ -530,11 +520,15 @@ class Performance:
             kernel.note(msgspec.msgpack.encode(outcomes))
             trace_hash = kernel.trace_hash
         if not self.violations:
-            for verdict in all_verdicts(self.job, history, audit, self.final):
+            for verdict in self._verdicts(history, audit):
                 tested[verdict.name] = verdict.holds is not None or verdict.undecided
-                self._judged(verdict)
+                self.judge(verdict)
                 if verdict.undecided and self._promises(verdict.name):
                     undecided.append(verdict.name)
+        if self.raised:
+            self._violated(NO_RULE_RAISED, self.raised.detail)
+        if type(self.job).check is Job.check:  # then a run without any verdict has tested nothing
+            self.telling.append(False)
         if self.has_invariants:  # they have names only when they are violated
             self.telling.append(self.would_promise("its invariants hold"))
         faults = tuple(fault for place, fault in enumerate(self.faults) if place not in self._missed)

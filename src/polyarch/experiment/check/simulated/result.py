@@ -31,7 +31,7 @@ class Violation(Record):
 
 
 class Doubt(Record):
-    """An operation has failed in all tries of the aftermath, but that may be right."""
+    """An operation has failed in all tries after the audit, but that may be right."""
 
     evidence: str
     caused: bool
@@ -74,7 +74,7 @@ class Result:
     moot: bool = False
     """Whether there are rules, but each was waived or had no evidence."""
     judged: int | None = None
-    """How much of the history came before the aftermath."""
+    """How much of the history came before the tries that follow the audit."""
     doubt: Doubt | None = None
     strategy: str = ""
     """The name of the one that has made the schedule."""

@@ -85,11 +85,11 @@ class Schedule(Record):
     clocks_jump: bool = True
     """Whether clocks that have drifted are set right after the load.  To a node, that is a ``skew``."""
     vigilant: bool = False
-    """Whether the invariants are also checked after each event (``vigil.py``)."""
+    """Whether the invariants are also checked after each event (``invariants.py``)."""
     backlog: bool = False
     """Whether all its operations count as those of a surge do, for the time in which the system may drain."""
     aftermath: tuple[PlannedVisit, ...] = ()
-    """Tries of one operation after the audit, until one is answered (``aftermath.py``).  ``at`` is the pause
+    """Tries of one operation after the audit, until one is answered (``progress.py``).  ``at`` is the pause
     before each, and ``surge`` what other clients do meanwhile."""
     excused: tuple[str, ...] = ()
     """The reasons of the failures that count as answers there."""
@@ -267,7 +267,7 @@ def typed(schedule: Schedule, architecture: Architecture, job: Job) -> Schedule:
         if o.name not in methods:
             raise ValueError(f"the schedule has an operation that {type(job).name} lacks: {o.name!r}")
         try:
-            return Operation(o.name, methods[o.name].check(tuple(o.arguments)), o.kind)
+            return Operation(o.name, methods[o.name].check(tuple(o.arguments))[: len(o.arguments)], o.kind)
         except Refused as refused:
             raise ValueError(f"the schedule has an invalid operation: {refused.detail}") from None
 

@@ -88,7 +88,7 @@ class Plan:
         self.history.append(
             Done(
                 client, self.name_of(operation), operation.arguments, start, start, self.stamp(at), outcome,
-                msgspec.to_builtins(value), code, why,
+                msgspec.to_builtins(value), code, why, operation.name if operation.kind else "",
             )
         )  # fmt: skip
 

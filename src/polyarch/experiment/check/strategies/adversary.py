@@ -26,7 +26,6 @@ from typing import Any
 
 from polyarch.core import Random
 from polyarch.core.errors import of_a_copy
-from polyarch.experiment.check.rules.suspects import aftermath_of
 from polyarch.experiment.check.simulated.execute import Performance, Result, perform
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name
 from polyarch.experiment.check.simulated.schedule import Setting
@@ -50,6 +49,7 @@ from polyarch.experiment.check.strategies.shifts import shifts
 from polyarch.experiment.check.strategies.siege import Siege, is_a_siege
 from polyarch.experiment.check.strategies.stage import Stage, surge_size
 from polyarch.experiment.check.strategies.stale import Stale
+from polyarch.experiment.check.strategies.support.probes import probes_for
 from polyarch.experiment.check.strategies.support.profile import heartbeats
 from polyarch.experiment.check.strategies.takeover import Takeover
 from polyarch.experiment.check.strategies.themes import FOG, Theme, theme_of
@@ -80,7 +80,7 @@ def attempt(setting: Setting, seed: int, *, hashed: bool = False, of: int = 1) -
         expect(total, lambda: (run.session.kernel.now - run.begin) * 1e-9)
         adversary.begin(run)
 
-    aftermath = functools.partial(aftermath_of, setting, adversary.clients.source)
+    aftermath = functools.partial(probes_for, setting, adversary.clients.source)
     result = perform(adversary.opening, made=made, hashed=hashed, adversary=begin, aftermath=aftermath)
     result.timer, result.blows = max(adversary.timers or (), default=None), adversary.blows
     return result

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from polyarch.core import Random
-from polyarch.experiment.check.rules.vigil import is_vigilant
+from polyarch.experiment.check.rules.invariants import checks_each_event
 from polyarch.experiment.check.simulated.execute import Performance
 from polyarch.experiment.check.simulated.fault_kinds import CLIENT_SKEW
 from polyarch.experiment.check.simulated.moments import Arrivals, Key
@@ -75,7 +75,7 @@ class Stage(abc.ABC):
         self.opening = Schedule(
             *setting.named, seed, limit, setting.clients, links, disks, tuple(timed), (), direct=True,
             per_link=links != LINKS[0], chained=random.chance(_CHAINED), waivers=setting.waivers,
-            clocks_jump="skew" in setting.kinds, vigilant=is_vigilant(setting, seed),
+            clocks_jump="skew" in setting.kinds, vigilant=checks_each_event(setting, seed),
         )  # fmt: skip
         pace = 0.008 + 2 * disks + flush / 2
         self.clients = Clients(setting, random.fork("clients"), duration, pace, self.usual.skip)

@@ -22,20 +22,20 @@ import msgspec
 
 from polyarch.core import Random, Visit
 from polyarch.core.relay import choices
-from polyarch.experiment.check.diagnostics.escapes import Escapes
-from polyarch.experiment.check.diagnostics.memory import Origin
+from polyarch.experiment.check.diagnostics.shared_state.escapes import Escapes
+from polyarch.experiment.check.diagnostics.shared_state.memory import Origin
 from polyarch.experiment.check.loop import garbage, search
 from polyarch.experiment.check.loop.driver import Budget, Loop, Progress
 from polyarch.experiment.check.loop.examples import portable
 from polyarch.experiment.check.loop.search import CheckRecord
 from polyarch.experiment.check.loop.tally import Tally, Tried, summary
 from polyarch.experiment.check.loop.target import Batch, Searched
-from polyarch.experiment.check.rules.aftermath import Tries
-from polyarch.experiment.check.rules.suspects import aftermath_of
+from polyarch.experiment.check.rules.progress import Tries
 from polyarch.experiment.check.simulated.execute import Performance, Result, perform
 from polyarch.experiment.check.simulated.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.simulated.subjects import about, name_of, probes_of, subject, subjects
 from polyarch.experiment.check.strategies.exhaustive.stepper import MOST_STEPS, Stepper
+from polyarch.experiment.check.strategies.support.probes import probes_for
 from polyarch.experiment.results.run import never
 from polyarch.runtimes.sim.agenda import no_collector
 
@@ -203,7 +203,7 @@ class Enumeration:
         """Only a run in which an operation has failed gets one."""
         if all(done.ok for done in run.plan.history):
             return None
-        return aftermath_of(self.setting, iter(self.unused), run, always=True)
+        return probes_for(self.setting, iter(self.unused), run, always=True)
 
     def run(self, turns: bool, deviations: Deviations, nearby: dict[int, frozenset[str]], last: bool) -> _Run:
         """``nearby``: the states of the runs that differ only in their last deviation."""

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from polyarch.core import Done, Job, Random
-from polyarch.experiment.check.rules.aftermath import Tries
+from polyarch.experiment.check.rules.progress import Tries
 from polyarch.experiment.check.simulated.execute import Performance, perform
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name, without_digits
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Routine, Setting

@@ -3,31 +3,39 @@
 An audit only reads, so it passes while every change waits for a lock that nobody holds.  But an operation may
 rightly wait for another one, as a ``take`` does for a ``put``, so other clients go on working meanwhile.  No
 rule of the job sees any of this: its history ends with the audit.
+
+An operation under ``progress`` has the deadline that is declared there.  For any other, no wait proves
+anything, so the result is a doubt.  Only ``must_succeed``, and a hang in a job with a ``check`` hook, make it
+a violation.
 """
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Iterable, Sequence
+import itertools
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from polyarch.core import Done, Job, Visit
+from polyarch.core import Done, Job, Verdict, Visit
 from polyarch.core.control import Experimenter
+from polyarch.core.rules import ProgressRule
 from polyarch.core.system import RECOVERY
 from polyarch.experiment.check.simulated.moments import without_digits
 from polyarch.experiment.check.simulated.result import Doubt, Result, Violation
-from polyarch.experiment.check.simulated.schedule import PlannedVisit
+from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule
 from polyarch.experiment.check.simulated.subjects import kind_of
 from polyarch.experiment.trial.judge import allowed
+from polyarch.experiment.trial.rules import ask_progress, deadlines_of
 
 HANGS, REFUSED = "operations are answered when all is healed", "no operation is refused for ever"
-"""The properties that an aftermath can violate."""
+"""The properties that an operation without a declared deadline can violate."""
 TRIES = 10
 """So many must fail."""
 ANY_REFUSAL = "refused"
 """As an excuse, it stands for the reasons of all refusals."""
+_DEADLINE = "deadline of "
 _HASTY = 3  # tries with less than the full patience
 _CONTROL = 4  # tries that must be answered without faults and races
 _BUSY = 120_000  # events in one pause
@@ -42,11 +50,29 @@ class Tries(NamedTuple):
     excused: tuple[str, ...]
     familiar: Collection[str] = ()
     """The reasons of refusals that need no fault."""
+    deadlines: Mapping[str, Iterable[PlannedVisit]] = {}
+    """The tries for each operation that has one, by the name of its method."""
+
+
+def saved_tries(schedule: Schedule) -> Tries:
+    """A schedule's tries.  Those with deadlines come first, and ``excused`` names their methods."""
+    deadlines: dict[str, list[PlannedVisit]] = {}
+    for one, label in zip(schedule.aftermath, schedule.excused):
+        if label.startswith(_DEADLINE):
+            deadlines.setdefault(label.removeprefix(_DEADLINE), []).append(one)
+    count = sum(map(len, deadlines.values()))
+    return Tries(schedule.aftermath[count:], schedule.excused[count:], deadlines=deadlines)
 
 
 def reason(done: Done) -> str:
     """Why an operation has failed, in words that other such failures share."""
     return without_digits(f"{done.name}: {done.code}: {done.detail}")
+
+
+def is_declared(job: Job, done: Done) -> bool:
+    """Whether the job names such an operation under ``progress``."""
+    method = done.method or done.name
+    return any(isinstance(one, ProgressRule) and one.operation == method for one in job.declared_rules)
 
 
 def is_answer(done: Done, job: Job, excused: Collection[str]) -> bool:
@@ -58,21 +84,22 @@ def is_answer(done: Done, job: Job, excused: Collection[str]) -> bool:
     return bool(excused) and reason(done) in excused
 
 
-class Aftermath:
-    """That of one run."""
+class ProgressCheck:
+    """The tries of one run."""
 
     def __init__(self, run: Any, tries: Tries) -> None:
         """``run``: a ``Performance`` that has been judged."""
         self.run, self.tries, self.history = run, tries, run.plan.history
         self.made: list[PlannedVisit] = []
+        self.saved: dict[str, Iterator[PlannedVisit]] = {}
         self.failures: list[Done] = []
         self.shown = 0
         """The length of the history after the first try."""
 
     def added_to(self, result: Result, perform: Callable[..., Result]) -> Result:
         """The result changes only if all tries fail.  With a violation, it ends with the first of them."""
-        run, kernel = self.run, self.run.session.kernel
-        if self.answers(1) or len(self.made) < TRIES:
+        run, result = self.run, self.with_deadlines(result)
+        if result.violations or self.answers(1) or len(self.made) < TRIES:
             return result
         last = self.failures[-1]
         kind = REFUSED if last.failed else HANGS
@@ -80,12 +107,52 @@ class Aftermath:
             return dataclasses.replace(result, waived=result.waived | {kind: True})
         if run.schedule.waivers and last.name not in run.job.must_succeed:
             caused = self.work_otherwise(result, perform)
-            if last.failed or not caused:  # a fault may rightly use up a token or a quota
+            advises = type(run.job).check is Job.check or is_declared(run.job, last)
+            if advises or last.failed or not caused:  # a fault may rightly use up a token or a quota
                 return dataclasses.replace(result, doubt=Doubt(self.evidence(), caused))
-        changes = {"aftermath": tuple(self.made), "excused": self.tries.excused}
+        violation = Violation(kind, self.evidence(), self.failures[0].end)
+        return self.violated(result, violation)
+
+    def with_deadlines(self, result: Result) -> Result:
+        """Judge the declared deadlines.  Unused tries are saved too, because changed code may need them."""
+        run = self.run
+        run.session.kernel.between = None
+        for rule in deadlines_of(run.job):
+            tries, self.saved[rule.operation] = itertools.tee(self.tries.deadlines.get(rule.operation, ()))
+            verdict = self.deadline(rule, tries)
+            result.tested[rule.name] = verdict.holds is not None
+            if not run.would_promise(rule.name):
+                result.waived[rule.name] = verdict.holds is False
+            elif verdict.holds is False:
+                violation = Violation(rule.name, verdict.detail, self.history[self.shown - 1].end)
+                return self.violated(result, violation)
+            elif verdict.holds:
+                result.moot = False
+            self.shown = 0
+        return result
+
+    def deadline(self, rule: ProgressRule, tries: Iterator[PlannedVisit]) -> Verdict:
+        async def attempt() -> list[Done]:
+            if (one := next(tries, None)) is None:
+                return []
+            before, last = len(self.history), await self.attempt(self.run.x, one)
+            self.shown = self.shown or len(self.history)
+            own = [done for done in self.history[before:] if done.client == one.client]
+            return own[: own.index(last) + 1]
+
+        verdict: Verdict = self.run.session.perform(lambda x: ask_progress(x, self.run.job, rule, attempt))
+        return verdict
+
+    def violated(self, result: Result, violation: Violation) -> Result:
+        run, kernel = self.run, self.run.session.kernel
+        first = [(one, _DEADLINE + name) for name, tries in self.saved.items() for one in tries]
+        changes = {
+            "aftermath": (*(one for one, _ in first), *self.made),
+            "excused": (*(label for _, label in first), *self.tries.excused),
+        }
         return dataclasses.replace(
             result, schedule=replace(result.schedule, **changes), given=replace(result.given, **changes),
-            violations=[Violation(kind, self.evidence(), self.failures[0].end)],
+            violations=[violation],
             history=self.history[: self.shown], numbered=run.plan.numbered[: self.shown],
             events=kernel.events, trace_hash=result.trace_hash and kernel.trace_hash,
         )  # fmt: skip
@@ -101,7 +168,9 @@ class Aftermath:
         visits = tuple(replace(visit, client=0) for visit in sorted(schedule.visits, key=lambda v: v.at))
 
         def count(run: Any) -> None:
-            enough = Aftermath(run, Tries(map(_without_rivals, self.made), ())).answers(_CONTROL) == _CONTROL
+            enough = (
+                ProgressCheck(run, Tries(map(_without_rivals, self.made), ())).answers(_CONTROL) == _CONTROL
+            )
             works.append(enough and refusals.isdisjoint(reason(d) for d in run.plan.history if d.failed))
 
         calm = replace(schedule, faults=(), order=None, visits=visits, aftermath=(), vigilant=False)

@@ -17,10 +17,10 @@ from typing import Any
 from polyarch.core import Env, Node, System
 from polyarch.core.control import Experimenter
 from polyarch.core.system import NO_EXCEPTION
-from polyarch.experiment.check.diagnostics.escapes import Escape
-from polyarch.experiment.check.diagnostics.memory import Memory, Name, Origin, read, restore
 from polyarch.experiment.check.diagnostics.own_code import is_own_class, named_fields
-from polyarch.experiment.check.diagnostics.places import Place, renewed
+from polyarch.experiment.check.diagnostics.shared_state.escapes import Escape
+from polyarch.experiment.check.diagnostics.shared_state.memory import Memory, Name, Origin, read, restore
+from polyarch.experiment.check.diagnostics.shared_state.places import Place, renewed
 from polyarch.experiment.check.loop.stopwatch import TooSlow, limited
 from polyarch.experiment.check.simulated.result import Result
 from polyarch.experiment.check.simulated.schedule import Setting

@@ -1,4 +1,7 @@
-"""Asks a job's final questions (``Job.finally_ask``) until their answers are right, or the time is up."""
+"""Asks a job's final questions (``Job.finally_ask``) until their answers are right, or the time is up.
+
+A rule with ``eventually=True`` does the same in a run too, so it is repeated in ``trial/rules.py``.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +13,13 @@ from msgspec.structs import replace
 
 from polyarch.core import Done, Failure, Job, Verdict
 from polyarch.core.control import Experimenter
+from polyarch.core.errors import MalformedRule
+from polyarch.core.expectations import raised_in
 from polyarch.core.job import verdicts_in
+from polyarch.core.outcomes import Spellings
 from polyarch.core.retry import backoff
 from polyarch.core.unawaited import asking
-
-UNANSWERED = "can be looked at when all is healed"
-"""The property that a system violates if the audit, or these questions, keep failing."""
-_STILL = "it did not mend in the time that recovers_within allows"
+from polyarch.experiment.trial.rules import STILL, UNANSWERED
 
 
 async def final_verdicts(
@@ -25,17 +28,23 @@ async def final_verdicts(
     """Those of the last attempt.  Nothing that is waived is waited for."""
     method = f"{type(job).__name__}.finally_ask"
     if not inspect.iscoroutinefunction(job.finally_ask) or not _takes_two(job.finally_ask):
-        raise ValueError(f"{method} must be: async def finally_ask(self, client, history), without yield")
+        raise MalformedRule(f"{method} must be: async def finally_ask(self, client, history), without yield")
     until, pauses = x.now + seconds, backoff(0.25, seconds / 4)
     while True:
         last = x.now >= until
-        try:
-            verdicts = verdicts_in(await asking(job.finally_ask, x.client, history), method)
-        except Failure as failure:
-            verdicts = [Verdict(UNANSWERED, False, f"the job's final questions keep failing: {failure}")]
+        spellings = Spellings(job.finally_ask, history)
+        for spelled in spellings:
+            try:
+                verdicts = verdicts_in(await asking(job.finally_ask, x.client, spelled), method)
+            except Failure as failure:
+                verdicts = [Verdict(UNANSWERED, False, f"the job's final questions keep failing: {failure}")]
+            except Exception as error:
+                verdicts = [raised_in(job, "finally_ask", error)]
+            spellings.results.append(verdicts)
+        verdicts = spellings.verdicts()
         wrong = [one for one in verdicts if one.holds is False and promises(one.name)]
         if last or not wrong:
-            still = [replace(one, detail=f"{one.detail}; {_STILL}".lstrip("; ")) for one in wrong]
+            still = [replace(one, detail=f"{one.detail}; {STILL}".lstrip("; ")) for one in wrong]
             return [*still, *(one for one in verdicts if one not in wrong)]
         await x.sleep(max(0.0, min(next(pauses), until - x.now + 1e-6)))
 

@@ -17,7 +17,6 @@ from typing import Any
 
 from polyarch.core import Node, System
 from polyarch.core.node import fields_of
-from polyarch.experiment.check.diagnostics import places
 from polyarch.experiment.check.diagnostics.own_code import (
     is_own_class,
     is_own_function,
@@ -25,7 +24,15 @@ from polyarch.experiment.check.diagnostics.own_code import (
     reached,
     uses_of,
 )
-from polyarch.experiment.check.diagnostics.places import ATOMS, MEMO, Place, is_internal, is_same, places_in
+from polyarch.experiment.check.diagnostics.shared_state import places
+from polyarch.experiment.check.diagnostics.shared_state.places import (
+    ATOMS,
+    MEMO,
+    Place,
+    is_internal,
+    is_same,
+    places_in,
+)
 from polyarch.runtimes.loading import is_users
 
 Name = tuple[str, str]

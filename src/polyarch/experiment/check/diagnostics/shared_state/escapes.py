@@ -17,8 +17,8 @@ from types import BuiltinMethodType, FunctionType, ModuleType
 from typing import Any, Literal
 
 from polyarch.core import Architecture, Record, System
-from polyarch.experiment.check.diagnostics.memory import Memory, Name
 from polyarch.experiment.check.diagnostics.own_code import NO_ARGUMENTS, uses_of
+from polyarch.experiment.check.diagnostics.shared_state.memory import Memory, Name
 from polyarch.runtimes.sim.session import before_boot
 
 _NAMED = 4  # in a warning
@@ -93,7 +93,7 @@ class Escapes:
 
     def found(self) -> tuple[Escape, ...]:
         """The calls in the code, and the memory that has changed in any simulation."""
-        while self.unread:  # only now, when their code has no marks (``unreached.py``)
+        while self.unread:  # only now, when their code has no marks (``coverage.py``)
             self.seen.update(_calls(self.unread.pop()))
         return tuple(sorted(self.seen))
 

@@ -1,4 +1,4 @@
-"""Chooses the operation that a schedule's aftermath tries, and for how long."""
+"""Chooses the operations that are tried after the audit (``rules/progress.py``), and for how long."""
 
 from __future__ import annotations
 
@@ -12,50 +12,77 @@ from msgspec.structs import replace
 from polyarch.core import Architecture, Done, Job, Random, Visit
 from polyarch.core.relay import choices
 from polyarch.core.system import RECOVERY
-from polyarch.experiment.check.rules.aftermath import ANY_REFUSAL, TRIES, Tries, is_answer, reason
+from polyarch.experiment.check.rules.progress import ANY_REFUSAL, TRIES, Tries, is_answer, is_declared, reason
 from polyarch.experiment.check.simulated.execute import Performance
 from polyarch.experiment.check.simulated.moments import lasting
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Setting
 from polyarch.experiment.check.simulated.subjects import name_of, subject, subject_of, subjects
 from polyarch.experiment.check.simulated.timers import long_timers
 from polyarch.experiment.check.strategies.support.profile import bustle_of, routine
+from polyarch.experiment.trial.rules import MOST_TRIES, deadlines_of
 
 _PAUSES = (0.0, 0.05, 0.2, 0.6, 2.0, 5.0, 10.0)  # seconds before each try, apart from the long ones
-_LONG = (0.25, 0.25, 0.5)  # of the long wait
+_LONG = (0.1, 0.35, 0.55)  # of the long wait
 _COMPANY = ("", "other", "other", "any", "", "other", "any", "other", "other", "")
 """For each try, the kinds of visits that others make meanwhile."""
 _OTHERS = 8  # such visits
 _DAY = 100_000.0
-_CHEAP, _MOST = 20_000, 200_000  # events of a wait that nothing suggests, and of one for a time in the code
+_CHEAP, _MOST = 20_000, 200_000  # events of the long wait: if nothing seems to depend on time, and if it may
 _WORTH = 3000  # events for which a schedule waits on average, if a lease may rightly keep it waiting
 _DOUBTFUL = 0.125  # of the schedules, in which refusals are tried again although they may be right
-_ONE_SERVER = 0.6  # of the aftermaths, which keep to one server: it may be stuck alone, or always refuse
+_ONE_SERVER = 0.6  # of the schedules, whose tries keep to one server: it may be stuck alone, or always refuse
 _AS_GIVEN = 0.7  # of the chained operations, which are tried as the job has given them
 _LASTING = 5  # failures in a row that are worth a word
 _PROMPT = 0.1  # seconds within which a failure is taken for an answer
 _DRAWS = 60  # visits among which a fitting one is looked for
 
 
-def aftermath_of(
+def probes_for(
     setting: Setting, source: Iterator[Visit], run: Performance, *, always: bool = False
 ) -> Tries | None:
     """``source``: the job's visits that the schedule has not used.  ``always``: even if it is costly."""
-    usual, job, random = routine(setting), setting.job, Random(run.schedule.seed).fork("aftermath")
+    deadlines = {
+        one.operation: _tries_of(one.operation, setting, source, run) for one in deadlines_of(setting.job)
+    }
+    others = _without_deadline(setting, source, run, always)
+    return (others or Tries((), ()))._replace(deadlines=deadlines) if deadlines else others
+
+
+def _tries_of(
+    method: str, setting: Setting, source: Iterator[Visit], run: Performance
+) -> Iterator[PlannedVisit]:
+    """The tries of an operation with a deadline, at each server in turn."""
+    history = [done for done in run.plan.history if (done.method or done.name) == method]
+    suspect = _suspect(setting.job, history, set(), Random(run.schedule.seed).fork(method))
+    for number, server in zip(range(MOST_TRIES), itertools.cycle(choices(setting.system.client) or [""])):
+        if suspect is None or not (visit := _like(suspect, source)):
+            return
+        others = (_beside(suspect, source, False) for _ in range(_OTHERS * bool(number)))
+        yield PlannedVisit(suspect.client, 0.0, visit, server, tuple(filter(None, others)))
+
+
+def _without_deadline(
+    setting: Setting, source: Iterator[Visit], run: Performance, always: bool
+) -> Tries | None:
+    usual, job, random = routine(setting), setting.job, Random(run.schedule.seed).fork("progress")
     excused, history = {*map(reason, _final_failures(job, usual.history))}, run.plan.history
     working = {done.name for done in (*usual.history, *history) if done.ok} - {*usual.ended, *job.may_block}
+    decided = {one.operation for one in deadlines_of(job)}
+    working -= {done.name for done in history if (done.method or done.name) in decided}
     suspect = _suspect(job, [done for done in history if done.name in working], excused, random)
     if suspect is None:
         return None
     familiar = {reason(done) for done in usual.history if done.failed}
-    strange = suspect.failed and reason(suspect) not in familiar
+    strange = (suspect.failed and reason(suspect) not in familiar) or is_declared(job, suspect)
     if random.chance(_AS_GIVEN):
         suspect = replace(suspect, name=_unchained(run, suspect.name))
     timers = long_timers(run.session.kernel, frozenset(setting.processes))
     bustle = max(bustle_of(usual, timers), 1e-3)
-    known = 4 * max([*usual.periods, *(timer.seconds for timer in timers)], default=0.0)
+    known = bool(usual.periods or timers)
     if known and not always and not random.chance(max(0.05, _WORTH / (bustle * RECOVERY))):
         return None
-    wait = max(min(_DAY, max(_CHEAP, min(known * bustle, _MOST)) / bustle), 2 * sum(lasting(run.faults)))
+    timed = known or usual.reads_clocks or suspect.name in job.must_succeed or suspect.unknown
+    wait = max(min(_DAY, (_MOST if timed else _CHEAP) / bustle), 2 * sum(lasting(run.faults)))
     pauses = (*_PAUSES, *(round(share * wait, 3) for share in _LONG))
     servers: Sequence[str] = choices(setting.system.client)
     if len(servers) > TRIES and not all(done.ok for done in usual.history):  # perhaps only one of them serves
@@ -79,7 +106,7 @@ def aftermath_of(
 
 
 def endings(setting: Setting) -> dict[str, str]:
-    """The kinds of operations that no aftermath doubts although they stop working, and how they fail."""
+    """The kinds of operations that are not doubted although they stop working, and how they fail."""
     calm = routine(setting).history
     final, worked = _final_failures(setting.job, calm), {done.name for done in calm if done.ok}
     often = Counter(done.name for done in final)

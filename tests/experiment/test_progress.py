@@ -7,7 +7,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment.check.loop import search
-from polyarch.experiment.check.rules.aftermath import HANGS, REFUSED, TRIES
+from polyarch.experiment.check.rules.progress import HANGS, REFUSED, TRIES
 from polyarch.experiment.check.simulated import execute
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Setting, typed
 from polyarch.experiment.check.strategies.presets import attempt

@@ -1,0 +1,1 @@
+"""Finds memory that simulated processes share, and whether results depend on it."""
