@@ -162,8 +162,8 @@ class Contest(Load):
     duration: Annotated[
         float | None,
         Option(
-            help="Seconds of load per measurement.  [default: 1.8; longer if percentiles, churn or faults "
-            "need it]"
+            help="Seconds of load, which the rounds share; with faults, churn or targets, each round has all "
+            "of it.  [default: 1.8, or more for percentiles; 10 with faults or churn]"
         ),
     ] = None
     clients: Annotated[
