@@ -57,9 +57,8 @@ class Carrier:
 
     async def disturb(self, rules: Sequence[Any]) -> None:
         """Replace the fault rules (``runtimes.base.Rule``).  TCP never duplicates or reorders data."""
-        names = "sources", "targets", "loss", "delay", "mute"
         if self._assistant is not None:
-            await self._ask(rules=[{name: getattr(rule, name) for name in names} for rule in rules])
+            await self._ask(rules=msgspec.to_builtins(rules))
 
     async def exchanges(self) -> list[list[Any]]:
         """The exchanges since the last call, as ``Wires.exchanges``."""

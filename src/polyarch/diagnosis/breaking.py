@@ -12,10 +12,9 @@ from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.contents import Contents
 from polyarch.diagnosis.costs import repeated_writes, service_of
 from polyarch.diagnosis.proof import Prover
-from polyarch.diagnosis.stores import Loss, Stores, loss_of
+from polyarch.diagnosis.stores import Contents, Loss, Stores, loss_of
 from polyarch.diagnosis.subject import awaited
 from polyarch.experiment.studies.outage import Outage, Repair, break_process, healing
 from polyarch.faults import spec

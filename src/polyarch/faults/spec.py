@@ -21,13 +21,14 @@ from polyarch.core.messages import schema_of
 from polyarch.core.system import Process
 from polyarch.faults.kinds import FAULTS, WRITTEN
 
-KINDS = WRITTEN
+KINDS = tuple(name for name in WRITTEN if "sim" in FAULTS[name].places)
+"""The kinds that ``inject`` can apply to a simulation."""
 CLIENT = "client"
 LEADER = "leader"
 """Represents the process that leads when the fault begins."""
 OTHERS = "others"
 """Represents all processes except the leader."""
-_OF_PROCESSES = (*(name for name in KINDS if FAULTS[name].process), "skew")
+_OF_PROCESSES = (*(name for name in WRITTEN if FAULTS[name].process), "skew")
 _EXAMPLE = "such as crash:server-0@2-4, partition:a-0|a-1@1-3 or loss:0.1@0-5"
 _BEST = "best:"
 _AT_ONCE = 8
@@ -152,9 +153,9 @@ def _read(text: str) -> _Written:
     """Parse the text of a fault.  The result fits any system, so settings, loads and trials share it."""
     head, at, times = text.rpartition("@")
     kind, _, what = (head if at else text).partition(":")
-    if kind not in KINDS:
-        near = difflib.get_close_matches(kind, KINDS, 1)
-        hint = f"did you mean {near[0]!r}?" if near else f"kinds are {', '.join(KINDS)} ({_EXAMPLE})"
+    if kind not in WRITTEN:
+        near = difflib.get_close_matches(kind, WRITTEN, 1)
+        hint = f"did you mean {near[0]!r}?" if near else f"kinds are {', '.join(WRITTEN)} ({_EXAMPLE})"
         raise BadFault(f"unknown fault {kind!r}; {hint}")
     if not at:
         raise BadFault(f"missing time: write {text}@START-END, in seconds from the start of the load")
