@@ -180,16 +180,21 @@ class Wires(Pairs[Side]):
         return bool(self.rules) and (self.link(one, other).cut or self.link(other, one).cut)
 
     def disturb(self, rules: Sequence[Rule]) -> None:
-        """Replace all fault rules."""
-        self.rules = tuple(rules)
+        """Replace all fault rules.  Data that is queued behind a bandwidth limit moves at the new rate."""
+        self.rules, changed = tuple(rules), set[Link | None]()
         for link in self.links.values():
+            limit = link.bandwidth
             link.follow(rules)
+            if limit and link.bandwidth != limit:
+                link.free = 0.0
+                changed.add(link)
         self.retry()
         for end in list(self.ends.values()):
-            if end.late and end.late[-1][0] == _NEVER and end.link is not None and not end.link.cut:
+            healed = end.late and end.late[-1][0] == _NEVER and end.link is not None and not end.link.cut
+            if healed or end.link in changed:
                 late, end.late, end.late_bytes = end.late, deque(), 0
                 for due, data in late:
-                    self.travel(end, data, due)
+                    self.travel(end, data, _NEVER if end.link in changed else due)
 
     def retry(self) -> None:
         """Try again to connect waiting clients."""
@@ -435,7 +440,7 @@ class Wires(Pairs[Side]):
             while self.random.random() < link.loss and wait < 60:
                 took += wait
                 wait *= 2
-        if link.bandwidth:
+        if link.bandwidth and size:  # a handshake does not wait for the data of other connections
             link.free = max(link.free, self.now) + size / link.bandwidth
             took += link.free - self.now
         return took

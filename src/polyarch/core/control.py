@@ -79,6 +79,7 @@ class Control(abc.ABC):
         duplicate: float = 0.0,
         reorder: float = 0.0,
         mute: float = 0.0,
+        bandwidth: float = 0.0,
     ) -> int:
         """Disturb messages from some processes to others (None: all); a loss of 1 is a one-way partition.
         Returns the number of the rule, for ``heal``."""

@@ -44,8 +44,19 @@ def _factor(word: str) -> float:
     return value
 
 
+def _rate(word: str) -> float:
+    """Bytes per second.  A plain number means megabytes, as in ``--bandwidth``."""
+    units = {None: 1e6, "B": 1.0, "kB": 1e3, "KB": 1e3, "MB": 1e6, "kbit": 125.0, "Mbit": 125e3}
+    match = re.fullmatch(rf"{_NUMBER}(?:([a-zA-Z]+)(?:/s)?)?", word)
+    value = float(match[1]) * units.get(match[2], 0.0) if match else 0.0
+    if not 100 <= value <= 1e12:
+        raise ValueError(f"{word!r} is not a bandwidth of 100 B/s or more; write 20kB/s, 1MB/s or 8Mbit/s")
+    return value
+
+
 SECONDS = Unit(parse_duration, "{:g} s".format)
 _SHARE = Unit(_probability, "{:.0%}".format)
+_RATE = Unit(_rate, lambda rate: f"{rate / 1e3:g} kB/s")
 _FACTOR = Unit(_factor, "{:g}".format)
 
 
@@ -155,6 +166,15 @@ _KINDS = (
             "{who} answer{s} late", "{who} answer{s} in time again",
         ),
         traffic=("messages{links} take {amount} longer", "messages were late"),
+    ),
+    Kind(
+        "bandwidth", "bandwidth limit", "20kB/s:db>web@0-5", ("programs",), random=False,
+        link="bandwidth", unit=_RATE, amount=1000.0,
+        words=Words(
+            "throttled", "throttling", "has little bandwidth", "had little bandwidth",
+            "{who} {are} throttled", "{who} {are} no longer throttled",
+        ),
+        traffic=("traffic{links} is limited to {amount}", "traffic was limited to {amount}"),
     ),
     Kind(
         "duplicate", "period of duplication", "5%@0-5", _NODES, link="duplicate", unit=_SHARE,

@@ -104,6 +104,8 @@ class Rule(Record):
     """Probability that a message is delayed until later ones have overtaken it."""
     mute: float = 0.0
     """Probability that the answer to a request is lost after the work was done."""
+    bandwidth: float = 0.0
+    """Bytes per second, or 0 for no limit.  Only the connections of real programs can be limited."""
 
     def applies(self, source: str, target: str) -> bool:
         """Whether the rule applies to messages from one process to another."""
