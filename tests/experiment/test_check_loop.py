@@ -2,6 +2,7 @@
 
 import pickle
 import time
+from xml.etree import ElementTree
 
 import msgspec
 import pytest
@@ -170,3 +171,9 @@ def test_each_inconclusive_check_says_why(how):
         found = msgspec.structs.replace(clear, **change)
         assert (found.exit_code, "No violation" in found.text()) == (3, False)
         assert f"Inconclusive: {reason}" in found.text()
+
+
+def test_a_time_with_a_unit_and_a_file_for_a_ci(tmp_path):
+    found = pa.check("single_server", "kv", workers=1, time="1us", junit=tmp_path / "junit.xml")
+    names = [case.get("name") for case in ElementTree.parse(tmp_path / "junit.xml").iter("testcase")]
+    assert (found.seeds_tried, names) == (1, [*found.tested, *found.untested, "the whole run"])

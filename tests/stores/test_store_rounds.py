@@ -73,10 +73,13 @@ def check(tmp_path, monkeypatch):
 
 
 def test_a_store_that_forgets_is_caught_saved_and_caught_again(check, tmp_path, monkeypatch, capsys):
-    found = check(ADAPTER, "forgetful", progress=lambda phase, *_: print(phase, file=sys.stderr))
+    files = {"junit": "junit.xml", "record": "round.json"}
+    found = check(ADAPTER, "forgetful", **files, progress=lambda phase, *_: print(phase, file=sys.stderr))
     said = capsys.readouterr().err
     assert said.index("polyarch: no-lost-writes is broken: A crash lost ") < said.index("shrinking")
     assert "It happened in 2 of 2 runs" in found.text()
+    assert "<failure" in (tmp_path / "junit.xml").read_text()
+    assert (tmp_path / "round.json").stat().st_size
     lost = len(found.violation.round.lost)
     assert (found.exit_code, found.violation.promise) == (1, "no-lost-writes")
     assert found.violation.headline.startswith(f"A crash lost {lost} write")
@@ -94,6 +97,11 @@ def test_a_store_that_keeps_its_promises_passes(check):
     assert [(v.name, v.holds) for v in found.verdicts] == [("no-lost-writes", True), ("linearizable", True)]
     assert (found.exit_code, found.noticed, found.file) == (0, 1, None)
     assert pa.verify(found.histories[0]).verdict == "true"
+
+
+def test_a_given_fault_slows_the_clients_down(check):
+    found = check(ADAPTER, "forgetful", random="none", faults="delay:200ms@0-1")
+    assert (found.exit_code, found.faults, found.noticed) == (0, {"delay": 1}, 1)
 
 
 def adapter_with(get):
