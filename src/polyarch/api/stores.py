@@ -44,7 +44,7 @@ def is_saved_round(file: str | Path) -> bool:
     """Whether ``replay`` was given a round on a real store, or a schedule for an own system."""
     from polyarch.stores import saved
 
-    return saved.format_of(file) in (STORE_CHECK.name, SYSTEM_CHECK.name)
+    return str(saved.format_of(file)).startswith((STORE_CHECK.name, SYSTEM_CHECK.name))
 
 
 def check_system(
@@ -147,7 +147,7 @@ def replay_store(
     from polyarch.stores.search import Search
 
     check_file("--record", record := options.pop("record", None))
-    if format_of(file) == SYSTEM_CHECK.name:
+    if str(format_of(file)).startswith(SYSTEM_CHECK.name):
         return _recorded(_replay_schedule(Path(file), own, options, progress), record)
     with one_line():
         _refuse_others(options, _OF_SANDBOXES, "the replay of a round")

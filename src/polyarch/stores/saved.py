@@ -12,21 +12,23 @@ from typing import Any
 import msgspec
 
 from polyarch.core.limits import SCHEDULE
-from polyarch.experiment.results.stored import STORE_CHECK
+from polyarch.experiment.results.stored import STORE_CHECK, SYSTEM_CHECK
 from polyarch.faults.programs import check_saved
 from polyarch.own_systems.readers.detect import is_system_file
 from polyarch.stores.nemesis import check_given
 from polyarch.stores.records import Saved
 from polyarch.stores.subject import Subject, subject_of
 
-__all__ = ["format_of", "load_round"]
+__all__ = ["FORMAT", "OF_SYSTEMS", "format_of", "load_round"]
+
+FORMAT, OF_SYSTEMS = STORE_CHECK.mark, SYSTEM_CHECK.mark
 
 
 def format_of(file: str | Path) -> object:
-    """What a saved file says that it is, without the version; None if it does not say."""
+    """What a saved file says that it is; None if it does not say."""
     with contextlib.suppress(OSError, ValueError, msgspec.DecodeError):
         if Path(file).is_file():
-            return str(msgspec.json.decode(SCHEDULE.json(file), type=dict).get("polyarch")).rpartition(" ")[0]
+            return msgspec.json.decode(SCHEDULE.json(file), type=dict).get("polyarch")
     return None
 
 
