@@ -76,7 +76,7 @@ def test_the_manual_has_every_kind_of_fault_with_an_example_that_is_understood()
     section = (ROOT / "docs/commands.md").read_text().partition("## Faults")[2].partition("\n## ")[0]
     section = section.replace("\\|", "|")
     examples = dict(re.findall(r"^\| `(\w+)` \| `(\S+@\S+)`", section, re.MULTILINE))
-    assert sorted(examples) == sorted(faults.KINDS)
+    assert sorted(examples) == sorted(faults.WRITTEN)
     who = re.findall(
         r"`(\S+?)`", "".join(re.findall(r"^\| (.*?) \|", section.partition("| written")[2], re.M))
     )

@@ -218,7 +218,8 @@ def _periods(record: CheckRecord) -> Iterator[str]:
 
 def _surges(record: CheckRecord) -> Iterator[str]:
     if count := record.schedules_with_surges:
-        yield f"{counted(count, 'schedule')} had bursts of changes, with up to {record.most_in_surges:,} operations."
+        most = record.most_in_surges
+        yield f"{counted(count, 'schedule')} had bursts of changes, with up to {most:,} operations."
     if record.most_subjects:
         yield f"Bursts wrote and read up to {counted(record.most_subjects, 'new key')}."
     elif record.most_subjects == 0:

@@ -138,7 +138,7 @@ class Seeds(Simulation[int, Attempt, CheckRecord]):
         return again if again.violations else None
 
     def reducer(self, failure: Result) -> ScheduleReducer:
-        return ScheduleReducer(failure, self.made)
+        return ScheduleReducer(failure, self.setting.made_for(failure.schedule))
 
     def record(self, searched: Searched[Result]) -> CheckRecord:
         tally, found = self.timed(searched), self.reported(searched)
@@ -232,9 +232,11 @@ def record_of(
         clients=setting.clients,
         operations=sum(done.attempted for done in tally.operations.values()),
         operations_by_kind=dict(sorted(tally.operations.items())),
-        untested=tuple(promise for promise, tested in tally.tested.items() if not tested),
+        required=(required := j.rule_names()),
+        untested=tuple(
+            name for name in dict.fromkeys([*tally.tested, *required]) if not tally.tested.get(name)
+        ),
         tested=tuple(promise for promise, tested in tally.tested.items() if tested),
-        required=j.rule_names(),
         misnamed=() if found or interrupted else unused(setting, tally.operations, tally.tested),
         undecided=tally.undecided,
         cores=tally.workers,

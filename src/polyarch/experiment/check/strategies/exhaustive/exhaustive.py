@@ -115,8 +115,10 @@ class _Run:
 def workload(setting: Setting, seed: int, count: int) -> tuple[PlannedVisit, ...]:
     """Visits of two clients that conflict as far as one can tell: two changes, then two reads, and so on."""
     job, random = setting.job, Random(seed)
-    probes, visits = probes_of(job), job.visits(random.fork("job"))
-    if probes and all(visit in probes for visit in itertools.islice(job.visits(Random(0)), 20)):
+    probes, visits = probes_of(job, Random(seed).fork("job")), job.visits(random.fork("job"))
+    if probes and all(
+        visit in probes for visit in itertools.islice(job.visits(Random(seed).fork("job")), 20)
+    ):
         probes = _without_effect(setting, probes)  # its changes are repeated word for word too
     if probes and (focus := subject(random.choice(probes))):
         probes, visits = [p for p in probes if subject(p) in (focus, None)], about(focus, visits)
@@ -129,11 +131,11 @@ def workload(setting: Setting, seed: int, count: int) -> tuple[PlannedVisit, ...
     return tuple(PlannedVisit(i % min(2, setting.clients), _START, visit) for i, visit in enumerate(chosen))
 
 
-def _closing(setting: Setting, visits: Sequence[PlannedVisit]) -> tuple[PlannedVisit, ...]:
+def _closing(setting: Setting, seed: int, visits: Sequence[PlannedVisit]) -> tuple[PlannedVisit, ...]:
     """If clients choose a random server, a read from each, of what these visits are about.  The audit would
     ask only one of them."""
     about = {None, *(name for visit in visits for name in subjects(visit.operations))}
-    reads = [probe for probe in probes_of(setting.job) if subject(probe) in about]
+    reads = [probe for probe in probes_of(setting.job, Random(seed).fork("job")) if subject(probe) in about]
     first = [read for read in reads if visits and subject(read) == subject(visits[0].operations)]
     servers = choices(setting.system.client)
     return tuple(PlannedVisit(0, 0.0, read, server) for read in (first or reads)[:1] for server in servers)
@@ -182,7 +184,7 @@ class Enumeration:
             (),
             visits,
             direct=True,
-            closing=_closing(setting, visits),
+            closing=_closing(setting, seed, visits),
             waivers=setting.waivers,
             vigilant=True,
         )
