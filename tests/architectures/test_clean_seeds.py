@@ -161,4 +161,4 @@ def test_scamp_promises_one_piece_unless_more_than_a_third_of_its_peers_crash() 
     piece, overlay = "the overlay is in one piece", catalogue.architecture("scamp")(nodes=9)
     assert overlay.promises(piece, ["crash:peer-0,peer-1@1", "crash:peer-1,peer-2@2", "poisson:1"])
     assert not overlay.promises(piece, ["crash:peer-0,peer-1@1", "crash:peer-2,peer-3@2"])
-    assert stored("scamp", simulator=6).waived[piece], "three restarted peers know only each other"
+    assert not stored("scamp", simulator=6).waived[piece], "three restarted peers also link with others"

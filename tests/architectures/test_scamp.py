@@ -78,7 +78,11 @@ def test_views_grow_with_the_logarithm_of_peers_and_with_c() -> None:
     assert lengths[50, 1] < lengths[200, 1]
 
 
-def test_a_contact_forwards_to_all_its_neighbours_and_so_many_copies_more() -> None:
+def test_a_contact_forwards_to_all_its_neighbours_and_so_many_copies_more(monkeypatch) -> None:
+    async def as_a_newcomer(self, peer):
+        pass
+
+    monkeypatch.setattr(Scamp, "link_with", as_a_newcomer)
     session, _ = formed(nodes=100, indirection=0, additional=3)
 
     async def subscribe(x: Experimenter) -> Views:

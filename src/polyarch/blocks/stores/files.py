@@ -149,6 +149,13 @@ class Holder(Node):
         digests = [p.data[i].digest for i in range(p.file.pieces)] if p.complete else []
         return Copy(self.address, None, whole(digests) if digests else "", p.downloaded, p.uploaded)
 
+    @rpc(timeout=10.0)
+    async def copy_of(self, file: int) -> Copy:
+        """Its account, without a digest if a late request for another file has replaced this one."""
+        copy = await self.account()
+        replaced = self.pieces is not None and self.pieces.file.number != file
+        return Copy(copy.address, None, "", copy.downloaded, copy.uploaded) if replaced else copy
+
 
 async def forged_copies(x: Any, nodes: int) -> dict[str, Any]:
     """The metric ``FORGED``."""
@@ -194,7 +201,8 @@ class FilesClient(Distributor):
         assert self.last is not None
         begin, self.under_way = self.now, len(self.peers)
         seconds = dict(zip(self.peers, await gather(*(self.got(peer, begin) for peer in self.peers))))
-        found = await answers((self.origin, *self.peers), lambda a: self.at(a, Holder).account())
+        file = self.last[0].number
+        found = await answers((self.origin, *self.peers), lambda a: self.at(a, Holder).copy_of(file))
         origin = found.pop(self.origin, None)
         copies = tuple(Copy(a, seconds[a], c.digest, c.downloaded, c.uploaded) for a, c in found.items())
         return Copies(self.last[0], len(self.peers), copies, origin.uploaded if origin else None)

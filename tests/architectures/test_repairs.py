@@ -1,0 +1,31 @@
+"""Schedules in which ``polyarch check`` broke a built-in architecture.  Each fails without its repair."""
+
+from pathlib import Path
+
+import msgspec
+
+from polyarch.architectures.peer_to_peer.scamp import Scamp
+from polyarch.experiment import catalogue
+from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.schedule import Schedule, typed
+
+
+def broken(name):
+    catalogue.architectures()
+    text = (Path(__file__).with_name("unshrunk") / f"{name}.json").read_bytes()
+    schedule = msgspec.json.decode(text, type=Schedule)
+    return [one.kind for one in perform(typed(schedule, *schedule.make()), simulator=20).violations]
+
+
+async def nothing(*given):
+    pass
+
+
+def test_scamp_reaches_every_peer_after_nearly_all_have_restarted(monkeypatch):
+    assert broken("scamp_restarts") == []
+    monkeypatch.setattr(Scamp, "link_with", nothing)
+    assert broken("scamp_restarts") == ["new messages reach every member in the end"]
+
+
+def test_a_file_that_a_late_request_brings_back_is_not_taken_for_a_copy_of_the_next():
+    assert broken("edges_files") == []
