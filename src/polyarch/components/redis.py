@@ -13,6 +13,10 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+from redis import RedisError
+from redis.asyncio import Redis
+from redis.asyncio.retry import Retry
+from redis.backoff import NoBackoff
 
 from polyarch.blocks.ports.queue import Delivery, M, Queue
 from polyarch.components.base import Component, Entrance, find_program
@@ -20,8 +24,6 @@ from polyarch.components.traffic import OnTraffic
 from polyarch.core import BadArguments, Record, Timeout, Unreachable
 
 SOCKET = "redis.sock"
-LARGEST = 1 << 24
-"""Maximum length of a line in an answer."""
 PAUSE = 0.005
 """Seconds between two checks whether the previous message has been acknowledged."""
 
@@ -85,17 +87,13 @@ class RedisServer(Component):
         return Entrance(str(self.folder / SOCKET), self.address)
 
     async def healthy(self) -> bool:
+        client = _client(self.folder / SOCKET)
         try:
-            reader, writer = await asyncio.open_unix_connection(self.folder / SOCKET)
-        except OSError:
-            return False
-        try:
-            writer.write(packed("PING"))
-            return await asyncio.wait_for(reader.readline(), 1.0) == b"+PONG\r\n"  # not -LOADING
-        except (OSError, TimeoutError):
+            return bool(await asyncio.wait_for(client.execute_command("PING"), 1.0))  # fails while it loads
+        except (RedisError, OSError):
             return False
         finally:
-            writer.close()
+            await client.connection_pool.disconnect()
 
     def _command(self) -> list[str | Path]:
         settings = {
@@ -110,47 +108,32 @@ class RedisServer(Component):
         return [find_program("redis-server", "apt-get install redis-server"), file]
 
 
-class RedisError(Exception):
-    """An error reported by the server."""
+def _client(socket: Path) -> Any:
+    """A client that returns answers as they are, and never sends a command twice."""
+    client = Redis(
+        unix_socket_path=str(socket),
+        protocol=2,
+        retry=Retry(NoBackoff(), 0),
+        socket_timeout=None,
+        max_connections=1 << 16,
+    )
+    client.response_callbacks.clear()
+    return client
 
 
 def packed(*words: str | bytes | int) -> bytes:
-    """A command in the protocol's format (redis.io, *RESP*)."""
+    """A command in the protocol's format (redis.io, *RESP*), for counting its bytes."""
     parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
     return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(part), part) for part in parts)
 
 
-class _Connection:
-    """A connection, which carries one command after another."""
-
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.reader = reader
-        self.close = writer.close
-        self.is_closing = writer.is_closing
-        self.write = writer.write
-        self.received = 0
-        """Total bytes."""
-
-    async def answer(self) -> Any:
-        """The server's answer."""
-        line = await self.reader.readline()
-        self.received += len(line)
-        kind, text = line[:1], line[1:-2]
-        if kind == b"+":
-            return text
-        if kind == b":":
-            return int(text)
-        if kind == b"$" and text != b"-1":
-            data = await self.reader.readexactly(int(text) + 2)
-            self.received += len(data)
-            return data[:-2]
-        if kind == b"*" and text != b"-1":
-            return [await self.answer() for _ in range(int(text))]
-        if kind == b"-":
-            raise RedisError(text.decode())
-        if not kind:
-            raise ConnectionResetError("the connection was lost")
-        return None
+def _size(answer: Any) -> int:
+    """The bytes of an answer of numbers, bulk strings and lists, which the library does not count."""
+    if isinstance(answer, list):
+        return _size(len(answer)) + sum(map(_size, answer))
+    if isinstance(answer, bytes):
+        return _size(len(answer)) + len(answer) + 2
+    return len(b":%d\r\n" % (-1 if answer is None else answer))
 
 
 class _Delivery(Delivery[M]):
@@ -174,7 +157,7 @@ class _Delivery(Delivery[M]):
         """The number of messages that this acknowledged; None if the server did not answer."""
         try:
             return int(await self._queue.ask("XACK", *self._place))
-        except (RedisError, OSError, EOFError, TimeoutError):
+        except (RedisError, OSError):
             return None
 
 
@@ -200,15 +183,15 @@ class RedisQueue(Queue):
         self.time_limit = time_limit
         self.remember_ids = remember_ids
         self.on_traffic: OnTraffic | None = None
-        self._idle: list[_Connection] = []
+        self._redis = _client(self.socket)
 
     async def publish(self, topic: str, message: Record, *, id: str) -> None:
         known, data = f"{topic}:{id}", msgspec.msgpack.encode(message)
         try:
             await self.ask("EVAL", PUBLISH, 2, topic, known, round(self.remember_ids), id, data)
-        except (ConnectionRefusedError, FileNotFoundError):
-            raise Unreachable("the queue cannot be reached") from None
-        except (RedisError, OSError, EOFError, TimeoutError):
+        except (RedisError, OSError) as error:
+            if isinstance(error.__context__, ConnectionRefusedError | FileNotFoundError):
+                raise Unreachable("the queue cannot be reached") from None
             raise Timeout("the queue did not confirm that it stored the message") from None
 
     async def take(
@@ -230,19 +213,18 @@ class RedisQueue(Queue):
                     )
                 else:
                     await self._run(asyncio.sleep(min(PAUSE, left)))
-        except (RedisError, OSError, EOFError, TimeoutError):
+        except (RedisError, OSError):
             raise Unreachable("the queue does not answer") from None
 
     async def backlog(self, topic: str, group: str) -> int:
         try:
             return int(await self.ask("EVAL", BACKLOG, 1, topic, group))
-        except (RedisError, OSError, EOFError, TimeoutError):
+        except (RedisError, OSError):
             raise Unreachable("the queue does not answer") from None
 
     async def close(self) -> None:
         """Close the connections; the next use opens others."""
-        while self._idle:
-            self._idle.pop().close()
+        await self._run(self._redis.connection_pool.disconnect(inuse_connections=False))
 
     def _delivery(self, topic: str, group: str, entry: Any, of: type[M]) -> Delivery[M]:
         place, (_, id, _, data), attempt = entry
@@ -256,33 +238,15 @@ class RedisQueue(Queue):
 
     async def ask(self, *words: str | bytes | int, wait: float = 0.0) -> Any:
         """The answer to a command, which may take ``wait`` seconds longer than usual."""
-        return await self._run(self._exchange(packed(*words), wait + self.time_limit))
+        return await self._run(self._exchange(words, wait + self.time_limit))
 
     async def _run(self, work: Any) -> Any:
         """Run in an asyncio task, which timeouts need; callers may run in other tasks."""
         return await asyncio.get_running_loop().create_task(work)
 
-    async def _exchange(self, command: bytes, seconds: float) -> Any:
-        idle = self._idle = [one for one in self._idle if not one.is_closing()]  # the server may have crashed
-        one = (
-            idle.pop()
-            if idle
-            else _Connection(*await asyncio.open_unix_connection(self.socket, limit=LARGEST))
-        )
-        before, answered = one.received, False
-        try:
-            async with asyncio.timeout(seconds):
-                one.write(command)
-                answer = await one.answer()
-            answered = True
-            return answer
-        except RedisError:
-            answered = True
-            raise
-        finally:
-            if answered:
-                idle.append(one)
-                if self.on_traffic is not None:
-                    self.on_traffic(2, len(command) + one.received - before)
-            else:
-                one.close()
+    async def _exchange(self, words: Sequence[str | bytes | int], seconds: float) -> Any:
+        async with asyncio.timeout(seconds):
+            answer = await self._redis.execute_command(*words)
+        if self.on_traffic is not None:
+            self.on_traffic(2, len(packed(*words)) + _size(answer))
+        return answer
