@@ -9,10 +9,10 @@ import pytest
 
 from polyarch.components.ledger import Exchange
 from polyarch.diagnosis.baseline import expectations, is_new, judged, unmeasured
-from polyarch.diagnosis.contents import Contents
 from polyarch.diagnosis.reach import Reach
 from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.stores import loss_of
+from polyarch.own_systems.products.product import Contents
 
 
 def call(source, target, what=""):

@@ -9,7 +9,11 @@ pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
 COMPOSE = """
 services:
   volatile: {image: "redis:7", command: redis-server --appendonly no}
-  durable: {image: "redis:7", command: redis-server --appendonly yes --appendfsync always}
+  durable:  # only the container has its password
+    image: redis:7
+    command: >-
+      sh -c 'echo requirepass $$(hostname) > own.conf &&
+      exec redis-server own.conf --protected-mode no --appendonly yes --appendfsync always'
 """
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from polyarch.components.base import find_program
+from polyarch.components.base import best_on
 from polyarch.supervise import permissions
 
 pytestmark = pytest.mark.local
@@ -116,4 +116,4 @@ def test_an_installed_server_is_preferred_to_the_wheel_unless_it_is_too_old(
     (program := tmp_path / name).write_text(f"#!/bin/sh\necho {version}")
     program.chmod(0o755)
     path = f"{Path(sys.executable).parent}:{tmp_path}"
-    assert (find_program(name, "", path) == program) == is_taken
+    assert (best_on(path, name) == program) == is_taken

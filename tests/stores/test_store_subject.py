@@ -10,10 +10,11 @@ from types import SimpleNamespace
 import pytest
 
 import polyarch as pa
+from polyarch.own_systems.products.adapter import Layout
+from polyarch.own_systems.products.catalogue import redis
+from polyarch.own_systems.products.catalogue.redis import announcing
 from polyarch.report.stores import answer
 from polyarch.stores import search
-from polyarch.stores.adapters import Layout, redis
-from polyarch.stores.adapters.announcing import announcing
 from polyarch.stores.nemesis import KINDS, Strike, draw
 from polyarch.stores.records import Fault, Injected, Operation, Round
 from polyarch.stores.saved import load_round

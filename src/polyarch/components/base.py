@@ -6,7 +6,6 @@ import abc
 import asyncio
 import contextlib
 import functools
-import itertools
 import os
 import re
 import shutil
@@ -32,21 +31,25 @@ class ComponentError(Exception):
 
 _OLDEST = {"nats-server": (2, 11), "caddy": (2, 9)}
 """The programs that also come in third parties' wheels, and their oldest suitable versions."""
+_BESIDE = (os.path.dirname(sys.executable), sysconfig.get_path("scripts"))
 
 
-def find_program(name: str, how: str, path: str | None = None) -> Path:
-    """A suitable program on the PATH, or else the one that a wheel installed beside this interpreter.
-    ``how``: how to install it."""
-    beside = [os.path.dirname(sys.executable), sysconfig.get_path("scripts")]
-    folders = os.get_exec_path() if path is None else path.split(os.pathsep)
-    ours, others = (
-        [Path(found) for folder in some if (found := shutil.which(name, path=folder))]
-        for some in (beside, [folder for folder in folders if folder not in beside])
-    )
-    suitable = (one for one in others if name in _OLDEST and _version(one) >= _OLDEST[name])
-    if program := next(itertools.chain(suitable, ours, others), None):
-        return program
+def find_program(name: str, how: str) -> Path:
+    """The program beside this interpreter or on the PATH; ``how``: how to install it."""
+    if found := best_on(os.pathsep.join([*_BESIDE, *os.get_exec_path()]), name):
+        return found
     raise ComponentError(f"{name} is not installed: {how}")
+
+
+def best_on(path: str, name: str) -> Path | None:
+    """The first program of this name.  One from a wheel comes after those that are suitable, but before
+    those that are too old."""
+    found = [Path(one) for folder in path.split(os.pathsep) if (one := shutil.which(name, path=folder))]
+    if name in _OLDEST:
+        found.sort(
+            key=lambda one: 1 if str(one.parent) in _BESIDE else 0 if _version(one) >= _OLDEST[name] else 2
+        )
+    return next(iter(found), None)
 
 
 @functools.cache

@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from polyarch.diagnosis.breaking import Observed
-from polyarch.diagnosis.contents import Contents
 from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.stores import counted, held, is_in_a_volume
 from polyarch.diagnosis.subject import Subject
 from polyarch.faults.kinds import FAULTS, OF_PROGRAMS
+from polyarch.own_systems.products.known import REMEDIES
+from polyarch.own_systems.products.product import Contents
 
 __all__ = ["NOT_TRIED", "PHRASES", "REPLACE", "Findings", "Repeat"]
 
@@ -28,11 +29,7 @@ _FEW = 3
 _LONG = 3.0
 """Seconds after a repair from which on its effects are unexpected."""
 _ADVICE = {
-    "no-append-only-file": "{service} has no append-only file: start it with --appendonly yes.",
-    "unlogged-table": "PostgreSQL empties unlogged tables after a crash: ALTER TABLE … SET LOGGED.",
-    "asynchronous-commit": "{service} confirms commits before it writes them: set synchronous_commit=on.",
-    "unflushed-log": "{service} confirms unwritten commits: set innodb_flush_log_at_trx_commit=1.",
-    "memory-table": "Tables of the MEMORY engine are empty after a restart: use InnoDB.",
+    **{cause: remedy.advice for cause, remedy in REMEDIES.items()},
     "came-back-empty": "Keep the files of {service} in a volume, and do not reset them at its start.",
     "replication": "{service} may confirm writes that no replica has yet: let clients wait for one.",
     "job-taken": "{service} takes a job off the queue before it is done: acknowledge jobs only afterwards.",

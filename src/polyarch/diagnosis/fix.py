@@ -16,18 +16,15 @@ from polyarch.diagnosis.findings import NOT_TRIED
 from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.upstreams import eager_files
 from polyarch.own_systems.description import Description
+from polyarch.own_systems.products.known import REMEDIES, STORES
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.located_yaml import Map, load
 
 __all__ = ["remedies", "with_results"]
 
 _HEADING = "# Written by polyarch run --fix.  Use it with docker compose -f, after your own files.\n"
-_ARGUMENTS = {
-    "no-append-only-file": ("redis-server", "--appendonly", "yes"),
-    "asynchronous-commit": ("postgres", "-c", "synchronous_commit=on"),
-    "unflushed-log": ("", "--innodb-flush-log-at-trx-commit=1"),
-}
-"""By cause: the image's program, and the arguments that it lacks."""
+_ARGUMENTS = {cause: remedy.command for cause, remedy in REMEDIES.items() if remedy.command}
+_PROGRAMS = "|".join(name for product in STORES.values() for name in product.programs)
 
 
 def remedies(
@@ -86,9 +83,7 @@ def _with_arguments(definitions: Sequence[Map], program: str, *more: str) -> dic
     if not written:
         return {"command": " ".join([program, *more]).strip()}
     words = written.split() if isinstance(written, str) else written
-    if not isinstance(words, list) or not re.fullmatch(
-        r"-.*|(.*/)?((redis|valkey)-server|postgres|mysqld|mariadbd)", words[0]
-    ):
+    if not isinstance(words, list) or not re.fullmatch(f"-.*|(.*/)?({_PROGRAMS})", words[0]):
         return {}
     return {
         "command": " ".join([written.strip(), *more])

@@ -10,14 +10,16 @@ from collections import defaultdict
 from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 
-from polyarch.diagnosis.contents import READERS, SOCKETS, Contents, logins
 from polyarch.diagnosis.subject import Subject
 from polyarch.own_systems.description import Service
+from polyarch.own_systems.products.configuration import Login, logins
+from polyarch.own_systems.products.known import STORES
+from polyarch.own_systems.products.product import Contents
+from polyarch.own_systems.system import as_started
 from polyarch.own_systems.workload.statuses import words_of
 
-__all__ = ["Loss", "Stores", "counted", "held", "is_in_a_volume", "loss_of"]
+__all__ = ["Contents", "Loss", "Stores", "counted", "held", "is_in_a_volume", "loss_of"]
 
-_PORTS = {"Redis": 6379, "PostgreSQL": 5432, "MySQL": 3306, "MongoDB": 27017}
 _FEW = 5
 """Fewer entries of a durable store may have been removed by the application between two looks."""
 
@@ -35,32 +37,34 @@ class Stores:
 
     def __init__(self, subject: Subject) -> None:
         self.subject = subject
-        self.names = [name for name in subject.parts if subject.services[name].what in READERS]
+        self.names = [name for name in subject.parts if subject.services[name].what in STORES]
         self.unread: dict[str, str] = {}
         """Why a store could not be read."""
         self.latest: dict[str, Contents] = {}
         self.volatile: dict[str, set[str]] = defaultdict(set)
         """By store: the families of names that shrink without any failure."""
-        self._logins = {
-            name: logins(subject.services[name], subject.description.services) for name in self.names
-        }
+        self._logins: dict[str, list[Login]] = {}
         self._sockets: dict[str, str] = {}
 
     async def look(self, name: str, names: Collection[str] = (), patience: float = 0.0) -> Contents | None:
         """What a store holds now; None if that cannot be told within ``patience`` seconds."""
         if name not in self.names:
             return None
-        service, until = self.subject.services[name], time.monotonic() + patience
+        service = self.subject.services[name]
         if service.replicas > 1:
             self.unread[name] = "its replicas cannot be told apart"
             return None
+        product = STORES[service.what]
+        assert product.read is not None
+        if name not in self._logins:
+            started = await as_started(self.subject.sandbox, service)
+            self._logins[name] = logins(product.accounts, started, self.subject.description.services)
+        until = time.monotonic() + patience
         while True:
             errors = []
             for login in self._logins[name]:
                 try:
-                    found = await asyncio.to_thread(
-                        READERS[service.what], await self._socket(name), login, names
-                    )
+                    found = await asyncio.to_thread(product.read, await self._socket(name), login, names)
                 except Exception as error:  # each library has its own
                     errors.append(words_of(str(error)) or type(error).__name__)
                     continue
@@ -90,17 +94,21 @@ class Stores:
 
     async def waiting(self) -> dict[str, int]:
         """The lengths of all queues."""
-        found = [await self.look(name) for name in self.names if self.subject.services[name].what == "Redis"]
+        found = [
+            await self.look(name)
+            for name in self.names
+            if STORES[self.subject.services[name].what].has_queues
+        ]
         return {_shown(key): one.sizes[key] for one in found if one for key in sorted(one.queues)}
 
     async def _socket(self, name: str) -> str:
         if name not in self._sockets:
             service, ports = self.subject.services[name], self.subject.programs[f"{name}-0"].started.ports
-            usual = _PORTS[service.what]
+            usual = STORES[service.what].port
             door = await self.subject.sandbox.door(name, usual if usual in ports or not ports else ports[0])
             folder = self.subject.session.home.folder / f"store{self.names.index(name)}"
             folder.mkdir(exist_ok=True)
-            (link := folder / SOCKETS[service.what]).symlink_to(Path(str(door)))
+            (link := folder / STORES[service.what].socket).symlink_to(Path(str(door)))
             self._sockets[name] = str(link)
         return self._sockets[name]
 

@@ -32,6 +32,7 @@ from polyarch.own_systems.workload.user import User
 from polyarch.runtimes.base import SessionError
 
 if TYPE_CHECKING:
+    from polyarch.own_systems.sandbox.engine.containers import Containers
     from polyarch.own_systems.sandbox.interface import Sandbox
     from polyarch.supervise.guardian import Janitor
 
@@ -231,6 +232,13 @@ async def _opened(janitor: Janitor, description: Description) -> Sandbox:
     from polyarch.own_systems.sandbox.engine.containers import Containers
 
     return await Containers.open(janitor, description)
+
+
+async def as_started(sandbox: Sandbox, service: Service) -> Service:
+    """A service of a running system, including what its image adds to its configuration."""
+    if sandbox.description.project is None:
+        return service
+    return await cast("Containers", sandbox).containers[f"{service.name}-0"].as_started()
 
 
 class RunningProgram(LiveComponent):

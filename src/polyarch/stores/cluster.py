@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.logs import with_logs
+from polyarch.own_systems.products.adapter import FAILOVER, Layout
 from polyarch.own_systems.sandbox.messages import Started
-from polyarch.stores.adapters import FAILOVER, Layout
-from polyarch.stores.adapters.announcing import announcing
+from polyarch.own_systems.system import as_started
 from polyarch.stores.clients import AdapterError, Client, Host
 from polyarch.stores.records import Operation
 from polyarch.stores.site import Site, open_site
@@ -50,8 +50,8 @@ async def running(subject: Subject) -> AsyncIterator[Cluster]:
     ``AdapterError`` if its adapter does not work."""
     async with await Janitor.start() as janitor:
         description = subject.description
-        if subject.on == "local" and subject.product is not None and subject.product.is_redis:
-            description = announcing(description, janitor.folder)
+        if subject.on == "local" and subject.product is not None and subject.product.on_local:
+            description = subject.product.on_local(description, janitor.folder)
         cluster = Cluster(subject, await open_site(janitor, description))
         try:
             try:
@@ -123,11 +123,15 @@ class Cluster:
         services = {service.name: service for service in subject.description.services}
         ports = {one.process.rpartition("-")[0]: one.ports for one in started}
         layout = Layout(services, ports, subject.members, list(subject.machines.values()))
+        modules = [product.module, *product.libraries] if product else []
         if product is not None:
+            inspected = await together(as_started(self.sandbox, service) for service in subject.servers)
+            layout = layout._replace(inspected={service.name: service for service in inspected})
             self.failover_within, self.elects = product.failover_within(layout), product.elects_in(layout)
         told = {
-            "adapter": await self.site.prepare([product.module] if product else [], subject.adapter),
+            "adapter": await self.site.prepare(modules, subject.adapter),
             "module": product.module if product else "",
+            "libraries": modules,
             "settings": product.settings(layout) if product else {},
             "addresses": self.site.address_file,
             "names": {name: s.name for s in subject.servers for name in (s.name, *s.aliases, *s.addresses)},

@@ -28,7 +28,7 @@ from importlib.machinery import SourceFileLoader
 from typing import Any
 
 from polyarch.core.errors import Refused
-from polyarch.stores.adapters import NeedsOwnAdapter, Unfit
+from polyarch.own_systems.products.adapter import NeedsOwnAdapter, Unfit
 
 METHODS = ("get", "put", "compare_and_set", "transact", "leader", "lacking")
 _REFUSALS = 3
@@ -137,6 +137,8 @@ class _Host:
             self.socket.sendall(json.dumps(message).encode() + b"\n")
 
     def serve(self) -> None:
+        for library in self.told["libraries"]:  # now, because a first call has little time
+            importlib.import_module(library)
         if self.told["module"]:
             built_in = importlib.import_module(self.told["module"]).Client, self.told["settings"]
             self.kinds = {"client": built_in, "observer": built_in}

@@ -12,12 +12,13 @@ from msgspec.structs import replace
 
 from polyarch.own_systems.description import WEB_SERVERS, Description, Service, is_dashboard
 from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.products.adapter import Adapter
+from polyarch.own_systems.products.known import ADAPTERS, STORES, adapter_of
 from polyarch.own_systems.readers.compose_merge import Sources
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.located_yaml import Map
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.system import OwnSystem, settled
-from polyarch.stores.adapters import Product, product_of
 
 PROMISES = {
     "no-lost-writes": ("get", "put"),
@@ -26,8 +27,6 @@ PROMISES = {
     "serializable": ("transact",),
 }
 """Each promise, the gravest first, and the methods of an adapter that it needs."""
-_STORES = ("MongoDB", "MySQL")
-"""Known stores without a built-in adapter."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,7 +38,7 @@ class Subject:
     machines: dict[str, tuple[str, ...]]
     """The services that fail together, by the name of the first."""
     adapter: Path | None
-    product: Product | None
+    product: Adapter | None
     promises: tuple[str, ...]
     """Empty: all that the adapter can test."""
     members_named: bool
@@ -100,7 +99,7 @@ def subject_of(
     for name in chosen:
         if servers[name].replicas > 1:
             raise ValueError(f"{name} has replicas: each member of a store needs a service of its own")
-    products = (product_of(servers[name], images.get(name, "")) for name in chosen)
+    products = (adapter_of(servers[name], images.get(name, "")) for name in chosen)
     return Subject(
         description,
         chosen,
@@ -122,7 +121,7 @@ def is_store(file: str | Path, on: str = "local", **sandbox: Any) -> bool:
         return False
     _, servers, images = _read(Path(file), on, sandbox)
     members = _most_common(servers, images)
-    if not any(servers[n].what in _STORES or product_of(servers[n], images.get(n, "")) for n in members):
+    if not any(servers[n].what in STORES or adapter_of(servers[n], images.get(n, "")) for n in members):
         return False
 
     def is_an_application(service: Service) -> bool:
@@ -179,15 +178,16 @@ def _most_common(servers: Mapping[str, Service], images: Mapping[str, str]) -> t
 
     def rank(group: list[Service]) -> tuple[int, bool, bool]:
         first = group[0]
-        return len(group), product_of(first, images.get(first.name, "")) is not None, bool(first.what)
+        return len(group), adapter_of(first, images.get(first.name, "")) is not None, bool(first.what)
 
-    def is_redis(service: Service) -> bool:
-        product = product_of(service, images.get(service.name, ""))
-        return product is not None and product.is_redis
+    def monitor_of(service: Service) -> str:
+        adapter = adapter_of(service, images.get(service.name, ""))
+        return adapter.monitor if adapter else ""
 
     most = max(groups.values(), key=rank)
-    if all("sentinel" in f"{one.name} {images.get(one.name)} {one.command}".lower() for one in most):
-        most = [service for service in servers.values() if service in most or is_redis(service)]
+    for word in filter(None, dict.fromkeys(adapter.monitor for adapter in ADAPTERS)):
+        if all(word in f"{one.name} {images.get(one.name)} {one.command}".lower() for one in most):
+            most = [service for service in servers.values() if service in most or monitor_of(service) == word]
     return tuple(service.name for service in most)
 
 

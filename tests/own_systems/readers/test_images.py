@@ -161,7 +161,9 @@ def test_redis_keeps_the_users_settings_last_so_that_they_win(project) -> None:
     ],
 )
 def test_mongod_gets_no_option_twice(project, monkeypatch, given, added) -> None:
-    monkeypatch.setattr("polyarch.own_systems.readers.images._program", lambda path, name, advice: name)
+    monkeypatch.setattr(
+        "polyarch.own_systems.products.catalogue.mongodb.required", lambda path, name, advice: name
+    )
     assert project.service(f"image: mongo\ncommand: mongod {given}").command == (
         "mongod", *added, *given.split(),
     )  # fmt: skip

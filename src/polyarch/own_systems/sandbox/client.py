@@ -45,7 +45,7 @@ class Lab(Commander):
     folder: Path
     """The folder with the logs of all processes: ``users-0.log``."""
     _process: Process
-    _started: frozenset[str] = frozenset()
+    _ever_ready: frozenset[str] = frozenset()
 
     @classmethod
     async def open(cls, janitor: Janitor, folder: Path, description: Description, *mode: str) -> Lab:
@@ -101,13 +101,13 @@ class Lab(Commander):
         try:
             started = msgspec.convert(await self.ask("start", process=process), Started)
         except ComponentError as error:
-            if not self.restriction or process in self._started:
+            if not self.restriction or process in self._ever_ready:
                 raise
             heading = f"{self.description.file} does not start"
             cause = f"services may not find each other, because {self.restriction}; or use --on docker"
             message, logs = listed(heading, [cause, *items_of(str(error))]), self.description.logs
             raise ComponentError(message if logs in message else with_logs(message, logs)) from None
-        self._started |= {process}
+        self._ever_ready |= {process}
         self.limits = tuple(await self.ask("limits"))
         return started
 

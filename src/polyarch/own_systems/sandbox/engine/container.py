@@ -14,7 +14,9 @@ from typing import Any
 import msgspec
 
 from polyarch.components.base import ComponentError
+from polyarch.own_systems.description import Service, Volume
 from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.products.configuration import files_named_by
 from polyarch.own_systems.sandbox.engine.derive import Member
 from polyarch.own_systems.sandbox.engine.held import Activity, Attachment
 from polyarch.own_systems.sandbox.engine.hub_client import HubClient
@@ -24,6 +26,10 @@ __all__ = ["Container"]
 
 _LOG_FILE = re.compile(r"\.(log|err|out|txt)$|/logs?/")
 _MOST_FILES, _MOST_BYTES, _MOST_LINES = 20, 1 << 20, 20_000
+
+
+def _words(given: list[str] | str | None) -> list[str]:
+    return [given] if isinstance(given, str) else given or []
 
 
 class Container:
@@ -60,6 +66,23 @@ class Container:
         """The engine's data about it."""
         found: dict[str, Any] = await asyncio.to_thread(self.client.inspect_container, self.id)
         return found
+
+    async def as_started(self) -> Service:
+        """Its service with the command and variables of its image, and the files in it that those name."""
+        config = (await self.inspect())["Config"]
+        service = msgspec.structs.replace(
+            self.service,
+            command=(*_words(config.get("Entrypoint")), *_words(config.get("Cmd"))),
+            environment=dict(line.partition("=")[::2] for line in config.get("Env") or ()),
+            folder=config.get("WorkingDir") or "/",
+        )
+        tried: list[str] = []
+        while len(tried) < _MOST_FILES and (new := [p for p in files_named_by(service) if p not in tried]):
+            tried.append(new[0])
+            if content := await asyncio.to_thread(self._read, str(Path(service.folder, new[0]))):
+                file = Volume(source="", target=new[0], content=content.decode("utf-8-sig", errors="replace"))
+                service = msgspec.structs.replace(service, volumes=(*service.volumes, file))
+        return service
 
     async def open_network(self) -> None:
         """Start its holder, and have the hub take over the network."""
@@ -155,11 +178,18 @@ class Container:
                 self._keep_file(path, folder / f"{self.process}-files")
 
     def _keep_file(self, path: str, folder: Path) -> None:
+        if (content := self._read(path)) is not None:
+            folder.mkdir(exist_ok=True)
+            (folder / path.strip("/").replace("/", "_")).write_bytes(content)
+
+    def _read(self, path: str) -> bytes | None:
         with contextlib.suppress(OSError, tarfile.TarError):
             chunks, found = self.client.get_archive(self.id, path)
-            if found["size"] > _MOST_BYTES or found["mode"] >> 24:  # the high bits mark folders and links
-                return
-            with tarfile.open(fileobj=io.BytesIO(b"".join(chunks))) as archive:
-                if (content := archive.extractfile(archive.getmembers()[0])) is not None:
-                    folder.mkdir(exist_ok=True)
-                    (folder / path.strip("/").replace("/", "_")).write_bytes(content.read())
+            with contextlib.closing(chunks):  # the engine locks the container while it sends
+                first = next(chunks, b"")
+                if found["size"] > _MOST_BYTES or found["mode"] >> 24:  # the high bits mark folders and links
+                    return None
+                with tarfile.open(fileobj=io.BytesIO(first + b"".join(chunks))) as archive:
+                    if (content := archive.extractfile(archive.getmembers()[0])) is not None:
+                        return content.read()
+        return None

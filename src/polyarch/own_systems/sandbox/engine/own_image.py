@@ -62,7 +62,7 @@ RUN {compile}
 
 def can_pack(client: Any) -> bool:
     """Whether the engine can run this machine's programs."""
-    theirs = client.version().get("Arch")
+    theirs: str = client.version().get("Arch")
     ours = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
     return sys.platform == "linux" and theirs == ours
 

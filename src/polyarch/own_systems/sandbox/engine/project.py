@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.own_systems.description import Description, Note, Project, Service, Volume
-from polyarch.own_systems.products import is_side_tool, product_of
+from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.located_yaml import Map, load
