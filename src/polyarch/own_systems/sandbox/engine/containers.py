@@ -32,7 +32,7 @@ from polyarch.own_systems.sandbox.engine.derive import SHARED, Run, derive
 from polyarch.own_systems.sandbox.engine.firewall import LISTENERS
 from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
 from polyarch.own_systems.sandbox.engine.libraries import Libraries
-from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, pack_image
+from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, make_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
 from polyarch.runtimes.hints import say
@@ -96,7 +96,7 @@ class Containers:
 
     async def _prepare(self) -> list[str]:
         """Obtain the images, copy the mounted files, and start the hub.  Returns the obstacles."""
-        description, client, image = self.description, self.client, image_name("hub", OF_THE_HUB)
+        description, client, image = self.description, self.client, image_name()
         assert description.project is not None
         labels = {sweeper.LABEL: self.run}
         for run in await asyncio.to_thread(sweeper.abandoned, client):
@@ -129,7 +129,7 @@ class Containers:
         if await asyncio.to_thread(self._inspect, image):
             return
         if await asyncio.to_thread(can_pack, self.client):
-            await asyncio.to_thread(pack_image, self.client, image, libraries)
+            await asyncio.to_thread(make_image, self.client, image, libraries)
         else:
             await self.compose.build_own(image, libraries)
 

@@ -16,8 +16,6 @@ from typing import NamedTuple
 
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 
-__all__ = ["Libraries", "Loaded", "files_of", "is_compiled", "libraries_of", "load"]
-
 _PROBE = """
 import contextlib, json, os, sys
 before, answer = set(sys.modules), os.fdopen(os.dup(1), "w")

@@ -25,17 +25,7 @@ from typing import Any
 
 from polyarch.own_systems.sandbox.engine.libraries import Libraries, files_of, is_compiled, load
 
-__all__ = [
-    "BASE",
-    "HOLDER",
-    "HUB",
-    "OF_THE_HUB",
-    "SITE",
-    "can_pack",
-    "image_name",
-    "pack_image",
-    "write_context",
-]
+__all__ = ["HOLDER", "HUB", "image_name", "make_image"]
 
 BASE = f"docker.io/library/python:3.{sys.version_info.minor}-slim"
 SITE = "/polyarch/lib"
@@ -67,7 +57,7 @@ def can_pack(client: Any) -> bool:
     return sys.platform == "linux" and theirs == ours
 
 
-def image_name(role: str, libraries: Libraries) -> str:
+def image_name(role: str = "hub", libraries: Libraries = OF_THE_HUB) -> str:
     """The image's name, which changes with its content.  Podman would look for a short name at docker.io."""
     versions = [(name, metadata.version(name)) for name in libraries.distributions]
     digest = hashlib.sha256(repr((_PYTHON, sys.platform, sys.version, versions)).encode())
@@ -95,7 +85,7 @@ def write_context(folder: Path, libraries: Libraries) -> None:
     )
 
 
-def pack_image(client: Any, name: str, libraries: Libraries) -> None:
+def make_image(client: Any, name: str, libraries: Libraries = OF_THE_HUB) -> None:
     """Make the image of this machine's files."""
     loaded = load(libraries.modules)
     files = {str(file): file for file in (Path(_PYTHON), *_below(Path(os.__file__).parent))}
