@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import gc
 import os
-import socket
-from collections.abc import Generator, Iterator
-from pathlib import Path
+from collections.abc import Generator
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-from polyarch.supervise.ports import free_port
+from ray_hosts import RayNodes
 
 # The same examples everywhere, so that a failure is everybody's; POLYARCH_EXPLORE=1 looks for new ones.
 # Other programs may take the cores: no example fails for being slow.
@@ -31,56 +29,20 @@ if not os.environ.get("POLYARCH_TEST_ENGINE"):
 gc.set_threshold(50_000)
 
 
-class RayNodes:
-    """Two Ray nodes on this machine, which stand for two machines."""
-
-    def __init__(self, home: Path) -> None:
-        if [name for _, name in socket.if_nameindex()] != ["lo"]:
-            pytest.fail("Ray runs only on a host without a route out: use make cluster-test")
-        # Without this file the head asks the clouds' metadata services, even with usage statistics off.
-        (home / "ray_bootstrap_config.yaml").write_text("{}")
-        os.environ["HOME"] = str(home)
-        os.environ |= {"RAY_USAGE_STATS_ENABLED": "0", "RAY_raylet_start_wait_time_s": "120"}
-        # Ray runs any program for any caller.  Despite its name, this keeps it on loopback on Linux too,
-        # and it does not look up the route to a public name server to learn its address.
-        os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"
-        from ray._private.accelerators import get_all_accelerator_resource_names
-        from ray.cluster_utils import Cluster  # only make cluster-test installs it
-
-        self.client_port = free_port()
-        # Ray searches for the accelerators whose number is not stated, and asks Google's cloud about TPUs.
-        absent = {name: 0 for name in get_all_accelerator_resource_names() if name != "GPU"}
-        self._small = {"num_cpus": 1, "num_gpus": 0, "resources": absent, "object_store_memory": 80 << 20}
-        self.cluster = Cluster(
-            initialize_head=True,
-            head_node_args={
-                **self._small,
-                "include_dashboard": False,
-                "ray_client_server_port": self.client_port,
-            },
-        )
-        self.add()
-
-    def add(self) -> None:
-        """Start the second one."""
-        self.second = self.cluster.add_node(**self._small)
-
-    def kill(self) -> None:
-        """End the second one at once, with all that Ray has started there."""
-        self.cluster.remove_node(self.second, allow_graceful=False)
-
-
 @pytest.fixture(scope="session")
-def ray_nodes(tmp_path_factory) -> Iterator[RayNodes]:
-    """They end with the tests, each by its own number."""
-    nodes = RayNodes(tmp_path_factory.mktemp("home"))
-    os.environ["RAY_ADDRESS"] = nodes.cluster.address
-    yield nodes
-    nodes.cluster.shutdown()
+def ray_nodes():
+    return RayNodes()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--refresh-stories", action="store_true", help="write the golden dialogues anew")
+    parser.addoption("--quick", action="store_true", help="leave out the tests that are marked as slow")
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.getoption("--quick"):
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("slow")])
+        items[:] = [item for item in items if not item.get_closest_marker("slow")]
 
 
 @pytest.hookimpl(wrapper=True)

@@ -64,10 +64,8 @@ def losing_a_machine(ray_nodes: Any, *what: Any, **settings: Any) -> Any:
         ray_nodes.add()
 
 
-def test_the_ray_nodes_of_these_tests_listen_on_loopback_only(ray_nodes: Any) -> None:
-    ours = {process.pid for process in psutil.Process().children(recursive=True)}
-    hosts = {c.laddr.ip for c in psutil.net_connections() if c.pid in ours and c.status == "LISTEN"}
-    assert hosts <= {"127.0.0.1", "::ffff:127.0.0.1", "::1"}
+def test_the_ray_nodes_of_these_tests_address_nothing_outside(ray_nodes: Any) -> None:
+    assert ray_nodes.attempts_to_leave() == [0, 0]
 
 
 def test_nodes_of_one_zone_stand_on_one_machine_and_nothing_is_left(ray_nodes: Any) -> None:
@@ -177,7 +175,7 @@ def test_a_machine_with_another_copy_of_the_project_refuses(
     ours = labs.fingerprints(str(tmp_path))
     monkeypatch.setattr(labs, "fingerprints", lambda _: ours)
     (tmp_path / "server.py").write_text("# an older version")
-    with pytest.raises(SessionError, match=r"same path, but .*/server.py differs \(on 127.0.0.1\)"):
+    with pytest.raises(SessionError, match=r"same path, but .*/server.py differs \(on 10.77.0.[12]\)"):
         pa.run(file, on="cluster", ask="GET /", duration=1)
 
 

@@ -52,7 +52,8 @@ def join(address: str = "", *, retries: int = 2) -> Any:
         if where:
             raise Refusal(f"no Ray cluster can be reached at {where}: {_line(error)}") from None
         raise Refusal(
-            "this machine belongs to no Ray cluster: start one (ray start --head), or name one in RAY_ADDRESS"
+            "this machine belongs to no Ray cluster: start one (ray get-auth-token --generate, then "
+            "ray start --head), or name one in RAY_ADDRESS"
         ) from None
     except Exception as error:  # for example, another version of Ray or Python
         raise Refusal(f"the Ray cluster cannot be joined: {_line(error)}") from None
