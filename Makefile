@@ -2,13 +2,16 @@
 #
 #   make install  install Polyarch into .venv and try it once; the simulator's kernel is compiled if there is a C compiler
 #   make demo    compare the shop's architectures on this machine; answer and out/report/index.html
-#   make test    all tests
+#                (live on Linux, simulated elsewhere)
+#   make test    the quick tests; without Linux, only those of the simulator
+#   make test-all  also the long repetitions and matrices, and the laws
+#   make readme-test  in a fresh clone: install as the README says, and run its commands
 #   make systems  other people's programs, run unmodified and broken; under 10 minutes
 #   make docker-test  --on docker, on a private engine that it installs and starts; needs root and Debian
 #                (ENGINE=podman tries Podman; make docker-bench measures there)
 #   make languages  nodes in eight runtimes, 1,000 repeats each; installs Go, Rust, Java, Ruby and Node.js from
 #                conda-forge (tokio needs Debian's librust-tokio-dev); hours, or minutes with REPEATS=10
-#   make cluster-test  --on cluster and --workers ray, on two Ray nodes that it starts here; under 8 minutes
+#   make cluster-test  --on cluster and --workers ray, on three test hosts without a route out; needs root
 #   make fast    compile the simulator's kernel in any case: without a C compiler it installs the ziglang wheel
 #                (POLYARCH_KERNEL=python leaves the compiled kernel aside)
 #   make wheel   a wheel with that kernel, in dist
@@ -39,6 +42,15 @@ BIN := $(VENV)/bin
 UV ?= uv
 # Processes of make test.  For two cores: live tests mostly wait.
 WORKERS ?= 3
+
+# Live runs without containers need Linux.
+ifeq ($(shell uname -s),Linux)
+LIVE := yes
+DEMO := --on local --rounds 4 --duration 1
+else
+DEMO := --on sim --no-saturate
+PORTABLE := -m "not local and not cluster" $(addprefix tests/,core checkers jobs conformance releases/test_trace_hashes.py)
+endif
 
 # Some machines forbid Python to keep byte code.  Then each of the tests' many processes compiles all that it
 # imports, which takes longer than what most of them do.  It is kept with the environment.
@@ -79,15 +91,16 @@ ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/com
 
 BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
 BUILD_TRACER := $(BIN)/python -m polyarch.foreign.tracer.build
+UNLIMITED := -o faulthandler_timeout=0
 ON_EACH_KERNEL := tests/conformance $(addprefix tests/runtimes/test_,determinism.py calls_as_tasks.py garbage.py)
 
-.PHONY: install demo test fast wheel install-test test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs reference answers lint bounds bench bench-test languages lock clean
+.PHONY: install demo test test-all readme-test fast wheel install-test test-fast systems docker-test docker-bench cluster-test browser-test pictures seeds web programs docs reference answers lint bounds bench bench-test languages lock clean
 .DELETE_ON_ERROR:
 
 install: $(INSTALLED_FAST)
 	@$(BUILD_KERNEL) --optional
 	@$(BUILD_TRACER)
-	@test -e $(TRIED) || $(MAKE) --no-print-directory $(TRIED)
+	@test -z "$(LIVE)" || test -e $(TRIED) || $(MAKE) --no-print-directory $(TRIED)
 
 # A first start makes byte code and PostgreSQL's empty data folder, and waits until the installation has reached
 # the disk.  The simulator needs none of that, so a failure is only reported.
@@ -99,10 +112,16 @@ $(TRIED):
 	@touch $@
 
 demo: install
-	$(BIN)/polyarch compare shop --on local --rounds 4 --duration 1 --report out/report --json out/compare.json
+	$(BIN)/polyarch compare shop $(DEMO) --report out/report --json out/compare.json
 
 test: install $(INSTALLED_DEV)
-	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile
+	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --quick $(PORTABLE)
+
+test-all: install $(INSTALLED_DEV)
+	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile $(PORTABLE)
+
+readme-test:
+	.ci/readme
 
 fast: $(INSTALLED_FAST) $(if $(shell command -v $(firstword $(CC))),,$(INSTALLED_ZIG))
 	@$(BUILD_KERNEL)
@@ -126,7 +145,7 @@ pictures: $(INSTALLED_BROWSER)
 	$(BIN)/python docs/pictures.py
 
 systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS)
-	$(WITH_PROGRAMS) $(BIN)/python -m pytest -m systems --durations 0 tests/systems tests/machines tests/runtimes/test_isolation.py tests/architectures/test_edges.py
+	$(WITH_PROGRAMS) $(BIN)/python -m pytest -m systems --durations 0 tests/systems tests/releases tests/machines tests/runtimes/test_isolation.py tests/architectures/test_edges.py
 
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m docker --durations 10 tests/engine'
@@ -143,10 +162,10 @@ languages: install
 	PATH="$$PATH:$(CURDIR)/$(VENV)/languages/bin" $(BIN)/python benchmarks/languages.py --repeats $(REPEATS) --json out/benchmarks/languages.json
 
 cluster-test: $(INSTALLED_CLUSTER)
-	unshare --net sh -c 'ip link set lo up && exec "$$@"' - $(BIN)/python -m pytest -m cluster --durations 0 tests/cluster tests/conformance
+	tests/cluster/host.sh 1 $(BIN)/python -m pytest -m cluster --basetemp /tmp/shared/tests --durations 10 tests/conformance tests/cluster
 
 seeds: $(INSTALLED_DEV)
-	POLYARCH_SEEDS=10000 $(BIN)/python -m pytest -s tests/architectures/test_clean_seeds.py tests/architectures/test_safeguards.py \
+	POLYARCH_SEEDS=10000 $(BIN)/python -m pytest -s $(UNLIMITED) tests/architectures/test_clean_seeds.py tests/architectures/test_safeguards.py \
 		tests/releases/test_trace_hashes.py
 
 web:
@@ -161,7 +180,7 @@ docs: $(INSTALLED_DOCS)
 	rm -rf out/site
 	$(BIN)/python docs/pages.py out/site-source
 	POLYARCH_KERNEL=python $(BIN)/python -m sphinx -q -W --keep-going out/site-source out/site
-	$(BIN)/python -m pytest -n 3 --dist worksteal -m "" $(TESTS_OF_DOCS)
+	$(BIN)/python -m pytest -n 3 --dist worksteal -m "" $(if $(POLYARCH_DOCS_SECONDS),$(UNLIMITED)) $(TESTS_OF_DOCS)
 	@echo "out/site/index.html"
 
 reference: $(INSTALLED)
@@ -255,5 +274,5 @@ lock:
 		--output-file requirements/browser.lock
 
 clean:
-	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) .venv-newest $(PROGRAMS) $(FOR_ENGINE) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
 	find src tests benchmarks -name __pycache__ -prune -exec rm -rf {} +

@@ -1,0 +1,46 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ubuntu:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {python: "3.11", targets: test lint}
+          - {python: "3.14", targets: test-all}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: sudo apt-get update && sudo RUNLEVEL=1 apt-get install -y --no-install-recommends nginx-light redis-server
+      - name: Allow the user namespaces in which Compose files run without containers
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: make readme-test
+      - run: make demo
+      - run: make ${{ matrix.targets }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14"]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make demo
+      - run: make test
