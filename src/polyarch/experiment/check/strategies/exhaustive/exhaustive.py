@@ -37,6 +37,7 @@ from polyarch.experiment.check.simulated.subjects import about, name_of, probes_
 from polyarch.experiment.check.strategies.exhaustive.stepper import MOST_STEPS, Stepper
 from polyarch.experiment.check.strategies.support.probes import probes_for
 from polyarch.experiment.results.run import never
+from polyarch.experiment.trial.rules import deadlines_of
 from polyarch.runtimes.sim.agenda import no_collector
 
 Deviations = tuple[tuple[int, str], ...]
@@ -202,8 +203,8 @@ class Enumeration:
         return perform(schedule, made=made, hashed=hashed, adversary=stepper.begin, aftermath=self.aftermath)
 
     def aftermath(self, run: Performance) -> Tries | None:
-        """Only a run in which an operation has failed gets one."""
-        if all(done.ok for done in run.plan.history):
+        """Without a declared deadline, only a run in which an operation has failed gets tries."""
+        if all(done.ok for done in run.plan.history) and not deadlines_of(run.job):
             return None
         return probes_for(self.setting, iter(self.unused), run, always=True)
 
