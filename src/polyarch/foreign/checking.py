@@ -228,6 +228,7 @@ class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
             repeats=searched.repeats,
             strategy=None if self.found is None else "timed_faults",
             required=tuple(tally.tested),
+            tested=tuple(promise for promise, tested in tally.tested.items() if tested),
             account=self.account,
         )
 
