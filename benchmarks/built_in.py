@@ -3,7 +3,7 @@
     python benchmarks/built_in.py RESULTS [--seeds N] [--time SECONDS] [--only NAME,…] [--workers N]
 
 Each check adds a line of JSON to the file RESULTS, and failing schedules are saved beside it.  A second call
-with that file leaves out the checks that have passed with enough seeds, so delete it when the search changes.
+with that file goes on after the seeds that have passed, so delete it when the search changes.
 The exit code is 1 if any check did not pass, and 3 if --time ended one before its last seed.
 """
 
@@ -20,13 +20,14 @@ import polyarch as pa
 from polyarch.experiment import catalogue
 
 
-def check(architecture: str, job: str, options: argparse.Namespace) -> dict[str, Any]:
-    """The line of one check."""
+def check(architecture: str, job: str, first: int, options: argparse.Namespace) -> dict[str, Any]:
+    """The line of one check, whose seeds below ``first`` have passed before."""
     began = sum(os.times()[:4])
     record = pa.check(
         architecture,
         job,
-        seeds=options.seeds,
+        seed=first,
+        seeds=options.seeds - first,
         time=options.time,
         workers=options.workers,
         folder=options.results.parent / "failing",
@@ -37,7 +38,7 @@ def check(architecture: str, job: str, options: argparse.Namespace) -> dict[str,
         "architecture": architecture,
         "job": job,
         "exit_code": record.exit_code,
-        "seeds": record.seeds_tried + len(record.seeds_given_up),
+        "seeds": first + record.seeds_tried + len(record.seeds_given_up),
         "processor_s": round(sum(os.times()[:4]) - began, 1),
         "problem": f"{found.kind}: {found.detail} ({found.file})" if found else _doubt(record),
     }
@@ -62,7 +63,7 @@ def main() -> int:
         for job in catalogue.offered(catalogue.architecture(name)):
             line = known.get((name, job.name))
             if line is None or line["exit_code"] or line["seeds"] < options.seeds:
-                line = check(name, job.name, options)
+                line = check(name, job.name, line["seeds"] if line and not line["exit_code"] else 0, options)
                 with options.results.open("a") as file:
                     print(json.dumps(line), file=file)
             lines.append(line)

@@ -253,3 +253,45 @@ def test_two_spellings_of_one_outcome_in_sets_are_refused():
 
     with pytest.raises(ValueError, match="mixes two spellings"):
         Mixing().judge(HISTORY, None)
+
+
+class Busy(Log):
+    """After a restart it takes no adds for a while.  Its ticks make a long wait costly."""
+
+    async def start(self):
+        await super().start()
+        self.opens = self.now + self.closed_for * self.restarted
+        self.every(0.01, int)
+
+    async def add(self, item: Item, note: str = "none") -> Item:
+        if self.now < self.opens:
+            await self.future()
+        return item
+
+
+class Hopeful(Adding):
+    adds_work = pa.progress(Log.add)
+
+    @pa.rule("it echoes")
+    def echoes(self, history, expect):
+        for add in history.ok:
+            expect.equal(add.value, add.args.item)
+
+
+class Demanding(Hopeful):
+    must_succeed = frozenset({"add", "odd"})
+
+
+class Restarting(Logging):
+    jobs = (Hopeful, Demanding)
+
+    def build(self, system):
+        system.role("log", log := Busy(closed_for=self.closed_for))
+        system.clients(log)
+
+
+@pytest.mark.parametrize(("job", "seconds", "code"), [(Demanding, 600, 0), (Hopeful, 1e9, 3)])
+def test_without_a_deadline_a_long_wait_is_no_violation(job, seconds, code):
+    options = {"seeds": 3, "workers": 1, "random": "none", "faults": "crash:log-0@0.1-0.11"}
+    record = pa.check(Restarting(closed_for=seconds), job, **options)
+    assert (record.exit_code, bool(record.perhaps_stuck)) == (code, bool(code))
