@@ -1,11 +1,13 @@
 """``--fault bandwidth`` throttles the connections of real programs."""
 
 import sys
+from types import SimpleNamespace
 
 import pytest
 
 import polyarch as pa
 from polyarch.faults.programs import parse_all
+from polyarch.report.view.page import band
 
 
 def amount(word):
@@ -17,6 +19,10 @@ def test_a_rate_is_read_in_its_unit():
     for word in "0", "-1", "fast", "20kb", "":
         with pytest.raises(ValueError, match="is not a bandwidth"):
             amount(word)
+
+
+def test_a_page_shows_the_rate():
+    assert band(SimpleNamespace(kind="bandwidth", who=(1,), name="db", amount=2000.0)) == "bandwidth 2 kB/s"
 
 
 @pytest.mark.parametrize("on", ["sim", "local"])

@@ -231,11 +231,12 @@ def recording(record: Tried, violation: Violation) -> Recording:
     )
     faults = tuple(
         Disturbance(
-            FAULTS[one.fault.kind].recorded_as, tuple(places[name] for name in one.victims),
-            tuple(places[name] for name in one.others), round(one.start * 1e6), round(one.end * 1e6),
+            FAULTS[one.fault.kind].recorded_as, tuple(places[name] for name in senders),
+            tuple(places[name] for name in receivers), round(one.start * 1e6), round(one.end * 1e6),
             amount_of(one.fault),
         )
         for one in done.faults
+        for senders, receivers in _directions(one)
     )  # fmt: skip
     witnesses = tuple(every.index(one) for one in violation.witnesses)
     at = max(columns.end[one] for one in witnesses)
@@ -250,6 +251,14 @@ def recording(record: Tried, violation: Violation) -> Recording:
         Violated(violation.promise, reasons, at, witnesses, violation.headline, " ".join(record.limits)),
     )  # fmt: skip
     return Recording((run,))
+
+
+def _directions(one: Injected) -> Iterator[tuple[Sequence[str], Sequence[str]]]:
+    yield one.victims, one.others
+    fault, kind = one.fault, FAULTS[one.fault.kind]
+    both_ways = fault.given.both_ways if fault.given else fault.shape != "one-way" and not kind.answers_only
+    if kind.link and both_ways:
+        yield one.others, one.victims
 
 
 def _write(record: Tried, folder: Path) -> Path:

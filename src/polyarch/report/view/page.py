@@ -22,7 +22,7 @@ from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.report.view.telling import Happened, Incident, Told, seconds, tell
+from polyarch.report.view.telling import Happened, Incident, Told, amount_in_words, seconds, tell
 
 
 def write_recording(recording: Recording, file: Path) -> Path:
@@ -90,7 +90,7 @@ def band(incident: Incident) -> str:
         "loss": f"{incident.amount:.0%} of messages lost",
         "load": f"{incident.amount:g} times the load",
     }
-    return words.get(incident.kind, f"{incident.kind} {incident.amount:.0%}")
+    return words.get(incident.kind, f"{incident.kind} {amount_in_words(incident)}")
 
 
 def _article(number: int, run: Run, told: Told) -> str:

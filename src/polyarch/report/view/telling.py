@@ -211,7 +211,7 @@ class _Teller:
         if incident.kind == "load":
             return f"under {incident.amount:g} times the load"
         if past := FAULTS[incident.kind].traffic[1]:
-            return f"while {past.format(amount=_amount(incident))}"
+            return f"while {past.format(amount=amount_in_words(incident))}"
         name = f"{self._title()}'s leader" if incident.led and len(incident.who) == 1 else incident.name
         return f"when {_clause(name, _WHEN[incident.kind])}"
 
@@ -405,7 +405,7 @@ class _Teller:
             "load": f"the load changes to {incident.amount:g} times the usual rate",
         }
         if present := FAULTS[incident.kind].traffic[0]:
-            effect = present.format(amount=_amount(incident), links=self._links(incident))
+            effect = present.format(amount=amount_in_words(incident), links=self._links(incident))
             begins[incident.kind] = f"from now on {effect}"
         if incident.kind == "partition" and self._is_one_way(incident):
             senders, receivers = self._named(incident.who), self._named(incident.to)
@@ -576,6 +576,7 @@ def _median_between(values: Sequence[int]) -> tuple[int, int] | None:
     return values[max(0, low)], values[min(n - 1, n - 1 - low)]
 
 
-def _amount(incident: Incident) -> str:
+def amount_in_words(incident: Incident) -> str:
+    """In the unit of its kind."""
     unit = FAULTS[incident.kind].unit
     return seconds(incident.amount * 1e6) if unit is None or unit is SECONDS else unit.show(incident.amount)
