@@ -18,6 +18,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.applications import described_job
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.options import workers as parse_workers
 from polyarch.experiment.settings.resolve import Chosen, one_line, word
@@ -28,6 +29,12 @@ from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import is_system
 from polyarch.report.choosing import choice_answer
 
+
+class _Default(int):
+    """A default that can be told from the same number given by the caller."""
+
+
+_MOST_CORES = _Default(64)
 _MOST_RATE = 100_000
 
 
@@ -38,7 +45,7 @@ def choose(
     rate: float | None = None,
     expect: str | Sequence[str] = (),
     survive: Literal["none", "any"] = "none",
-    most_cores: int = 64,
+    most_cores: int = _MOST_CORES,
     seed: int = 0,
     duration: float | None = None,
     latency: str | None = None,
@@ -57,17 +64,42 @@ def choose(
     after the loss of any one process.  ``architectures``: by default all that offer the job; a parameter that
     is given is not searched.  ``most_cores``: the largest system to consider.  ``duration``: seconds of each
     load; with it the search has no limit of effort.  The other arguments are those of ``run``.
+
+    Given the YAML description of an application, it generates the architectures, and finds the cheapest.  The
+    arguments override the file, and ``most_cores`` applies only if it is given.
     """
     with one_line():
         # A profile alone would put all processes on the machine that was measured.
-        conditions = Conditions.among(locals(), on="sim", place="each" if profile is not None else None)
+        conditions = Conditions(
+            on="sim", seed=seed, rate=rate, duration=duration, latency=latency, bandwidth=bandwidth,
+            handler_cost=handler_cost, disk_sync=disk_sync, profile=profile,
+            place="each" if profile is not None else None,
+        )  # fmt: skip
         if survive not in ("none", "any"):
             raise BadUse(f"--survive takes any or none, not {survive!r}")
-        if (conditions.rate or 0) > _MOST_RATE:
-            raise BadUse(f"--rate takes at most {_MOST_RATE:,} operations/s for choose, not {rate:,.0f}")
         if isinstance(job, str | Path) and is_system(str(job)):
             raise BadUse(f"choose takes a job; for your own system use: polyarch compare {job}")
         work = resolve.job(job)
+        computing = parse_workers(workers)
+    if described_job(work.kind):
+        from polyarch.api.applications import choose_for, needs_of
+
+        with one_line():
+            limit = None if most_cores is _MOST_CORES else integer("most-cores", most_cores)
+            needs = needs_of(
+                work,
+                architectures,
+                conditions,
+                parameters,
+                expect=expect,
+                survive=survive == "any",
+                most_cores=limit,
+            )
+        with spread_over(computing):
+            return choose_for(work, needs, progress)
+    with one_line():
+        if (conditions.rate or 0) > _MOST_RATE:
+            raise BadUse(f"--rate takes at most {_MOST_RATE:,} operations/s for choose, not {rate:,.0f}")
         given = contestants(work.kind, architectures)
         values, job_values = resolve.values_of(parameters, given, work)
         chosen = [
@@ -91,7 +123,6 @@ def choose(
             survive=survive == "any",
             most_cores=integer("most-cores", most_cores, most=1024),
         )
-        computing = parse_workers(workers)
 
     def told(choice: Choice) -> Choice:
         files = {one.kind.name: one.file for one in given}

@@ -23,7 +23,9 @@ class Needs:
         Literal["none", "any"],
         Option(help="any: the system must handle the load after losing any one process."),
     ] = "none"
-    most_cores: Annotated[int, Option(help="The largest system to consider.")] = 64
+    most_cores: Annotated[
+        int | None, Option(help="The largest system to consider.  [default: 64; none for a description]")
+    ] = None
     seed: options.Seed = 0
     duration: Annotated[
         float | None,
@@ -60,8 +62,11 @@ def choose_(
 
     The search runs in the simulator.  The parameters of the architectures and the job are further options; a
     size that is given is not searched.
+
+    Given the description of your application (``polyarch new example tickets``), it generates the
+    architectures and finds the cheapest.
     """
-    given = {**vars(needs), "expect": expect}
+    given = {name: value for name, value in vars(needs).items() if value is not None} | {"expect": expect}
     return answer(
         api.choose, job, architectures, options=given, parameters=parameters, json=json, report=report
     )

@@ -15,7 +15,7 @@ from polyarch.experiment.errors import BadUse
 
 
 class Example(NamedTuple):
-    """A Python file, or a folder with a Compose file.  Its opening comment describes it."""
+    """A Python file, a description, or a folder with a Compose file.  Its opening comment describes it."""
 
     path: Path
     summary: str
@@ -29,8 +29,8 @@ def examples() -> dict[str, Example]:
     for path in sorted(bundled("examples").glob("[a-z]*")):
         if path.suffix == ".py":
             about = ast.get_docstring(ast.parse(path.read_bytes())) or ""
-        elif (compose := path / "compose.yaml").is_file():
-            about = re.sub(r"(?m)^# ?", "", compose.read_text(encoding="utf-8").partition("\n\n")[0])
+        elif (file := path if path.suffix == ".yaml" else path / "compose.yaml").is_file():
+            about = re.sub(r"(?m)^# ?", "", file.read_text(encoding="utf-8").partition("\n\n")[0])
         else:
             continue
         summary = about.partition("\n")[0].replace("``", "")
@@ -47,7 +47,7 @@ def new_example(name: str | None) -> int:
                 textwrap.fill(example.summary, 80, initial_indent=f"{title:<9} ", subsequent_indent=" " * 10)
             )
         return 0
-    name = name.removesuffix(".py").removesuffix("/")
+    name = name.removesuffix(".py").removesuffix(".yaml").removesuffix("/")
     if name not in known:
         meant = catalogue.near(name, known)
         hint = f"did you mean {meant!r}?" if meant else f"choose from {', '.join(known)}"

@@ -146,7 +146,7 @@ def called(kind: Any) -> str:
 
 def is_path(name: str) -> bool:
     """Whether an architecture or a job is given by its file."""
-    return name.endswith(".py") or "/" in name
+    return name.endswith(".py") or ".py:" in name or "/" in name
 
 
 def own_file(kind: Any, base: type[T]) -> str:
@@ -315,12 +315,39 @@ def _find(name: str, what: str, base: type[T], all_: Callable[[], dict[str, type
 
 
 def _load(path: Path, what: str, base: type[T]) -> type[T]:
-    """The architecture or job defined by a user's own file."""
-    kinds = defined_in(own_module(path, base), base)
+    """The architecture or job defined by a user's own file; ``mine.py:Farm`` names one of several."""
+    file, _, wanted = path.name.partition(".py:")
+    path = path.with_name(f"{file}.py") if wanted else path
+    kinds = _outermost(defined_in(own_module(path, base), base))
+    if wanted:
+        known = {kind.__name__: kind for kind in kinds}
+        if wanted not in known:
+            raise UnknownName(f"{path} defines no {what} {wanted!r}; it has {', '.join(known) or 'none'}")
+        return known[wanted]
     if len(kinds) != 1:
         names = f" ({', '.join(kind.__name__ for kind in kinds)})" if kinds else ""
-        raise UnknownName(f"{path} defines {len(kinds)} {what}s{names}; exactly one is needed")
+        hint = f", as in {path}:{kinds[-1].__name__}" if kinds else ""
+        raise UnknownName(f"{path} defines {len(kinds)} {what}s{names}; exactly one is needed{hint}")
     return kinds[0]
+
+
+def _outermost(kinds: list[type[T]]) -> list[type[T]]:
+    """Leave out a job without ``check`` that only serves as the base of another one."""
+    bases = [base for kind in kinds for base in kind.__mro__[1:]]
+    return [kind for kind in kinds if kind not in bases or getattr(kind, "check", None) is not Job.check]
+
+
+def offering_in(module: ModuleType, file: str, job: type[Job]) -> dict[str, type[Architecture]]:
+    """The architectures of a user's file that offer a job, by the words that name them in a command."""
+    kinds = defined_in(module, Architecture)  # type: ignore[type-abstract]
+    _name_all(kinds, module)
+    return {f"{file}:{k.__name__}" if len(kinds) > 1 else file: k for k in kinds if not gap(k, job)}
+
+
+def _name_all(kinds: list[Any], module: ModuleType) -> None:
+    """A file's only architecture has the name of the file; several have those of their classes."""
+    for kind in kinds:
+        called(kind) if len(kinds) > 1 and issubclass(kind, Architecture) else _name(kind, module)
 
 
 _texts: dict[str, bytes] = {}
@@ -359,9 +386,7 @@ def own_module(path: Path, *bases: type) -> ModuleType:
         _texts[name] = text
     _name_imported()  # those that it builds on
     for base in bases:
-        kinds: list[type] = defined_in(module, base)
-        for kind in kinds:
-            _name(kind, module)
+        _name_all(defined_in(module, base), module)
     return module
 
 

@@ -6,6 +6,7 @@ import textwrap
 
 from polyarch.experiment.results.choice import Choice, Sized
 from polyarch.experiment.results.utilisation import fullest
+from polyarch.report.applications import application_document
 from polyarch.report.charts import Bar, bars
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, number, percent, several
@@ -70,6 +71,8 @@ def _promising(choice: Choice) -> str:
 
 def choice_document(choice: Choice) -> Document:
     """The document, from the answer to the limits of the others."""
+    if any(one.cost is not None for one in (*filter(None, [choice.best]), *choice.others)):
+        return application_document(choice)
     enough = [*filter(None, [choice.best]), *choice.runners_up]
     names = ["architecture", "size", "cores", "machines", *(choice.targets or ["p99 ms"]), "busiest"]
     others: list[Row] = [

@@ -109,9 +109,13 @@ Place = str | tuple[str, str, int]
 
 def svg(system: System, title: str) -> str:
     """Roles in layers from left to right; wires pass between them."""
+    return boxes(wiring(system), {name: _label(name, system) for name in system.roles}, title)
+
+
+def boxes(wires: Wiring, labels: Mapping[str, str], title: str) -> str:
+    """The same drawing from its wires; ``labels`` replace the names of roles."""
     from polyarch.report.charts import drawing, text  # a terminal needs no charts
 
-    wires = wiring(system)
     at, marks, width, height = laid_out(wires, _HEIGHT)
     dark = "@media (prefers-color-scheme: dark) { svg { color: #e6e9ef } }"
     marks.insert(0, f"<style>svg {{ color: #1c2330 }} {dark}</style>")
@@ -119,7 +123,7 @@ def svg(system: System, title: str) -> str:
         x, y = at[name]
         marks.append(
             f'<rect x="{x}" y="{y - _HEIGHT / 2}" width="{BOX}" height="{_HEIGHT}" rx="6" fill="none" '
-            f'stroke="currentColor"/>{text(x + BOX / 2, y + 4, _label(name, system), "middle")}'
+            f'stroke="currentColor"/>{text(x + BOX / 2, y + 4, labels.get(name, name), "middle")}'
         )
     said = "; ".join(f"{name} to {', '.join(targets)}" for name, targets in wires.items() if targets)
     return drawing(title, said, width, height, marks)

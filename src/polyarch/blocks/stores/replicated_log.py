@@ -154,7 +154,7 @@ class ReplicatedLog:
             if self.agrees(last, epoch):
                 self.durable = max(self.durable, last)
 
-    async def execute(self, command: Command) -> Result:
+    async def execute(self, command: Command | None) -> Result:
         """Append a client's command, and wait until it is committed; ``NotLeader`` unless this is the
         primary."""
         if not self.group.is_primary:

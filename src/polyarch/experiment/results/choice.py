@@ -47,6 +47,49 @@ class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     close: bool = False
     """Whether it met a latency target so narrowly that another seed may miss it."""
 
+    # The remaining fields are for a described application.
+    cost: float | None = None
+    """Per month, in the currency of the machines' price."""
+    availability: float | None = None
+    """The fraction of requests that succeed."""
+    downtime_s_per_year: float | None = None
+    """The complete outage in which as many requests would fail."""
+    latency_by_operation_ms: dict[str, Latency] | None = None
+    stops: dict[str, tuple[str, ...]] = {}
+    """By role, the kinds of request that fail until one lost machine is repaired."""
+    overloading: tuple[str, ...] = ()
+    """The roles in which one lost machine overloads others."""
+    features: tuple[str, ...] = ()
+    """Its optional parts, such as ``a cache``."""
+    regions: tuple[str, ...] = ()
+    """Where its machines are; the first region has the primary database."""
+    simulated_part: float = 1.0
+    """The fraction of the rate and of the machines on which the latency was simulated."""
+    wires: dict[str, tuple[str, ...]] = {}
+    """The roles that each role calls."""
+
+
+class Alternative(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The winner at another rate, or with other times."""
+
+    rate_per_s: float
+    times: float
+    """The factor of every step's time."""
+    best: Sized | None
+    undecided: bool = False
+    """Whether a search ended early."""
+
+
+class Outlook(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """How far the choice for a described application holds."""
+
+    highest_rate_per_s: float | None = None
+    """The highest rate at which the winner meets the targets at its size; absent for functions."""
+    change: Alternative | None = None
+    """Where another architecture or a further part takes over; computed, not simulated."""
+    times: tuple[Alternative, ...]
+    """At half and at twice the stated times."""
+
 
 class Choice(ResultRecord, frozen=True, kw_only=True):
     """The architectures that meet the targets, each at its smallest size, and what limits the others."""
@@ -58,14 +101,21 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """``any``: the loss of any one process; or ``none``."""
     seed: int
     most_cores: int
+    """0 if there was no limit."""
     best: Sized | None
-    """The one with the fewest cores, then the fewest machines, then the lowest mean latency."""
+    """The one with the fewest cores, then the fewest machines, then the lowest mean latency; for a
+    described application, the cheapest."""
     runners_up: tuple[Sized, ...]
     """The others that meet the targets, in the same order."""
     others: tuple[Sized, ...]
     """Those that do not, each at the size that shows why."""
     commands: tuple[str, ...] = ()
     """The commands that run and export the best one."""
+    costs: str = ""
+    """A sentence that says where the simulated costs come from."""
+    defaults: dict[str, str] = {}
+    """What a description left out, with the values that were used."""
+    outlook: Outlook | None = None
     answer: tuple[str, ...] = ()
     interrupted: bool = False
     """Whether Ctrl-C ended it before all architectures were searched."""

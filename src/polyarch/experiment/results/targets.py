@@ -7,6 +7,7 @@ operation.  A figure that was not measured neither meets nor misses its target.
 from __future__ import annotations
 
 import difflib
+import itertools
 import operator
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Architecture, Job, Record
+from polyarch.core import Architecture, Job, Random, Record
 from polyarch.core.messages import schema_of
 
 _FIGURES = {
@@ -40,6 +41,7 @@ _RELATIONS = {
     "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
     "=": operator.eq, "==": operator.eq,
 }  # fmt: skip
+_VISITS = 10_000
 _TARGET = re.compile(r"\s*([\w.-]+?)\s*(<=|>=|==|<|>|=)\s*([0-9][0-9_,]*(?:\.[0-9]+)?|\.[0-9]+)\s*(\S*)\s*")
 
 
@@ -73,10 +75,26 @@ def parse(given: str | Sequence[str], job: type[Job], kinds: Iterable[type[Archi
     """Parse targets; ``ValueError`` with one line if a figure does not exist, or has another unit."""
     metrics = {m.name: m.unit for m in job.measures} | {name: "" for kind in kinds for name in kind.metrics}
     texts = (given,) if isinstance(given, str) or not isinstance(given, Sequence) else given
-    return [_parsed(text, metrics, list(schema_of(job.port).methods)) for text in texts]
+    operations = list(schema_of(job.port).methods)
+    prefixes = {match[1] for text in texts if (match := re.match(r"\s*([\w-]+)\.", str(text)))}
+    if prefixes - {*operations, "metrics", *(path.partition(".")[0] for path, _ in _FIGURES.values())}:
+        operations += _kinds_of(job)
+    return [parse_one(text, metrics, operations) for text in texts]
 
 
-def _parsed(text: str, metrics: Mapping[str, str], operations: Sequence[str]) -> Target:
+def _kinds_of(job: type[Job]) -> list[str]:
+    """The kinds of operation that a job lists, or else those of its first visits."""
+    try:
+        visits = itertools.islice(job().visits(Random(0)), _VISITS)
+        return list(getattr(job, "kinds", ())) or sorted(
+            {one.kind for visit in visits for one in visit} - {""}
+        )
+    except Exception:  # it needs parameters, or has a mistake that the run reports with its line
+        return []
+
+
+def parse_one(text: str, metrics: Mapping[str, str], operations: Sequence[str]) -> Target:
+    """Parse a target.  ``metrics``: further figures with their units; ``operations``: the known kinds."""
     match = _TARGET.fullmatch(str(text))
     if match is None:
         raise ValueError(f"--expect takes a figure and a bound, such as 'p99<50ms' or 'lost=0', not {text!r}")
@@ -113,6 +131,10 @@ def _place(name: str, metrics: Mapping[str, str], operations: Sequence[str]) -> 
             return path, places[path]
         if field in _OF_KINDS:
             return f"{_OF_KINDS[field]}.{kind}.{figure}", places[path]
+    if rest in _FIGURES and kind not in operations:
+        raise ValueError(
+            f"--expect: unknown figure {name!r}; the kinds of operation are {', '.join(operations)}"
+        )
     known = [*_FIGURES, *metrics]
     near = difflib.get_close_matches(rest or name, known, 1)
     hint = f"did you mean {near[0]!r}?" if near else f"choose from {', '.join(known)}"

@@ -28,6 +28,7 @@ from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH
 from polyarch.experiment.check.simulated.given import for_all_clients
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.settings.applications import described_job, generated_architecture
 from polyarch.experiment.settings.checks import one_line as one_line
 from polyarch.experiment.settings.fault_kinds import simulated_kinds, words_of
 from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, hint_at_unit
@@ -35,7 +36,7 @@ from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.settings.visits import check_visits
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination
 from polyarch.faults.spec import doable, parse
-from polyarch.own_systems.readers.detect import is_system
+from polyarch.own_systems.readers.detect import is_application_file, is_system
 from polyarch.runtimes.hints import say, takes
 
 if TYPE_CHECKING:
@@ -132,6 +133,8 @@ def architecture(given: Any, job: Any = None) -> Chosen[Architecture]:
         from polyarch.own_systems.system import OwnSystem
 
         kind, settings = OwnSystem, {"file": name}
+    elif generated := generated_architecture(name, job):
+        kind, settings = generated, {}
     else:
         kind, settings = catalogue.variant(catalogue.architecture(name), job), {}
     for pair in pairs:
@@ -142,13 +145,19 @@ def architecture(given: Any, job: Any = None) -> Chosen[Architecture]:
         if parameter in settings:
             raise BadUse(f"{given}: {parameter} is given twice")
         settings[parameter] = value
-    return Chosen(kind, dict(sorted(settings.items())), name if catalogue.is_path(name) else "")
+    return Chosen(
+        kind,
+        dict(sorted(settings.items())),
+        name if catalogue.is_path(name) or is_application_file(name) else "",
+    )
 
 
 def job(given: Any) -> Chosen[Job]:
     """A job, given in any of these ways."""
     if not isinstance(given, str | Path):
         return _object(given, Job, "kv")  # type: ignore[type-abstract]
+    if described := described_job(given):
+        return Chosen(described, file=str(given))
     return Chosen(catalogue.job(name := str(given)), file=name if catalogue.is_path(name) else "")
 
 
@@ -272,6 +281,7 @@ def question(given: Any, job: Any, conditions: Conditions, parameters: Mapping[s
     c, made = conditions, chosen.make(values)
     runtime = c.runtime(wanted.kind, [made])
     offered = wanted.kind in catalogue.offered(chosen.kind)  # then its name is enough
+    offered &= not is_application_file(wanted.file)
     asked = Question(
         architecture=made,
         job=(work := wanted.make(job_values)),

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.applications import candidates_for, described_job
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.settings.resolve import Chosen, word
@@ -58,16 +60,11 @@ def contestants(job: type[Job], given: Any) -> list[Chosen[Architecture]]:
     if isinstance(given, str | Path | type) or not isinstance(given, Sequence):
         given = (given,)
     if not given:
-        kinds = [k for k in catalogue.architectures().values() if not catalogue.gap(k, job)]
-        if not kinds:
-            raise BadUse(f"no architecture offers the job {job.name}; name the file with yours after the job")
-        order = {name: i for i, name in enumerate(_SIMPLEST_FIRST)}
-        ordered = sorted(kinds, key=lambda k: order.get(k.name, len(order)))
-        return [Chosen(catalogue.variant(kind, job)) for kind in ordered]
+        return _offering(job)
     found: dict[str, Chosen[Architecture]] = {}
     for one in given:
-        for part in filter(None, map(str.strip, one.split(","))) if isinstance(one, str) else (one,):
-            contestant = resolve.architecture(part, job)
+        parts = filter(None, map(str.strip, one.split(","))) if isinstance(one, str) else (one,)
+        for contestant in (each for part in parts for each in _named(part, job)):
             resolve.check_offers(contestant.kind, job)
             if contestant.name in found:
                 raise BadUse(f"--architectures names {contestant.name} twice")
@@ -75,6 +72,29 @@ def contestants(job: type[Job], given: Any) -> list[Chosen[Architecture]]:
     if not found:
         raise BadUse("--architectures takes names separated by commas, such as raft,chord or raft:servers=7")
     return list(found.values())
+
+
+def _offering(job: type[Job]) -> list[Chosen[Architecture]]:
+    """The architectures that are generated for a job, or else those of the catalogue or of its own file."""
+    if generated := candidates_for(job):
+        return [Chosen(kind) for kind in generated.values()]
+    if kinds := [k for k in catalogue.architectures().values() if not catalogue.gap(k, job)]:
+        order = {name: i for i, name in enumerate(_SIMPLEST_FIRST)}
+        ordered = sorted(kinds, key=lambda k: order.get(k.name, len(order)))
+        return [Chosen(catalogue.variant(kind, job)) for kind in ordered]
+    file = catalogue.own_file(job, Job)  # type: ignore[type-abstract]
+    if beside := catalogue.offering_in(sys.modules[job.__module__], file, job):
+        return [Chosen(kind, file=path) for path, kind in beside.items()]
+    raise BadUse(f"no architecture offers the job {job.name}; name the file with yours after the job")
+
+
+def _named(given: Any, job: type[Job]) -> list[Chosen[Architecture]]:
+    """The architecture that is given; a file stands for all of its architectures that offer the job."""
+    if isinstance(given, str | Path) and str(given).endswith(".py") and Path(given).is_file():
+        module = catalogue.own_module(Path(given), Architecture)
+        if beside := catalogue.offering_in(module, str(given), job):
+            return [resolve.architecture(path, job) for path in beside]
+    return [resolve.architecture(given, job)]
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -254,6 +274,8 @@ def scaling(
     parameters: Mapping[str, Any],
 ) -> tuple[str, dict[int, Question]]:
     """The parameter for the size, and the settings for each size, in ascending order."""
+    if job is None and described_job(given):  # its cheapest architecture may have a single server
+        given, job = "replicated", given
     c, chosen = conditions, resolve.architecture(given, job)
     runtime = c.on or "sim"
     wanted = resolve.job_of(chosen.kind, job)
@@ -262,7 +284,7 @@ def scaling(
         raise BadUse(f"--{name} is the scaled parameter: give its values with --nodes")
     (values,), job_values = resolve.values_of(parameters, [chosen], wanted, c.on)
     if runtime == "sim" and c.handler_cost is None and c.profile is None:
-        c = dataclasses.replace(c, handler_cost=SCALED_COST)
+        c = dataclasses.replace(c, handler_cost="0" if described_job(wanted.kind) else SCALED_COST)
     session, made = c.session(runtime, wanted.kind), wanted.make(job_values)
     questions = {
         size: Question(

@@ -15,11 +15,20 @@ from polyarch.core.limits import decoded
 from polyarch.own_systems.description import Description, Note
 from polyarch.own_systems.masking import remember_secrets
 
-__all__ = ["described", "is_compose_file", "is_system", "is_system_file", "read", "read_command"]
+__all__ = [
+    "described",
+    "is_application_file",
+    "is_compose_file",
+    "is_system",
+    "is_system_file",
+    "read",
+    "read_command",
+]
 
 _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
 _SERVICES = re.compile(r"^(services|include)\s*:", re.MULTILINE)
+_APPLICATION = re.compile(r"""^(application|requests)\s*:""", re.MULTILINE)
 _OURS = ("client", "loadclient")
 """Reserved names: Polyarch's own clients in every run."""
 
@@ -40,8 +49,17 @@ def is_system_file(path: str | Path) -> bool:
         return True  # even if the file does not exist: ``read`` reports that
     if path.suffix not in (".yaml", ".yml") or not path.is_file():
         return False
+    return _contains(path, _SERVICES) and not _contains(path, _APPLICATION)
+
+
+def _contains(path: Path, pattern: re.Pattern[str]) -> bool:
     with path.open("rb") as file:
-        return _SERVICES.search(decoded(file.read(1 << 20), path, errors="replace")) is not None
+        return pattern.search(decoded(file.read(1 << 20), path, errors="replace")) is not None
+
+
+def is_application_file(path: str | Path) -> bool:
+    """Whether a file is read as the description of an application, as all other YAML files are."""
+    return Path(path).suffix.lower() in (".yaml", ".yml") and not is_system(str(path))
 
 
 def is_compose_file(path: str | Path) -> bool:
@@ -50,6 +68,7 @@ def is_compose_file(path: str | Path) -> bool:
         Path(path).suffix in (".yaml", ".yml")
         and Path(path).name != "polyarch.yaml"
         and not str(path).startswith("$ ")
+        and not (os.path.isfile(path) and _contains(Path(path), _APPLICATION))
     )
 
 

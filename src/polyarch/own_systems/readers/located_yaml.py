@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from polyarch.core.limits import COMPOSE
+from polyarch.core.limits import COMPOSE, Limit
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Note
 
@@ -115,15 +115,17 @@ def load(path: Path, change: Callable[[str], str] = str) -> Map:
     return functools.reduce(merge, documents(path, change))
 
 
-def documents(path: Path, change: Callable[[str], str] = str) -> list[Map]:
-    """The mappings in a file, which ``---`` separates."""
+def documents(
+    path: Path, change: Callable[[str], str] = str, *, limit: Limit = COMPOSE, holding: str = "services"
+) -> list[Map]:
+    """The mappings in a file, which ``---`` separates.  ``holding``: what they should contain."""
     try:
-        text = COMPOSE.text(path)
+        text = limit.text(path)
     except FileNotFoundError:
         raise ValueError(f"no such file: {path}") from None
     except OSError as error:
         raise ValueError(f"{path}: {error.strerror}") from None
-    COMPOSE.check_yaml(text, path)
+    limit.check_yaml(text, path)
     reader = _Reader(str(path), change)
     try:
         roots = list(yaml.compose_all(text, Loader=_Loader))
@@ -137,7 +139,7 @@ def documents(path: Path, change: Callable[[str], str] = str) -> list[Map]:
     if reader.wrong:
         raise ValueError(listed(f"{path} cannot be read", reader.wrong))
     if not made or not all(isinstance(one, Map) for one in made):
-        raise ValueError(f"{path}:1: the file must hold a mapping with services")
+        raise ValueError(f"{path}:1: the file must hold a mapping with {holding}")
     return made
 
 

@@ -1,0 +1,130 @@
+"""``choose`` for a described application."""
+
+from __future__ import annotations
+
+import math
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from polyarch.api.background import Progress
+from polyarch.applications.description import Application, Machine
+from polyarch.applications.generated import Deployed
+from polyarch.applications.layout import Layout
+from polyarch.applications.model.demands import Model
+from polyarch.applications.model.planner import Planner
+from polyarch.applications.reader import overridden
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results.choice import Choice
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.settings.resolve import MOST_OPERATIONS, Chosen, word
+from polyarch.experiment.studies.application.choice import search_all
+from polyarch.experiment.studies.application.losses import Losses
+from polyarch.experiment.studies.application.search import Found, Needs
+from polyarch.experiment.studies.plans import contestants
+from polyarch.report.applications import application_answer
+from polyarch.report.wiring import wiring
+
+
+def needs_of(
+    job: Chosen[Any],
+    architectures: Any,
+    conditions: Conditions,
+    parameters: Mapping[str, Any],
+    *,
+    expect: str | Sequence[str],
+    survive: bool,
+    most_cores: int | None,
+) -> Needs:
+    """The question, from the description and the options that override it."""
+    for name in ("profile", "handler_cost", "bandwidth"):
+        if getattr(conditions, name) is not None:
+            raise BadUse(
+                f"--{name.replace('_', '-')} does not apply to a description, which states its own costs"
+            )
+    machine = {name: value for name, value in parameters.items() if name in Machine.__struct_fields__}
+    texts = [expect] if isinstance(expect, str) else expect
+    application = overridden(job.kind.application, conditions.rate, texts, machine)
+    if application.rate * (conditions.duration or 0.0) > MOST_OPERATIONS:
+        raise BadUse(f"a load has at most {MOST_OPERATIONS:,} requests; give a lower --duration")
+    options = conditions.session("sim", job.kind)
+    if (link := getattr(options["network"].latency, "seconds", None)) is None or link > 0.1:
+        raise BadUse("--latency takes the time within a region, up to 100ms; name regions under users")
+    model = Model(application, link, options.get("disk_sync", 0.001))
+    given = contestants(job.kind, architectures)
+    values, _ = resolve.values_of({n: v for n, v in parameters.items() if n not in machine}, given, job)
+    candidates = []
+    for one, own in zip(given, values):
+        fixed = {name: one.kind.parameters[name].parse(v) for name, v in {**own, **one.settings}.items()}
+        for name in fixed.keys() & {"cores", "failover", "planned_rate"}:
+            raise BadUse(f"{name} is the same for all architectures: use --{name.removeprefix('planned_')}")
+        Planner(model, one.kind.name, fixed)  # it checks them
+        candidates.append((one.kind.name, fixed))
+    return Needs(
+        model, tuple(candidates), conditions, Losses(model, conditions), survive, most_cores or math.inf
+    )
+
+
+def choose_for(job: Chosen[Any], needs: Needs, progress: Progress | None) -> Choice:
+    """Search, and add the sentences, the commands and what the page draws."""
+    choice, rows = search_all(needs, progress or (lambda *_: None))
+    drawn = [replace(row.sized, wires=_wires(needs.model, row.layout)) for row in rows]
+    enough, application = [one for one in drawn if not one.limit], needs.model.application
+    assumed = any(name.startswith("overheads.") for name in application.defaults)
+    links = {"latency": needs.model.link, "disk-sync": needs.model.flush}
+    choice = replace(
+        choice,
+        best=enough[0] if enough else None,
+        runners_up=tuple(enough[1:]),
+        others=tuple(one for one in drawn if one.limit),
+        costs=f"The times come from {job.file}{'; the overheads are assumed, not measured' * assumed}.",
+        defaults=application.defaults
+        | {
+            f"options.--{n}": f"{1e3 * s:g}ms"
+            for n, s in links.items()
+            if getattr(needs.conditions, n.replace("-", "_")) is None
+        },
+        commands=_commands(job.file, job.kind.application, needs, rows[0]) if enough else (),
+    )
+    choice = replace(choice, answer=application_answer(choice))
+    if choice.interrupted:
+        raise Interrupted(choice)
+    return choice
+
+
+def _wires(model: Model, layout: Layout) -> dict[str, tuple[str, ...]]:
+    small = layout.resized({tier: min(2, count) for tier, count in layout.sizes}, shards=1)
+    system = Deployed(Model(replace(model.application, rate=1.0)), small, 0.0).system()
+    return {role: tuple(to for to in targets if to != role) for role, targets in wiring(system).items()}
+
+
+def _commands(file: str, written: Application, needs: Needs, winner: Found) -> tuple[str, ...]:
+    """The run of the winner at its full size, and its export."""
+    used, best, conditions = needs.model.application, winner.sized, needs.conditions
+
+    def line(verb: str, failover: float | None, more: Mapping[str, Any]) -> str:
+        changed = {
+            "cores": (used.machine.cores, written.machine.cores),
+            "failover": (failover, written.machine.failover),
+            "planned-rate": (used.rate, written.rate),
+        }
+        values = {
+            **best.parameters,
+            **{name: new for name, (new, old) in changed.items() if new != old},
+            **more,
+        }
+        options = [
+            (f"--{n}", word(value).removesuffix(".0")) for n, value in values.items() if value is not None
+        ]
+        return shlex.join(["polyarch", verb, best.architecture, file, *(text for o in options for text in o)])
+
+    load = {
+        "rate": conditions.rate, "duration": best.duration_s, "seed": conditions.seed or None,
+        "latency": conditions.latency, "disk-sync": conditions.disk_sync,
+    }  # fmt: skip
+    run = line("run", winner.failover, load)
+    return (run,) if best.architecture == "functions" else (run, line("export", used.machine.failover, {}))

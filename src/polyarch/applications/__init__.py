@@ -1,0 +1,8 @@
+"""Applications that are described in a few lines of YAML, and the architectures that are generated for them.
+
+* ``description``, ``reader``, ``quantities``: what the file says.  ``keys``: the popularity of its data.
+* ``layout``: the roles of one candidate, and their machines.
+* ``model/``: the arithmetic that proposes layouts.  ``experiment/studies/application/`` confirms them.
+* ``nodes/``, ``building``: the system of a layout.
+* ``generated``: the job and the architectures that the commands get for a file.
+"""

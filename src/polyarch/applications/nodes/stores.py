@@ -1,0 +1,121 @@
+"""The database of an application, its read replicas and its caches."""
+
+from __future__ import annotations
+
+from polyarch.applications.nodes.base import Host
+from polyarch.architectures.agreement.primary_backup import Server as PrimaryOrBackup
+from polyarch.blocks.stores.replicas import NotLeader
+from polyarch.blocks.stores.views import Monitor
+from polyarch.core import Node, oneway, rpc
+
+Shards = tuple[tuple[str, ...], ...]
+"""The addresses of each shard's machines."""
+
+
+def _number(node: Node) -> int:
+    return int(node.address.rpartition("-")[2])
+
+
+class ReadReplica(Host):
+    """A copy that gets the writes after they were answered."""
+
+    @rpc
+    async def select(self, seconds: float, current: bool) -> None:
+        """Read; ``current``: the result must include all answered writes."""
+        await self.compute(seconds)
+
+    @oneway
+    async def apply(self, seconds: float) -> None:
+        """Repeat a write of the primary."""
+        await self.compute(seconds)
+
+
+class Database(ReadReplica):
+    """The only machine of a shard that accepts writes."""
+
+    copies: Shards
+    """All machines that apply a shard's writes."""
+    replay: float
+
+    @property
+    def shard(self) -> int:
+        """The number of its shard."""
+        return _number(self) % len(self.copies)
+
+    @rpc
+    async def update(self, seconds: float) -> None:
+        """Write, and answer when that is durable."""
+        await self.compute(seconds)
+        await self.commit()
+        for address in self.copies[self.shard]:
+            if address != self.address:
+                self.at(address, ReadReplica).apply(self.replay * seconds)
+
+    async def commit(self) -> None:
+        """Make a write durable."""
+        self.disk.put("written", self.now)
+        await self.disk.sync()
+
+
+class ReplicatedDatabase(Database, PrimaryOrBackup):
+    """A shard's primary, or a synchronous standby that can take over.  ``servers``: those of all shards."""
+
+    monitor: Monitor = None  # type: ignore[assignment]  # each shard has its own, which ``start`` finds
+    monitors: tuple[str, ...]
+
+    async def start(self) -> None:
+        self.servers = self.servers[self.shard :: len(self.copies)]
+        self.monitor = self.at(self.monitors[self.shard], Monitor)
+        await super().start()
+
+    @rpc
+    async def join(self) -> bool:
+        """Ask the monitor now, instead of at the next renewal; returns whether it has a lease."""
+        await self.log.renew()
+        return self.group.leased()
+
+    async def select(self, seconds: float, current: bool) -> None:
+        if current:
+            await self.read("")
+        await self.compute(seconds)
+
+    async def update(self, seconds: float) -> None:
+        if not self.group.is_primary:
+            raise NotLeader(self.group.primary)
+        await super().update(seconds)
+
+    async def commit(self) -> None:
+        await self.log.execute(None)
+
+
+class ShardMonitor(Monitor):
+    """Appoints the primary of one shard.  The monitors of all shards share a machine."""
+
+    shards: int
+
+    async def start(self) -> None:
+        self.servers = self.servers[_number(self) :: self.shards]
+        await super().start()
+
+
+class Cache(Host):
+    """A cache in its steady state.  Hits are drawn with their exact probability, because filling a real
+    cache can take more requests than a simulation has."""
+
+    seconds: float
+
+    async def start(self) -> None:
+        self.filled: dict[str, float] = {}
+
+    @rpc
+    async def get(self, partition: str, stale: float, miss_chance: float) -> bool:
+        """Whether it has an entry.  All entries expire if their database stops answering."""
+        await self.compute(self.seconds)
+        fresh = self.now - self.filled.setdefault(partition, self.now) <= stale
+        return fresh and not self.random.chance(miss_chance)
+
+    @oneway
+    async def put(self, partition: str) -> None:
+        """Store an entry."""
+        self.filled[partition] = self.now
+        await self.compute(self.seconds)

@@ -1,0 +1,45 @@
+"""Turns the description of an application into a job, or into one of the architectures generated for it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from polyarch.core import Architecture, Job
+from polyarch.experiment import catalogue
+from polyarch.experiment.errors import BadUse
+from polyarch.own_systems.readers.detect import is_application_file
+
+
+def described_job(given: Any) -> type[Job] | None:
+    """The job, if this is the path of a description or the job itself."""
+    if isinstance(given, str | Path):
+        if not is_application_file(given):
+            return None
+        from polyarch.applications.generated import job_for
+        from polyarch.applications.reader import read
+
+        return job_for(read(Path(given)))
+    kind = given if isinstance(given, type) else type(given)
+    return kind if issubclass(kind, Job) and hasattr(kind, "generated_from") else None
+
+
+def candidates_for(job: Any) -> dict[str, type[Architecture]]:
+    """The generated architectures by name; empty for any other job."""
+    return dict(getattr(described_job(job), "candidates", {}))
+
+
+def generated_architecture(name: str, job: Any) -> type[Architecture] | None:
+    """The candidate of this name for a described job.  The description itself means the cheapest one."""
+    own: Any = described_job(name)
+    if own is not None:
+        from polyarch.applications.generated import cheapest
+
+        return cheapest(own)
+    if not (candidates := candidates_for(job)):
+        return None
+    if catalogue.as_word(name) not in candidates:
+        raise BadUse(
+            f"unknown architecture {name!r} for this application; choose from {', '.join(candidates)}"
+        )
+    return candidates[catalogue.as_word(name)]
