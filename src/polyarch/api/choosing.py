@@ -28,6 +28,7 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import is_system
 from polyarch.report.choosing import choice_answer
+from polyarch.report.predicting import ASSUMED
 
 
 class _Default(int):
@@ -128,7 +129,8 @@ def choose(
         files = {one.kind.name: one.file for one in given}
         named = work.file or work.kind.name
         commands = _commands(choice, named, {**work.settings, **job_values}, conditions, files)
-        return msgspec.structs.replace(choice, answer=choice_answer(choice), commands=commands)
+        costs = ASSUMED if profile is None else f"Costs were measured: they come from {profile}."
+        return msgspec.structs.replace(choice, answer=choice_answer(choice), costs=costs, commands=commands)
 
     with spread_over(computing):
         return in_words(lambda: search(chosen, wanted, progress or (lambda *_: None)), told)

@@ -24,7 +24,7 @@ class Keys:
             first = end
         weights = [len(keys) * ((keys.start + keys.stop + 1) / 2) ** -data.skew for keys in self.ranges]
         total = sum(weights)
-        self.chances = [weight / total / len(keys) for weight, keys in zip(weights, self.ranges)]
+        self.chances: list[float] = [weight / total / len(keys) for weight, keys in zip(weights, self.ranges)]
         """The probability of a single key of each range."""
         self._popularity = Popularity.of(weights)
 

@@ -188,6 +188,12 @@ class Plan:
         requests_of(found, self.system)
         return found
 
+    def _sized_roles(self) -> dict[str, int]:
+        """The roles whose cores were chosen, with their number; a short run here cannot show that need."""
+        architecture = self.asked.architecture
+        given = vars(architecture).get("cores") if "cores" in architecture.parameters else None
+        return {name: role.cores for name, role in self.system.roles.items() if role.cores == given}
+
     def write(self, run: RunRecord | Diagnosis) -> Exported:
         """Write the files; ``run``: a live run, which determines the resource requests."""
         made: Manifests | OwnManifests
@@ -203,6 +209,8 @@ class Plan:
             compose = " -f ".join(shlex.quote(str(file)) for file in named)
         else:
             requests, tolerates = requests_of(run, self.system), tolerance(self.killed or ())
+            sized = self._sized_roles()
+            requests |= {role: {**requests[role], "cpu": f"{1000 * n}m"} for role, n in sized.items()}
             made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates)
             title, builds = (
                 self.name,
@@ -211,6 +219,11 @@ class Plan:
             notes = [
                 "messages between nodes are authenticated, but not encrypted: keep their network private"
             ]
+            if sized:
+                notes.append(
+                    f"the cores of {', '.join(sized)} are requested as given, not as measured; "
+                    "a process of nodes has one thread, so it uses only one of them"
+                )
             compose = shlex.quote(f"{self.folder}/compose.yaml")
         files = made.files(self.to)
         for file, content in files.items():

@@ -10,7 +10,7 @@ from polyarch.report.applications import application_document
 from polyarch.report.charts import Bar, bars
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, number, percent, several
-from polyarch.report.predicting import errors_of
+from polyarch.report.predicting import ASSUMED, errors_of
 
 _SIZE = 18
 """Width of the column of sizes, so that the table fits 80 characters."""
@@ -47,7 +47,11 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
     if best.promises_less:
         said.insert(at, f"But it does not promise right results after crashes{_promising(choice)}.")
     elif same := [one.architecture for one in choice.runners_up if one.cores == best.cores]:
-        tie = "machines, then mean latency, decide"
+        tie = (
+            "the simpler, then the faster, wins"
+            if best.machines == 1
+            else "machines, then mean latency, decide"
+        )
         said.insert(at, f"{several(same)} need{'s' * (len(same) == 1)} as many cores; {tie}.")
     elif choice.runners_up:
         second = choice.runners_up[0]
@@ -86,6 +90,7 @@ def choice_document(choice: Choice) -> Document:
         about=f"seed {choice.seed}; each process has its own machine; no part may be 90 % busy",
         answer=[
             *(choice.answer or choice_answer(choice)),
+            *[choice.costs] * (choice.costs == ASSUMED),
             *errors_of(
                 [one.predicted for one in (*enough, *choice.others) if one.predicted][:1], choice.targets
             ),

@@ -111,9 +111,10 @@ def comparison_document(c: Comparison) -> Document:
     weak = {card.architecture for card in c.blast_radius if card.single_point_of_failure}
     silent, survivor = silence.note(c), any(run.architecture not in weak for run in runs)
     limits = Grid("", ["architecture", "limits"], [*each, *missing], words=True, note=silent * survivor)
+    assumed = c.runtime == "sim" and not any(run.predicted for run in runs)
     return Document(
         title=f"{c.job} on {c.runtime}: {counted(len(runs), 'architecture')} compared",
-        about="; ".join(filter(None, (_conditions(c), c.placement))),
+        about="; ".join(filter(None, (_conditions(c), c.placement, "costs are assumed" * assumed))),
         answer=[*(c.answer or answer(c)), *unsaturated(runs), *predictions(runs)],
         warnings=warnings(runs),
         brief=[

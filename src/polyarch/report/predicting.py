@@ -13,6 +13,7 @@ from polyarch.report.figures import number, percent, several
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 UNKNOWN = "the possible error is unknown"
+ASSUMED = "Costs are assumed, and real ones may be far higher: see polyarch calibrate."
 UNPREDICTED = "p99 is not predicted: it differs by 40 % between live runs."
 
 

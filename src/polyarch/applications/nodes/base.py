@@ -21,7 +21,7 @@ class Host(Node):
     that this machine is as busy as in the whole system."""
 
     @rpc
-    def alive(self) -> None:
+    async def alive(self) -> None:
         """Answer a health check."""
 
     def compute(self, seconds: float) -> Awaitable[None]:

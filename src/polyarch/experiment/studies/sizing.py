@@ -472,7 +472,10 @@ def search(
         if not found:
             raise
     results = [found[chosen.name] for chosen in contestants if chosen.name in found]
-    enough = sorted((one for one in results if not one.limit), key=_price)
+    usual = {chosen.kind.name: hardware(chosen.make({}).system())[0] for chosen in contestants}
+    enough = sorted(
+        (one for one in results if not one.limit), key=lambda one: _price(one, usual[one.architecture])
+    )
     choice = Choice(
         job=type(wanted.question.job).name,
         rate_per_s=wanted.rate,
@@ -491,5 +494,7 @@ def search(
     return choice
 
 
-def _price(sized: Sized) -> tuple[Any, ...]:
-    return sized.cores, sized.machines, sized.latency_ms.mean if sized.latency_ms else math.inf
+def _price(sized: Sized, usual_machines: int) -> tuple[Any, ...]:
+    """A distributed architecture on one machine loses a tie: Raft alone replicates nothing."""
+    shrunk = sized.machines == 1 < usual_machines
+    return sized.cores, sized.machines, shrunk, sized.latency_ms.mean if sized.latency_ms else math.inf

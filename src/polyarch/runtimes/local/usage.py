@@ -37,9 +37,15 @@ def measured(pids: Sequence[int], *, alone: bool = False) -> dict[str, float]:
     memory = cpu = 0.0
     for pid in pids:
         with contextlib.suppress(psutil.Error, OSError, ValueError):
+            cpu += _with_children(pid)  # first, because a zombie has no memory to read
             memory += _memory_mb(pid, alone)
-            cpu += spent(pid)
     return {"memory_mb": memory, "cpu_s": cpu}
+
+
+def _with_children(pid: int) -> float:
+    """Core seconds of a process and of its ended children, as of a server that forks for each request."""
+    times = psutil.Process(pid).cpu_times()
+    return spent(pid) + float(times.children_user + times.children_system)
 
 
 def _memory_mb(pid: int, alone: bool = False) -> float:
