@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import re
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from typing import cast
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Literal, cast
 
 import msgspec
 import psutil
@@ -37,6 +38,11 @@ _ALONE = 1.0
 """Seconds for each kind of request."""
 _FEWEST = 5
 """Minimum number of requests of each kind."""
+_RARE = 0.02
+"""A way that a smaller fraction of the requests take is not modelled separately."""
+_STORES = ("PostgreSQL", "MySQL", "MongoDB", "Redis", "memcached", "Elasticsearch")
+_WRITES = re.compile(r"INSERT|UPDATE|CREATE|\w*(SET|DEL|INCR|DECR|PUSH|POP|ADD|REM|EXPIRE)\w*")
+_READS = re.compile(r"SELECT|BEGIN|ROLLBACK|LOG|PING|EXISTS|\w*(GET|RANGE|LEN|MEMBER|CARD|SCAN)\w*")
 _BUSY = 0.25
 """A thread counts if it computes at least this fraction of the busiest one's time."""
 _ONE_AT_A_TIME = ("python", "ruby")
@@ -82,14 +88,13 @@ def learned_from(trial: Trial) -> tuple[Learned, ...]:
     found = []
     for template in Subject(trial).job.templates:
         trial.phase(f"only {label(template)}")
-        span = _span(*_alone(trial, template))
+        span = _alone(trial, template)
         found.append(Learned(request=name_of(template), weight=template.weight, span=span))
     return tuple(found)
 
 
-def _alone(trial: Trial, template: Template) -> tuple[RequestCost, set[tuple[str, str]]]:
-    """Send only this kind of request.  Returns its costs, and the pairs of services that open a new
-    connection for each call."""
+def _alone(trial: Trial, template: Template) -> Span:
+    """Send only this kind of request.  Returns the work that it causes."""
     subject = Subject(trial)
     subject.wait(subject.sandbox.exchanges)  # discard earlier traffic
 
@@ -129,19 +134,60 @@ def _alone(trial: Trial, template: Template) -> tuple[RequestCost, set[tuple[str
     for e in (e for _, those in samples for e in those):
         calls[service_of(e.source), service_of(e.target)].append(e.connection)
     anew = {pair for pair, connections in calls.items() if len(set(connections)) > 0.5 * len(connections)}
-    return cost_of(label(template), samples, processor), anew
+    stores = [name for name, service in subject.services.items() if service.what in _STORES]
+    (_, usual), *others = (
+        (share, _span(cost, anew, stores)) for share, cost in _ways(label(template), samples, processor)
+    )
+    return msgspec.structs.replace(usual, alternatives=tuple(others))
+
+
+def _ways(
+    request: str, samples: Sequence[tuple[float, Sequence[Exchange]]], processor: Mapping[str, float]
+) -> Iterator[tuple[float, RequestCost]]:
+    """Group the requests by the services that they reached, the largest group first.  A service's processor
+    time belongs to the requests that reached it."""
+    groups: dict[frozenset[str], list[tuple[float, Sequence[Exchange]]]] = defaultdict(list)
+    for sample in samples:
+        reached = {CLIENT}
+        for exchange in sample[1]:
+            if exchange.received and service_of(exchange.source) in reached:
+                reached.add(service_of(exchange.target))
+        groups[frozenset(reached)].append(sample)
+    ordered = sorted(groups, key=lambda way: -len(groups[way]))
+    common = [way for way in ordered if len(way) > 1 and len(groups[way]) >= _RARE * len(samples)] or ordered[
+        :1
+    ]
+    shares = {way: len(groups[way]) / sum(len(groups[one]) for one in common) for way in common}
+    used = {name: sum(share for way, share in shares.items() if name in way) for name in processor}
+    for way, share in shares.items():
+        own = {
+            name: ms / (used[name] or 1) for name, ms in processor.items() if name in way or not used[name]
+        }
+        yield round(share, 4), cost_of(request, groups[way], own)
+
+
+def _access(request: str, call: str) -> Literal["read", "write"]:
+    """Whether a call to a store writes: by its command if that is known, otherwise by the HTTP method."""
+    command = call.partition(" ")[0].upper()
+    if _WRITES.fullmatch(command):
+        return "write"
+    return "read" if _READS.fullmatch(command) or request.startswith(("GET ", "HEAD ")) else "write"
 
 
 async def _spent(x: Experimenter) -> dict[str, float]:
     return {name: part["cpu_s"] for name, part in (await x.control.resources()).items()}
 
 
-def _span(cost: RequestCost, anew: set[tuple[str, str]]) -> Span:
+def _span(cost: RequestCost, anew: set[tuple[str, str]], stores: Collection[str] = ()) -> Span:
     """The calls of a request as a tree.  A service's processor time is distributed over the durations of its
-    calls; that of services whose calls cannot be observed comes at the end."""
+    calls; that of services whose calls cannot be observed comes at the end.  ``anew``: the pairs of services
+    that open a new connection for each call."""
     own: dict[str, float] = defaultdict(float)
     for step in cost.steps:
         own[step.target] += step.own_ms
+
+    def access(service: str, call: str = "") -> Literal["", "read", "write"]:
+        return _access(cost.request, call) if service in stores else ""
 
     def build(steps: Sequence[Step], caller: str) -> Span:
         first, rest = steps[0], steps[1:]
@@ -159,12 +205,14 @@ def _span(cost: RequestCost, anew: set[tuple[str, str]]) -> Span:
         return Span(
             service=first.target, work=round(1e-3 * work, 7),
             wait=round(1e-3 * max(0.0, first.own_ms - work), 7), connects=(caller, first.target) in anew,
-            calls=tuple(map(tuple, groups)),
+            calls=tuple(map(tuple, groups)), access=access(first.target, first.what),
         )  # fmt: skip
 
     whole = build(cost.steps, CLIENT)
     others = {name: ms for name, ms in cost.processor_ms.items() if name not in own}
-    unseen = [(Span(service=name, work=round(1e-3 * ms, 7)),) for name, ms in others.items()]
+    unseen = [
+        (Span(service=name, work=round(1e-3 * ms, 7), access=access(name)),) for name, ms in others.items()
+    ]
     return msgspec.structs.replace(whole, calls=(*whole.calls, *unseen))
 
 

@@ -64,7 +64,12 @@ class ModelledUser(ServiceCaller, Asking):
     async def ask(
         self, method: str, target: str, headers: dict[str, str], body: str, how: dict[str, Any] | None = None
     ) -> Answer:
-        await self.call(self.spans[target], _PATIENCE)
+        span = self.spans[target]
+        luck = self.random.random() if span.alternatives else 0.0
+        for share, way in span.alternatives:
+            span = way if 0 <= luck < share else span
+            luck -= share
+        await self.call(span, _PATIENCE)
         return Answer(200, "", "")
 
     async def whole(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from pathlib import Path
-from typing import ClassVar
+from typing import ClassVar, Literal
 
 import msgspec
 
@@ -32,13 +32,23 @@ class Span(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Whether its caller opens a connection first, which costs a round trip."""
     calls: tuple[tuple[Span, ...], ...] = ()
     """Calls to other services: groups in sequence, the calls of a group in parallel."""
+    access: Literal["", "read", "write"] = ""
+    """What it does, if the service is a known store."""
+    alternatives: tuple[tuple[float, Span], ...] = ()
+    """What some requests do instead, with their fractions: a balancer's other server, or a cache miss."""
+
+    def ways(self) -> list[tuple[float, Span]]:
+        """Itself and its alternatives, with their fractions."""
+        return [(1 - sum(share for share, _ in self.alternatives), self), *self.alternatives]
 
     def parts(self) -> list[tuple[str, float, float]]:
-        """By service, including nested calls: core seconds, and seconds of waiting."""
-        found = {self.service: (self.work, self.wait)}
-        for name, work, wait in (part for group in self.calls for call in group for part in call.parts()):
-            before = found.get(name, (0.0, 0.0))
-            found[name] = before[0] + work, before[1] + wait
+        """By service, including nested calls: mean core seconds, and seconds of waiting."""
+        found: dict[str, tuple[float, float]] = {}
+        for share, way in self.ways():
+            nested = (part for group in way.calls for call in group for part in call.parts())
+            for name, work, wait in ((way.service, way.work, way.wait), *nested):
+                before = found.get(name, (0.0, 0.0))
+                found[name] = before[0] + share * work, before[1] + share * wait
         return [(name, *both) for name, both in found.items()]
 
 
