@@ -156,6 +156,7 @@ def calibrate(
     seed: int = 0,
     per_process: int = 1,
     busy: bool = False,
+    describe: str | Path | None = None,
     progress: Progress | None = None,
     **parameters: Any,
 ) -> Profile:
@@ -163,13 +164,17 @@ def calibrate(
 
     It takes about a minute, and should run alone on the machine: ``busy`` allows other programs.
     ``Profile.save`` writes the profile; ``run``, ``compare`` and ``scale`` accept it as ``profile``.
+    ``describe``: a new YAML file that describes your own system as an application, for ``choose``.
     """
     from polyarch.diagnosis.calibrate import OwnCalibration
+    from polyarch.diagnosis.describe import check_describable, write_description
     from polyarch.experiment.studies import calibration
 
     with one_line():
         conditions = Conditions(on="local", seed=seed, per_process=per_process)
         question = resolve.question(architecture, job, conditions, parameters)
+        if describe is not None:
+            check_describable(describe, is_own=resolve.is_own(question.architecture))
         if not busy:
             calibration.check_quiet()
 
@@ -177,4 +182,7 @@ def calibrate(
         steps = OwnCalibration if resolve.is_own(question.architecture) else calibration.Calibration
         return calibration.calibrate(reporting([question], tell)[0], steps)
 
-    return performed(work, "local", progress)
+    profile = performed(work, "local", progress)
+    if describe is not None:
+        write_description(profile, describe)
+    return profile

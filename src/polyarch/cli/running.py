@@ -151,6 +151,9 @@ def calibrate_(
     ] = None,
     seed: options.Seed = 0,
     busy: Annotated[bool, Option(help="Measure even if the machine is busy.", negative=())] = False,
+    describe: Annotated[
+        Path | None, Option(help="Also describe your own system in this new YAML file, for polyarch choose.")
+    ] = None,
     **parameters: options.Parameters,
 ) -> int:
     """Measure what a system costs on this machine, so that simulations predict live runs.
@@ -164,7 +167,7 @@ def calibrate_(
     file = output or Path(f"{called}.profile.json")
     if file.exists():
         read_profile(file)  # replace an existing file only if it is a profile
-    given = {"seed": seed, "busy": busy}
+    given = {"seed": seed, "busy": busy, "describe": describe}
     return answer(api.calibrate, architecture, job, options=given, parameters=parameters, json=str(file))
 
 
