@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import importlib.util
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from numbers import Real
 from pathlib import Path
 from typing import Any
@@ -49,14 +49,6 @@ class Conditions:
     place: str | None = None
     isolation: str | None = None
     profile: str | Path | None = None
-
-    @classmethod
-    def among(cls, arguments: Mapping[str, Any], **fixed: Any) -> Conditions:
-        """The conditions among the arguments of a function (its ``locals()``)."""
-        given = {**arguments, **fixed}
-        return cls(
-            **{field.name: given[field.name] for field in dataclasses.fields(cls) if field.name in given}
-        )
 
     def __post_init__(self) -> None:
         """Check ranges and combinations."""
