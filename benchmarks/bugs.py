@@ -3,7 +3,7 @@
     python benchmarks/bugs.py [--earlier COMMIT|FOLDER] [--shrink]
 
 Each bug is searched from ``--runs`` starting seeds, in one process, for at most ``--cap`` processor seconds.
-A search that finds nothing counts as the cap, so ratios to a search with misses are lower bounds.  Each
+A search that finds nothing counts as the cap, so compare the numbers of misses first.  Each
 correct twin is searched for ``--twins`` seconds: a failure there is a false alarm.  Some of the bugs are
 kept aside: tune with ``--set tuning``, and look at the others only afterwards.  With ``--earlier``, that
 commit searches the same bugs at the same time, on another core.
@@ -90,6 +90,7 @@ def measured(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]]
         if not wanted or not any(word in name for word in options.only.split(",")):
             continue
         made = setting(kind, bug)
+        made.strategies = options.strategy
         explore(made, [0], workers=1)  # the first run also compiles the messages' schemas
         runs = [search(made, (options.first + run) * APART, options.cap) for run in range(options.runs)]
         seconds, schedules, seeds, doubts = zip(*runs)
@@ -134,9 +135,6 @@ def beside(options: argparse.Namespace) -> Iterator[Callable[[], dict[str, Any]]
 
 def summary(bugs: dict[str, Any], earlier: dict[str, Any]) -> dict[str, Any]:
     medians = {name: median(bug["seconds"]) for name, bug in bugs.items()}
-    ratios = [
-        median(earlier[name]["seconds"]) / seconds for name, seconds in medians.items() if name in earlier
-    ]
     return {
         "bugs": len(bugs),
         "searches": sum(len(bug["seconds"]) for bug in bugs.values()),
@@ -149,7 +147,6 @@ def summary(bugs: dict[str, Any], earlier: dict[str, Any]) -> dict[str, Any]:
         "geometric_mean_s": round(geometric_mean(medians.values()), 4),
         "earlier_searches": sum(len(earlier[name]["seconds"]) for name in bugs if name in earlier),
         "earlier_missed": sum(earlier[name]["missed"] for name in bugs if name in earlier),
-        "times_sooner": round(geometric_mean(ratios), 2) if ratios else None,
     }
 
 
@@ -160,6 +157,7 @@ def main() -> None:
     parser.add_argument("--set", choices=("all", "tuning", "aside", "witnessed"), default="all")
     parser.add_argument("--only", default="", help="bugs whose names contain one of these, with commas")
     parser.add_argument("--first", type=int, default=0, help="the first starting seed, in millions")
+    parser.add_argument("--strategy", action="append", default=[], help="search for bugs with only this one")
     parser.add_argument("--shrink", action="store_true", help="also shrink one failure of each bug")
     parser.add_argument("--earlier", metavar="COMMIT|FOLDER", help="the search to compare with")
     parser.add_argument("--earlier-runs", type=positive, default=10, help="its starting seeds, if fewer")
@@ -177,7 +175,8 @@ def main() -> None:
         earlier = figures()
     for kind, bug in BUGS if options.shrink else ():  # now that the cores are free
         if (found := bugs.get(name_of(kind, bug))) and found["seed"] is not None:
-            found |= shrunk(setting(kind, bug), found["seed"])
+            (made := setting(kind, bug)).strategies = options.strategy
+            found |= shrunk(made, found["seed"])
     sets = {
         group: {n: b for n, b in bugs.items() if group in ("all", b["set"])}
         for group in ("tuning", "aside", "all")

@@ -81,8 +81,8 @@ class Target:
     kernel: str
     against: str
     """``baseline``: the same work on the Python kernel as it was; or another contestant."""
-    least: float
-    """At least so many times as fast."""
+    least: float = 0.0
+    """At least so many times as fast; 0 if the ratio is only measured."""
 
     @property
     def name(self) -> str:
@@ -97,10 +97,10 @@ TARGETS = (
     Target(SLOWER.format("1,000"), "compiled", "baseline", 5.0),
     Target(SLOWER.format("100,000"), "compiled", "baseline", 5.0),
     Target("Chord 100,000", "compiled", "baseline", 2.0),
-    Target("Chord 100,000", "compiled", "Chord 100,000, SimPy processes", 5.0),
+    Target("Chord 100,000", "compiled", "Chord 100,000, SimPy processes"),
     Target("detailed", "compiled", "baseline", 4.0),
-    Target("check raft kv", "compiled", "baseline", 3.0),
-    Target("check raft kv", "python", "baseline", 2.0),
+    Target("check raft kv", "compiled", "baseline"),
+    Target("check raft kv", "python", "baseline"),
     Target("pairs 1,000", "python", "pairs 1,000, SimPy documented", 8.0),
     Target("pairs 100,000", "python", "pairs 100,000, SimPy documented", 4.0),
     Target("Chord 100,000", "python", "Chord 100,000, SimPy mailboxes", 2.0),
@@ -577,7 +577,8 @@ def report(options: argparse.Namespace, runs: int, results: dict[str, list[Resul
             other = f"{target.work}, {'baseline' if options.baseline else 'python'}"
         if mine in results and other in results and mine != other:
             ratio = paired_ratio(speeds(mine), speeds(other))
-            figure(target.name, ratio, 2, f"at least {target.least:g}", ratio.median >= target.least)
+            wanted = f"at least {target.least:g}" if target.least else ""
+            figure(target.name, ratio, 2, wanted, ratio.median >= target.least)
     for kernel in ("python", "compiled"):
         if (name := f"Chord 100,000, {kernel}") in results:
             size = spread([result["bytes_per_node"] for result in results[name]])

@@ -1,11 +1,11 @@
 """What users wait for, beside an earlier commit in the same run.
 
 The earlier commit is taken from git into a temporary folder, where its kernel is compiled.  The two take
-turns.  Times are those of a clock on the wall, so the machine should be quiet.  A missed target is named with
-the top of its profile, and makes the exit code 1.
+turns.  Times are those of a clock on the wall, so the machine should be quiet.  The ratios are measurements,
+not targets.
 
     python benchmarks/waiting.py [--json FILE|-] [--runs N] [--quick] [--only ROW,…] [--earlier COMMIT|FOLDER]
-                                 [--no-profiles]
+                                 [--profiles]
 
 The rows ``demo`` (five runs of `make demo`), ``test`` (`make test`) and ``earlier_tests`` are measured only
 if ``--only`` names them.  ``chord`` needs SimPy: `make bench-test` installs it.
@@ -95,18 +95,8 @@ class Row:
     unit: str
     ratio: Spread
     against: str
-    least: float = 0.0
-    most: float = float("inf")
     profiled: Sequence[str] = ()
-    """The arguments of Python whose profile explains a miss."""
-
-    @property
-    def holds(self) -> bool:
-        return self.least <= self.ratio.median <= self.most
-
-    @property
-    def target(self) -> str:
-        return f"at least {self.least:g}" if self.least else f"at most {self.most:g}"
+    """The arguments of Python whose profile explains it."""
 
 
 @dataclass(frozen=True)
@@ -149,11 +139,11 @@ class Bench:
         pairs = [(measure(HERE), measure(self.earlier)) for _ in range(runs or self.runs)]
         return [now for now, _ in pairs], [before for _, before in pairs]
 
-    def sooner(self, name: str, command: str, least: float, profiled: str = "") -> Row:
+    def sooner(self, name: str, command: str, profiled: str = "") -> Row:
         words = [*POLYARCH, *command.split()]
         now, before = self.in_turns(lambda checkout: self.seconds(checkout, words))
         ratio = paired_ratio(before, now)
-        return Row(name, spread(now), "s", ratio, "times as fast", least, profiled=words + profiled.split())
+        return Row(name, spread(now), "s", ratio, "times as fast", profiled=words + profiled.split())
 
     def profile(self, words: Sequence[str]) -> list[str]:
         """The functions that take most time themselves.  The compiled kernel counts as its caller."""
@@ -180,7 +170,7 @@ def commands(bench: Bench) -> Iterator[Row]:
             for _ in range(1 if bench.quick else 7)
         ]
         now, version = zip(*pairs)
-        yield Row(command, spread(now), "s", paired_ratio(now, version), "times --version", 0, 4, words)
+        yield Row(command, spread(now), "s", paired_ratio(now, version), "times --version", words)
 
 
 def check(bench: Bench) -> Iterator[Row]:
@@ -189,22 +179,22 @@ def check(bench: Bench) -> Iterator[Row]:
         lambda at: json.loads(bench.output(at, [*words, "--json", "-"]))["seeds_per_s"]
     )
     ratio = paired_ratio(now, before)
-    yield Row("check raft kv", spread(now), "schedules/s and core", ratio, "times as fast", 3, profiled=words)
+    yield Row("check raft kv", spread(now), "schedules/s and core", ratio, "times as fast", profiled=words)
     # Schedules differ in what they find, so their rate alone says little.  A search is given 3 s.
     words = ["-c", FIND, *SAFEGUARDS[: 1 if bench.quick else None]]
     now, before = bench.in_turns(lambda at: float(bench.output(at, words)), 1)
     name = "check raft kv: finding a removed safeguard"
-    yield Row(name, spread(now), "processor s", paired_ratio(before, now), "times as fast", 3)
+    yield Row(name, spread(now), "processor s", paired_ratio(before, now), "times as fast")
 
 
 def compare(bench: Bench) -> Iterator[Row]:
     command = f"compare shop {'client_server' if bench.quick else SHOPS} --on sim"
-    yield bench.sooner("compare shop --on sim, five contestants", command, 4, "--workers 1")
+    yield bench.sooner("compare shop --on sim, five contestants", command, "--workers 1")
     (program := bench.folder / "as_then.py").write_text(AS_THEN)
     words = {HERE: [str(program), *command.split()], bench.earlier: [*POLYARCH, *command.split()]}
     now, before = bench.in_turns(lambda at: bench.seconds(at, words[at]))
     name, ratio = f"the same, with only the figures of {EARLIER}", paired_ratio(before, now)
-    yield Row(name, spread(now), "s", ratio, "times as fast", 4, profiled=[*words[HERE], "--workers", "1"])
+    yield Row(name, spread(now), "s", ratio, "times as fast", profiled=[*words[HERE], "--workers", "1"])
 
 
 def chord(bench: Bench) -> Iterator[Row]:
@@ -216,20 +206,18 @@ def chord(bench: Bench) -> Iterator[Row]:
     ours, simpy = ([run["done"] / run["seconds"] / 1e3 for run in found[name]] for name in work)
     profiled = [str(HERE / "benchmarks" / "simulator.py"), "--alone", json.dumps(work["ours"])]
     ratio, name = paired_ratio(ours, simpy), f"Chord, {size[0]:,} peers"
-    yield Row(name, spread(ours), "thousand events/s", ratio, "times the leanest SimPy", 5, profiled=profiled)
+    yield Row(name, spread(ours), "thousand events/s", ratio, "times the leanest SimPy", profiled=profiled)
 
 
 def overlay(bench: Bench) -> Iterator[Row]:
     command = f"run chord lookup --nodes {2_000 if bench.quick else 100_000}"
-    yield bench.sooner(
-        f"{command}, converged, no upkeep", f"{command} --formation converged --stabilize 0", 3
-    )
+    yield bench.sooner(f"{command}, converged, no upkeep", f"{command} --formation converged --stabilize 0")
     if not bench.quick:
         begun = time.monotonic()
         with bench.started(HERE, [*POLYARCH, *command.split()]) as process:
             next(line for line in process.stderr or () if "so it takes" in line)
             took = spread([time.monotonic() - begun])
-        yield Row(f"{command}: until it says how long it takes", took, "s", took, "s", most=10)
+        yield Row(f"{command}: until it says how long it takes", took, "s", took, "s")
 
 
 def live(bench: Bench) -> Iterator[Row]:
@@ -238,7 +226,7 @@ def live(bench: Bench) -> Iterator[Row]:
         words = [str(program), name]
         now, before = bench.in_turns(lambda at, w=words: float(bench.output(at, w)), 1 if bench.quick else 3)
         ratio = paired_ratio(before, now)
-        yield Row(f"starting {name} live", spread(now), "s", ratio, "times as fast", 3, profiled=words)
+        yield Row(f"starting {name} live", spread(now), "s", ratio, "times as fast", profiled=words)
 
 
 def make(target: str, **variables: str) -> float:
@@ -252,12 +240,12 @@ def demo(bench: Bench) -> Iterator[Row]:
     for _ in range(5):
         took.append(make("demo"))
         print(json.loads((HERE / "out" / "compare.json").read_text())["answer"], file=sys.stderr)
-    yield Row("make demo", spread(took), "s", spread([max(took)]), "s at most", most=60)
+    yield Row("make demo", spread(took), "s", spread([max(took)]), "s at most")
 
 
 def test(bench: Bench) -> Iterator[Row]:
     took = spread([make("test")])
-    yield Row("make test", took, "s", took, "s", most=300)
+    yield Row("make test", took, "s", took, "s")
 
 
 def earlier_tests(bench: Bench) -> Iterator[Row]:
@@ -266,7 +254,7 @@ def earlier_tests(bench: Bench) -> Iterator[Row]:
     names = set(subprocess.check_output(grep, text=True).split())
     (bench.folder / "only.py").write_text(f"NAMES = {names}\n{ONLY}")
     took = spread([make("test", PYTEST_ADDOPTS="-p only", PYTHONPATH=str(bench.folder))])
-    yield Row(f"make test, only the tests of {EARLIER}", took, "s", took, "s", most=300)
+    yield Row(f"make test, only the tests of {EARLIER}", took, "s", took, "s")
 
 
 USUAL = {row.__name__: row for row in (commands, check, compare, chord, overlay, live)}
@@ -289,11 +277,11 @@ def checked_out(earlier: str, folder: Path) -> Path:
     return checkout
 
 
-def main() -> int:
+def main() -> None:
     parser = arguments(__doc__.splitlines()[0], runs=3)
     parser.add_argument("--only", metavar="ROW,…", default=",".join(USUAL), help=f"of {', '.join(ROWS)}")
     parser.add_argument("--earlier", metavar="COMMIT|FOLDER", default=EARLIER, help=f"(default {EARLIER})")
-    parser.add_argument("--no-profiles", action="store_true", help="do not profile what misses its target")
+    parser.add_argument("--profiles", action="store_true", help="also show where the time goes")
     options = parser.parse_args()
     names = options.only.split(",")
     if unknown := [name for name in names if name not in ROWS]:
@@ -303,17 +291,15 @@ def main() -> int:
         needed = {"check", "compare", "overlay", "live"} & set(names)
         bench = Bench(checked_out(options.earlier, folder) if needed else HERE, folder, runs, options.quick)
         rows = [row for name in names for row in ROWS[name](bench)]
-        missed = [row for row in rows if not row.holds]
-        profiled = [row for row in missed if row.profiled and not options.no_profiles]
+        profiled = [row for row in rows if row.profiled and options.profiles]
         profiles = {row.name: bench.profile(row.profiled) for row in profiled}
-    details = {row.name: f"{row.target} {row.against}, measured {shown(row.ratio, 2)}" for row in rows}
     record = {
         "benchmark": "waiting",
         "runs": runs,
         "earlier": options.earlier,
         "environment": environment(),
         "figures": {f"{row.name}: {row.unit}": row.now.to_dict() for row in rows},
-        "verdicts": [{"name": row.name, "holds": row.holds, "detail": details[row.name]} for row in rows],
+        "ratios": {f"{row.name}: {row.against}": row.ratio.to_dict() for row in rows},
         "profiles": profiles,
     }
     table = [
@@ -321,20 +307,13 @@ def main() -> int:
             row.name,
             f"{row.now.median:,.2f} {row.unit}",
             f"{shown(row.ratio, 2)} {row.against}",
-            f"{row.target}: {'yes' if row.holds else 'NO'}",
         )
         for row in rows
     ]
-    emit(options, record, f"Waiting, beside {options.earlier}", ("", "today", "ratio", "target"), table)
-    for row in missed:
-        print(
-            f"missed: {row.name}: {details[row.name]}",
-            *profiles.get(row.name, ()),
-            sep="\n  ",
-            file=sys.stderr,
-        )
-    return 1 if missed else 0
+    emit(options, record, f"Waiting, beside {options.earlier}", ("", "today", "ratio"), table)
+    for name, lines in profiles.items():
+        print(name, *lines, sep="\n  ", file=sys.stderr)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

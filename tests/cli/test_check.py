@@ -19,7 +19,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment.check.shrinking import shrink
-from polyarch.experiment.check.strategies import adversary
+from polyarch.experiment.check.strategies import presets
 
 EARLY = Path(__file__).parent / "early.py"
 FAULT = {"sources": [], "targets": [], "both_ways": False, "start": 0.1, "end": 0.2, "text": ""}
@@ -313,7 +313,7 @@ def test_a_file_in_place_of_a_folder_is_named(polyarch: Any, option: str) -> Non
 def test_ctrl_c_shows_what_was_explored(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    interrupt_after(monkeypatch, adversary, 3)
+    interrupt_after(monkeypatch, presets, 3)
     code, out, err = polyarch(
         "check", "raft", "--workers", 1, "--duration", 1, "--json", tmp_path / "record.json"
     )

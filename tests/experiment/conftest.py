@@ -1,13 +1,9 @@
 import pytest
 
+from polyarch.experiment.check.strategies import presets
+
 
 @pytest.fixture
-def only_theme(monkeypatch):
-    """Give all schedules one theme, and let no rush or contest take their place."""
-
-    def choose(theme):
-        monkeypatch.setattr("polyarch.experiment.check.strategies.adversary.theme_of", lambda *_: theme)
-        monkeypatch.setattr("polyarch.experiment.check.strategies.adversary.is_a_rush", lambda *_: False)
-        monkeypatch.setattr("polyarch.experiment.check.strategies.adversary.is_a_contest", lambda *_: False)
-
-    return choose
+def only_preset(monkeypatch):
+    """Give all schedules one preset."""
+    return lambda name: monkeypatch.setattr(presets, "preset_of", lambda *_: name)

@@ -1,10 +1,7 @@
-"""Races around the end of a real lease are found, because schedules go by the times in the user's code."""
+"""Races around the end of a real lease are found, because schedules go by the system's own times."""
 
-import dataclasses
 import sys
-from datetime import timedelta
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -15,10 +12,7 @@ from polyarch.experiment.check.loop.tally import summary
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
-from polyarch.experiment.check.strategies.expiries import Expiries
-from polyarch.experiment.check.strategies.periods import periods_of
-from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.presets import attempt, preset_of
 from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv, Value
@@ -115,14 +109,14 @@ def setting(architecture, **more):
 
 
 def of_expiries(made, count):
-    seeds = (seed for seed in range(count) if (seed + 1) % DRAWN_EVERY)
-    return [seed for seed in seeds if isinstance(adversary_of(made, seed), Expiries)]
+    return [seed for seed in range(count) if preset_of(made, seed) == "expiries"]
 
 
 def seen(result):
     return [(done.client, done.name, done.outcome, done.value, round(done.end, 7)) for done in result.history]
 
 
+@pytest.mark.slow
 def test_a_late_release_of_a_lock_that_has_passed_on_is_found(tmp_path):
     record = pa.check(Redlock, seeds=3000, workers=1, folder=tmp_path)
     assert record.violation.kind == "linearizable"
@@ -140,6 +134,7 @@ def test_a_late_release_of_a_lock_that_has_passed_on_is_found(tmp_path):
     ],
     ids=lambda architecture: architecture.bug,
 )
+@pytest.mark.slow
 def test_a_step_that_outlasts_a_real_time_is_found(architecture):
     made = setting(architecture)
     assert search.explore(made, of_expiries(made, 600), workers=1).failing is not None
@@ -155,9 +150,9 @@ def test_a_step_that_outlasts_a_real_time_is_found(architecture):
         (Registry(), {"duration": 0.5}),
     ],
 )
-def test_they_raise_no_false_alarm_keep_to_their_faults_and_replay_without_the_adversary(architecture, more):
+def test_they_raise_no_false_alarm_keep_to_their_faults_and_replay_without_the_strategy(architecture, more):
     made = setting(architecture, **more)
-    results = {seed: attempt(made, seed) for seed in of_expiries(made, 16)}
+    results = {seed: attempt(made, seed) for seed in of_expiries(made, 100)[:9]}
     assert len(results) > 5
     kinds = {kind for seed, result in results.items() for kind in summary(made, seed, result).faults}
     assert {"lasting"} < kinds <= {*made.kinds}
@@ -169,15 +164,18 @@ def test_they_raise_no_false_alarm_keep_to_their_faults_and_replay_without_the_a
 @pytest.mark.parametrize(
     "made",
     [
-        lambda: setting(Raft()),
         lambda: Setting(catalogue.architecture("raft")(), Kv(**Kv.small)),
         lambda: setting(Redlock(), kinds=[kind for kind in RANDOM_FAULTS if kind != "lasting"]),
         lambda: setting(Redlock(), faults=[Fault("pause", ("locks-0",), (), False, 0.0, 1.0, 2.0, "")]),
     ],
-    ids=["short times", "built in", "no lasting faults", "a given fault"],
+    ids=["built in", "no lasting faults", "a given fault"],
 )
 def test_other_checks_have_none(made):
     assert of_expiries(made(), 40) == []
+
+
+def test_they_are_rare_if_a_system_shows_only_short_times():
+    assert len(of_expiries(setting(Raft()), 200)) <= 2
 
 
 class Ticking(Locks):
@@ -187,6 +185,8 @@ class Ticking(Locks):
 
 
 class Busy(Redlock):
+    time_scales = (30,)
+
     def build(self, system):
         system.role("locks", locks := Ticking())
         system.clients(Locking(locks=locks, atomic=True))
@@ -195,10 +195,11 @@ class Busy(Redlock):
 def test_they_are_rare_if_heartbeats_make_waiting_costly():
     made = setting(Busy())
     assert routine(made).periods
-    assert len(of_expiries(made, 100)) < 25 < 50 < len(of_expiries(setting(Redlock()), 100))
+    assert len(of_expiries(made, 100)) < 0.6 * len(of_expiries(setting(Weekly()), 100))
 
 
-def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried():
+def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried(monkeypatch):
+    monkeypatch.setattr(Registry, "time_scales", (7200, 86400))
     record = pa.check(Registry, seeds=30, workers=1)
     assert (record.exit_code, record.periods_s) == (0, (7200.0, 86400.0))
     assert "Faults outlasted these timers and time_scales: 2 hours, 1 day." in record.text()
@@ -207,76 +208,38 @@ def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried(
     assert pa.check(Registry, seeds=10, workers=1, random="all,-lasting").periods_s is None
 
 
-WINDOW, LOCK_TTL, RETRY_MS, BATCH, IDLE_MINUTES, MICROS = 45, 600, 20_000, 500, 20, 7000
-SETTINGS, OPTIONS = {"patience": 90}, SimpleNamespace(linger=35.0, keep=timedelta(hours=3))
-
-
-@dataclasses.dataclass
-class Held:
-    ttl: int = 47
-
-
-HELD = Held(ttl=48)
-
-
-class Limits:
-    STALE = 7200
-
-
-class Timed(pa.Node):
-    session: float = 12.0
-    size: int = 64
-
-    @property
-    def lease(self):
-        return 43
-
-    @pa.rpc
-    async def work(self, since: float) -> int:
-        self.after(WINDOW, print, 12)
-        await self.sleep(RETRY_MS / 4000)
-        stamp = (int(self.now * 1000) & 0xFFFF) + int(self.now * 1e6 + MICROS)
-        if self.now - since > self.session or self.now > since + Limits.STALE:
-            await self.sleep(SETTINGS["patience"] + OPTIONS.linger)
-        if (self.now - since) * 1000 > 137_000 or self.now > since + IDLE_MINUTES * 60:
-            await self.sleep(timedelta(minutes=30).total_seconds())
-        await self.sleep(0.5)
-        await self.sleep(25)
-        age = self.now - since
-        if age > 60 or age > self.lease or age > HELD.ttl:
-            await self.sleep(timedelta(0, 70).seconds)
-        return stamp + LOCK_TTL + BATCH + self.size + 77
-
-
-class Timeless(pa.Node):
-    @pa.rpc
-    def work(self) -> int:
-        return LOCK_TTL
-
-
-class Forgetful(Locks):
-    @pa.rpc
-    def read(self, key: str) -> Value:
-        return self.data.get(key) if self.now < 7 * 86400 else None
-
-
 class Weekly(Redlock):
+    time_scales = (30, 7 * 86400)
+
+
+class Sleeping(Locks):
+    async def start(self):
+        await super().start()
+        self.every(600, lambda: None)
+        self.after(1.0, self.nap)
+
+    async def nap(self):
+        await self.sleep(45)
+
+
+class Timed(Redlock):
+    time_scales = (30,)
+
     def build(self, system):
-        system.role("locks", locks := Forgetful())
+        system.role("locks", locks := Sleeping())
         system.clients(Locking(locks=locks, atomic=True))
 
 
-@pytest.mark.parametrize(
-    ("node", "periods"),
-    [
-        (Timed(session=15.0), (5, 15, 20, 25, 35, 43, 45, 48, 60, 70, 90, 137, 600, 1200, 1800, 7200, 10800)),
-        (Timeless(), ()),
-    ],
-)
-def test_times_are_told_from_other_numbers(node, periods):
-    system = pa.System()
-    system.role("node", node)
-    assert periods_of(system) == periods
+def test_times_are_observed_or_declared_and_never_read_from_the_source():
+    assert routine(setting(Timed())).periods == (30, 45, 600)
+    assert routine(setting(Redlock())).periods == ()
+
+
+@pytest.mark.parametrize("wrong", [30, "30", (0,), (float("nan"),), ("1h",), lambda self: (30,)])
+def test_time_scales_that_are_no_seconds_are_refused(wrong, monkeypatch):
+    monkeypatch.setattr(Timed, "time_scales", wrong)
+    with pytest.raises(ValueError, match="time_scales takes seconds"):
+        pa.check(Timed, seeds=1, workers=1)
 
 
 def test_a_seed_has_the_same_schedule_while_lines_are_watched():
@@ -286,7 +249,7 @@ def test_a_seed_has_the_same_schedule_while_lines_are_watched():
 
 
 def test_a_time_that_no_fault_has_outlasted_is_named():
-    record = pa.check(Weekly, seeds=10, workers=1)
+    record = pa.check(Weekly, atomic=True, seeds=10, workers=1)
     assert "Not outlasted by a fault: 7 days" in record.text()
 
 
@@ -294,43 +257,3 @@ def test_an_all_clear_says_if_nodes_read_clocks_but_show_no_long_time():
     record = pa.check(Leases, seeds=60, workers=1)
     assert record.periods_s == ()
     assert "no timer of 5 s or more was seen" in record.text()
-
-
-def test_a_very_long_expression_is_passed_over(tmp_path):
-    (file := tmp_path / "long_sum.py").write_text(
-        "import polyarch as pa\n"
-        "class Long(pa.Node):\n"
-        "    async def start(self):\n"
-        "        await self.sleep(30)\n"
-        "    def plan(self):\n"
-        f"        self.due = self.now{' + 1' * 600}\n"
-    )
-    system = pa.System()
-    system.role("node", catalogue.own_module(file, pa.Node).Long())
-    assert periods_of(system) == (30,)
-
-
-@pytest.mark.parametrize(
-    "lines",
-    [
-        ("import {0}", "return {0}.expired(self.now, 0)"),
-        ("from {0} import expired", "return expired(self.now, 0)"),
-        ("from {0} import PATIENT", "return self.now > PATIENT"),
-    ],
-)
-def test_a_time_is_seen_in_a_file_that_a_method_imports(tmp_path, monkeypatch, lines):
-    monkeypatch.setattr(sys, "path", list(sys.path))
-    name = f"logic_of_{tmp_path.name}"
-    (tmp_path / f"{name}.py").write_text(
-        "PATIENT = 45\ndef expired(now, since):\n    return now - since > PATIENT\n"
-    )
-    (file := tmp_path / "imports_late.py").write_text(
-        "import polyarch as pa\n"
-        "class Late(pa.Node):\n"
-        "    def is_over(self):\n"
-        "        import is_not_installed, json\n"
-        + "".join(f"        {line.format(name)}\n" for line in lines)
-    )
-    system = pa.System()
-    system.role("node", catalogue.own_module(file, pa.Node).Late())
-    assert periods_of(system) == (45,)

@@ -1,11 +1,9 @@
-"""The search sees replies, refusals and leaders in protocols that have only one-way messages."""
+"""The search sees refusals and leaders in protocols that have only one-way messages."""
 
 import polyarch as pa
-from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies import stale
-from polyarch.experiment.check.strategies.adversary import Adversary
 from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.support.strategy import Strategy
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
 
@@ -67,41 +65,13 @@ def setting(*kinds):
 
 
 def test_a_process_that_only_refuses_is_not_taken_for_the_leader(monkeypatch):
-    made, served, meddle = setting("loss"), set(), Adversary.meddle
+    made, served, meddle = setting("loss"), set(), Strategy.meddle
 
     def watched(self, *event):
         served.add(self.clients.serving)
         return meddle(self, *event)
 
-    monkeypatch.setattr(Adversary, "meddle", watched)
+    monkeypatch.setattr(Strategy, "meddle", watched)
     for seed in range(3):
         attempt(made, seed)
     assert served == {"", "keeper-0"}
-
-
-def test_a_message_is_answered_by_a_copy_of_an_older_reply_and_that_replays(monkeypatch):
-    monkeypatch.setattr(stale, "_SHARE", 0.5)
-    monkeypatch.setattr(stale.Stale, "accompany", lambda *_: None)
-    repeated, repeat = set(), stale.Stale.repeat
-
-    def watched(self, past, *more):
-        repeated.update(sent.key[1] for sent in past)
-        repeat(self, past, *more)
-
-    monkeypatch.setattr(stale.Stale, "repeat", watched)
-    made = setting("duplicate", "delay", "reorder")
-    for seed in range(8):
-        first = attempt(made, seed)
-        assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
-    assert repeated >= {"confirmed", "reply"}
-    assert "confirm" not in repeated
-
-
-def test_a_process_restarts_when_it_has_replied(monkeypatch):
-    asked = set()
-    monkeypatch.setattr(
-        "polyarch.experiment.check.strategies.amnesia.Amnesia.strikes", lambda _, name, __: asked.add(name)
-    )
-    for seed in range(6):
-        attempt(setting("crash"), seed)
-    assert asked == {"confirmed"}

@@ -9,9 +9,9 @@ from polyarch.core import Node, rpc
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies import plots, suspension, themes
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY, adversary_of
-from polyarch.experiment.check.strategies.presets import attempt
+from polyarch.experiment.check.strategies.hold_and_release import suspension
+from polyarch.experiment.check.strategies.presets import attempt, preset_of
+from polyarch.experiment.check.strategies.support import control
 from polyarch.runtimes.sim.agenda import ns
 from polyarch.runtimes.sim.kernel import Kernel
 
@@ -35,8 +35,8 @@ def replayed(made, result):
 
 
 @pytest.fixture
-def only_preemptions(only_theme):
-    only_theme(themes._PREEMPTIONS)
+def only_preemptions(only_preset):
+    only_preset("preemption")
 
 
 @pytest.mark.parametrize(
@@ -75,10 +75,9 @@ def test_nothing_crashes_or_pauses_if_that_is_not_wanted():
 
 
 @pytest.mark.parametrize("left_out", ["", "delay", "reorder", "loss", "partition"])
-def test_other_themes_take_their_place_if_no_message_can_be_held(left_out):
+def test_other_presets_take_their_place_if_no_message_can_be_held(left_out):
     made = setting(Journal(), kinds=[kind for kind in RANDOM_FAULTS if kind != left_out])
-    chosen = [adversary_of(made, seed).theme for seed in range(DRAWN_EVERY - 2)]
-    assert chosen.count(themes._PREEMPTIONS) == (0 if left_out else 12)
+    assert ("preemption" in {preset_of(made, seed) for seed in range(30)}) == (not left_out)
 
 
 class Waiter(Node):
@@ -118,7 +117,7 @@ def test_a_message_is_not_held_if_another_fault_at_its_moment_has_filled_the_sch
 
     def without_room(self, event):
         with monkeypatch.context() as patch:
-            patch.setattr(plots, "_MOST_FAULTS", len(self.plots.run.faults))
+            patch.setattr(control, "_MOST_FAULTS", len(self.control.run.faults))
             hold(self, event)
         met.append(self.kept)
 

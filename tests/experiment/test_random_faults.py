@@ -16,7 +16,6 @@ from polyarch.experiment.check.loop.search import check, load, remake, replay
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.fault_kinds import ONCE_LED, RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.experiment.check.strategies.adversary import DRAWN_EVERY
 from polyarch.experiment.check.strategies.timed_faults import FaultGenerator, draw
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import Kv
@@ -106,12 +105,8 @@ def test_an_operator_changes_who_is_a_member_and_the_seed_of_his_work_decides_ho
 
 def test_a_fault_that_waited_for_a_leader_is_saved_as_done_and_replayed_exactly(tmp_path: Path) -> None:
     store = RaftStore(servers=3, election_timeout=0.1, heartbeat=0.03, without="majority_elects")
-    setting = Setting(store, Kv(**Kv.small), kinds=("crash", "partition"))
-    waits = (
-        s
-        for s in range(DRAWN_EVERY - 1, 200 * DRAWN_EVERY, DRAWN_EVERY)
-        if any(f.text.startswith(ONCE_LED) for f in draw(setting, s).faults)
-    )
+    setting = Setting(store, Kv(**Kv.small), kinds=("crash", "partition"), strategies=["timed_faults"])
+    waits = (s for s in range(200) if any(f.text.startswith(ONCE_LED) for f in draw(setting, s).faults))
     failing = next(s for s in waits if perform(draw(setting, s)).violations)
     record, smallest = check(setting, 1, first=failing, workers=1, folder=tmp_path, budget=40)
     assert record.violation is not None

@@ -25,6 +25,8 @@ class Parameter:
     type: Any = None
     formerly: str = ""
     """An earlier name, which is still accepted."""
+    small: Any = None
+    """A value at which rare code runs often.  ``check`` uses it in half of its schedules."""
 
     def parse(self, value: Any) -> Any:
         """Convert a command-line word or a Python value and check its type and range; ``ValueError`` says
@@ -67,15 +69,16 @@ def field_of(option: str) -> str:
 
 def parameter(
     default: Any,
-    doc: str,
+    doc: str = "",
     *,
     least: float | None = None,
     most: float | None = None,
     unit: str = "",
     formerly: str = "",
+    small: Any = None,
 ) -> Any:
     """A parameter of an architecture or a job: ``servers: int = parameter(3, "logic servers", least=1)``."""
-    return Parameter(default, doc, least, most, unit, formerly=formerly)
+    return Parameter(default, doc, least, most, unit, formerly=formerly, small=small)
 
 
 class Parameterised:

@@ -428,6 +428,12 @@ class Architecture(Parameterised, abc.ABC):
         return RECOVERY
 
     @property
+    def time_scales(self) -> Sequence[float]:
+        """The seconds of its leases, sessions and expiries, at which ``polyarch check`` aims its long waits.
+        It sees timers by itself, but not a time that is only compared with a clock."""
+        return ()
+
+    @property
     def only_live(self) -> str:
         """Why it cannot be simulated with these parameters; empty if it can."""
         return ""

@@ -1,14 +1,9 @@
 """``polyarch check``: searches simulated schedules for one that breaks a promise.
 
-A ``schedule`` records everything that decides a run.  Most are made while they run, on a ``stage``: the
-``adversary`` follows scripts (``plots``), and a ``fog`` strikes at random, some from the ``birth`` on.  Both
-tie faults to ``moments`` of the protocol, let ``clients`` probe their effects, and may end with ``lulls`` or
-``surges``.  The others are drawn in advance, with the faults of ``nemesis``.
-
-``execute`` runs a schedule, and checks invariants every 0.1 s and before each fault.  ``search`` hands seeds
-to workers; the first failing seed is the answer, however many workers there are.  ``shrink`` reduces its
-schedule for as long as its ``candidates`` break the same promise.  ``exhaustive`` tries all orders within a
-bound, with the ``stepper``.  ``history`` checks histories that were recorded elsewhere.
+The ``strategies`` make schedules, most of them while they run.  ``simulated`` performs one, and the ``rules``
+judge it.  The ``loop`` hands seeds to workers; the first failing seed is the answer, however many workers
+there are.  ``shrinking`` reduces its schedule for as long as the same promise is broken.  The ``diagnostics``
+say what an all-clear has left out.
 
 A schedule holds the architecture and its parameters, each client's operations and their start times, the
 faults, the links, and a seed for the rest.  The fault patterns are repeated power failures (above all

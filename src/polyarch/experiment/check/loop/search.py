@@ -43,6 +43,7 @@ from polyarch.experiment.check.strategies.presets import (
     periods_for,
     size_for,
     sizes_for,
+    strategy_of,
 )
 from polyarch.experiment.check.strategies.support.probes import endings
 from polyarch.experiment.check.strategies.support.profile import routine
@@ -119,7 +120,7 @@ class Seeds(Simulation[int, Attempt, CheckRecord]):
         garbage.collect()
         try:
             with escapes.watching(closely=seed in seeds[:_CLOSE] or not seed % _CLOSE_EVERY):
-                routine(setting)  # which reads the user's code, and must not see the marks in it
+                routine(setting)  # whose runs must not count as coverage
                 with watch.marking(), limited(size_for(setting, seed) * (len(seeds) > 1)):
                     result = attempt(setting, seed, of=len(seeds))
         except TooSlow:
@@ -143,7 +144,8 @@ class Seeds(Simulation[int, Attempt, CheckRecord]):
     def record(self, searched: Searched[Result]) -> CheckRecord:
         tally, found = self.timed(searched), self.reported(searched)
         record = record_of(self.setting, tally, found, self.first, searched.began, searched.interrupted)
-        return msgspec.structs.replace(record, repeats=searched.repeats)
+        strategy = strategy_of(self.setting, found.seed) if found else None
+        return msgspec.structs.replace(record, repeats=searched.repeats, strategy=strategy)
 
     def loop(self, budget: Budget, progress: Callable[[str, Tally], None]) -> Loop[Result, CheckRecord]:
         """A loop that reports the tally as its progress."""

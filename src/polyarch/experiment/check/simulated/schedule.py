@@ -13,7 +13,7 @@ from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
-from polyarch.core import Architecture, Done, Job, Operation, Record, Refused, System, Visit
+from polyarch.core import Architecture, Done, Job, Operation, Random, Record, Refused, System, Visit
 from polyarch.core.messages import schema_of
 from polyarch.core.relay import choices
 from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH, RANDOM_FAULTS, UNSYNCED
@@ -119,28 +119,22 @@ class Routine(NamedTuple):
     """The requests that its processes send each other when it is idle, and the seconds between them."""
     work: frozenset[str]
     """Those that are sent while clients visit it."""
-    copies: int = 0
-    """On how many disks a change ends up; 0 if that cannot be seen."""
-    skip: int = 0
-    """How many of the job's first visits have values that cannot be found on a disk."""
     leaders: frozenset[str] = frozenset()
     """The heartbeats that only one process sends."""
     flushes: frozenset[str] = frozenset()
     """What they write while clients visit, without digits."""
-    timeouts: tuple[float, ...] = ()
-    """Of their calls to each other, in seconds."""
     bustle: float = 0.0
     """Events per second while it is idle."""
     reads_clocks: bool = False
     """Whether any of its processes does."""
     effort: float = 0.0
     """Events per visit."""
-    sizes: tuple[int, ...] | None = None
-    """As from ``sizes_of``."""
+    own_nodes: bool = False
+    """Whether the user has written any of them."""
     periods: tuple[float, ...] = ()
-    """As from ``periods_of``."""
-    casts: tuple[frozenset[str | int], ...] = ()
-    """As from ``casts_of``."""
+    """The seconds of the long timers that it has set, and its ``time_scales``, from the shortest."""
+    key_sets: tuple[frozenset[str | int], ...] = ()
+    """As from ``key_sets_of``."""
     finality: Finality | None = None
     """As from ``finality_of``."""
     history: tuple[Done, ...] = ()
@@ -179,10 +173,8 @@ class Setting:
         )
         if why := self.architecture.unsupported(type(self.job)):
             raise ValueError(why)
-        self.probes: list[Visit] | None = None
-        """The job's visits that can be added anywhere, once the adversary has looked for them."""
         self.routine: Routine | None = None
-        """Likewise, what the system does when nothing goes wrong."""
+        """What the system does when nothing goes wrong, once that has been watched."""
         self.system = System()
         self.architecture.build(self.system)
         self.roles = {role.name: role.process_names() for role in self.system.roles.values()}
@@ -193,11 +185,33 @@ class Setting:
             spared.add("operate")
         self.kinds = [kind for kind in self.kinds if kind not in spared]
         self.spares_clients |= CLIENT_CRASH in self.architecture.faults_not_tolerated
+        self.small = self._small_values()
+
+    def named_for(self, seed: int) -> tuple[ImportPath, ImportPath]:
+        """The architecture and the job of a seed.  Each parameter with a ``small`` value has it in half of
+        the schedules, as FoundationDB's knobs do, unless the user has set it."""
+        architecture, random = self.architecture, Random(seed).fork("small")
+        small = {name: value for name, value in self.small.items() if random.chance(0.5)}
+        return (
+            (ImportPath.of(architecture, architecture.values | small), self.named[1]) if small else self.named
+        )
+
+    def _small_values(self) -> dict[str, Any]:
+        architecture, kind = self.architecture, type(self.architecture)
+        unset = (p for p in kind.parameters.values() if p.name not in vars(architecture))
+        small = {p.name: p.small for p in unset if p.small is not None}
+        for name, value in small.items():
+            roles = kind(**architecture.values | {name: value}).system().roles.values()
+            if {role.name: role.process_names() for role in roles} != self.roles:
+                raise ValueError(f"{kind.__name__}.{name}: a small value must not change the processes")
+        if any(p.small is not None for p in self.job.parameters.values()):
+            raise ValueError(f"{type(self.job).__name__}: a job gives small values in its dict `small`")
+        return small
 
     def made_for(self, schedule: Schedule) -> tuple[Architecture, Job]:
         """The architecture and the job, with the parameters that one of its schedules has."""
         architecture = self.architecture
-        if schedule.architecture != self.named[0]:
+        if self.small and schedule.architecture != self.named[0]:
             architecture = type(architecture)(**schedule.architecture.values)
         return architecture, self.job
 

@@ -1,4 +1,4 @@
-"""Random faults for schedules, both single ones and patterns in which distributed systems tend to fail.
+"""Schedules that are drawn in advance: single faults, and patterns in which systems tend to fail.
 
 Each schedule has only some kinds of faults, a few patterns, and its own pace, so that they combine in more
 ways than if each had all of them (Groce et al., "Swarm testing", ISSTA 2012).  The generator knows no
@@ -401,7 +401,7 @@ def draw(setting: Setting, seed: int) -> Schedule:
     """The schedule for a seed."""
     expect(setting.duration, lambda: 0.0)  # drawing a long schedule also takes long
     random = Random(seed).fork("schedule")
-    architecture, job = setting.named
+    architecture, job = setting.named_for(seed)
     generator = FaultGenerator(
         random.fork("faults"), setting.kinds, setting.processes, setting.clients, setting.duration
     )

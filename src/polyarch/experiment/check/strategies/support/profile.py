@@ -7,26 +7,25 @@ import itertools
 from collections.abc import Sequence
 from typing import Any
 
-from polyarch.core import Done, Job, Random
+from polyarch.core import Architecture, Done, Random
+from polyarch.experiment.check.diagnostics.own_code import functions_of
 from polyarch.experiment.check.rules.progress import Tries
 from polyarch.experiment.check.simulated.execute import Performance, perform
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name, without_digits
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Routine, Setting
 from polyarch.experiment.check.simulated.timers import LongTimer
-from polyarch.experiment.check.strategies.casts import casts_of
-from polyarch.experiment.check.strategies.copies import Marks, holders
-from polyarch.experiment.check.strategies.finality import finality_of
-from polyarch.experiment.check.strategies.periods import periods_of
-from polyarch.experiment.check.strategies.sizes import sizes_of
+from polyarch.experiment.check.strategies.support.finality import finality_of
+from polyarch.experiment.check.strategies.support.key_sets import key_sets_of
 from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.sim.agenda import ns
-from polyarch.runtimes.sim.events import on_wake
+from polyarch.runtimes.sim.events import on_timer, on_wake
 
 _PER_TIMER = 5  # events when a long timer fires
 _SECONDS = 3.0
 _REGULAR = 3  # messages on one link
 _VISITS, _APART = 8, 0.04  # after the idle seconds
-_SKIPS = (0, 288)  # values that count up from 1 are too small at first
+_LONG, _NEVER = 5.0, 1e7  # seconds; ordinary rounds outlast less, and more stands for waiting for ever
+_ALIKE = 1.2  # a factor within which two timers count as one, because of jitter
 
 
 def routine(setting: Setting) -> Routine:
@@ -35,8 +34,8 @@ def routine(setting: Setting) -> Routine:
         sent: dict[tuple[str, str, str], list[int]] = {}
         working: set[str] = set()
         flushes: set[str] = set()
-        timeouts: set[float] = set()
-        processes: list[Any] = []
+        declared, timers = _time_scales(setting.architecture), list[float]()
+        set_at: dict[int, int] = {}
         clients: list[Any] = []
         events, effort, readers = 0, 0, set[str]()
         own, idle = frozenset(setting.processes), min(_SECONDS, setting.duration)
@@ -45,8 +44,6 @@ def routine(setting: Setting) -> Routine:
             def note(kind: str, sender: Any, target: Any, method: Any, value: Any, at: Arrivals) -> Arrivals:
                 inner = sender.process.name in own and target.process.name in own
                 if inner and kind in ("call", "send") and kernel.now < run.end:
-                    if kind == "call":
-                        timeouts.add(method.timeout_ns * 1e-9)
                     if kernel.now < busy:
                         sent.setdefault((method.name, sender.address, target.address), []).append(kernel.now)
                     else:
@@ -60,7 +57,14 @@ def routine(setting: Setting) -> Routine:
                 sleeps = event[0] is on_wake and event[1].address == EXPERIMENTER
                 events += busy - ns(idle / 2) <= kernel.now < busy and not sleeps
                 effort += busy <= kernel.now < run.end
+                set_at[id(event)] = kernel.now
                 return event
+
+            def note_timers(_: tuple[Any, ...]) -> None:
+                for due, event in kernel.after(kernel.now):
+                    if event[0] in (on_timer, on_wake) and not event[1].process.spec.beside:
+                        period = event[0] is on_timer and event[2].interval
+                        timers.append(period or round((due - set_at.get(id(event), 0)) * 1e-9, 1))
 
             def read(env: Any) -> float:
                 readers.update((env.process.name, env.address))
@@ -68,11 +72,10 @@ def routine(setting: Setting) -> Routine:
 
             kernel, busy = run.session.kernel, run.begin + ns(idle)
             kernel.meddle, kernel.wrap, kernel.lead = note, count, read
-            processes.extend(run.processes)
+            kernel.schedule(run.end - 1, (note_timers,))
             clients.append(kernel.directory["client-0"])
 
-        skip = _unmarked(setting.job)
-        some = list(itertools.islice(setting.job.visits(Random(0)), skip or 0, (skip or 0) + _VISITS))
+        some = list(itertools.islice(setting.job.visits(Random(0)), _VISITS))
         visits = tuple(PlannedVisit(0, idle + _APART * n, visit) for n, visit in enumerate(some))
         calm = setting.calm(idle + _APART * _VISITS, visits)
         made = setting.architecture, setting.job
@@ -85,29 +88,42 @@ def routine(setting: Setting) -> Routine:
                 period = (times[-1] - times[0]) // (len(times) - 1) * 1e-9
                 periods[name] = min(period, periods.get(name, period))
         leaders = frozenset(name for name, some in senders.items() if len(some) == 1)
-        marks = [*filter(None, map(Marks().of, some))] if skip is not None else []
-        copies = [count for mark in marks if (count := len(holders(processes, [mark])))]
         setting.routine = Routine(
-            periods,
-            frozenset(working),
-            min(copies[-2:], default=0),
-            (skip or 0) * bool(copies),
-            leaders,
-            frozenset(flushes),
-            tuple(sorted(timeouts)),
-            events / (idle / 2),
-            not own.isdisjoint(readers),
-            effort / _VISITS,
-            sizes_of(system := setting.architecture.system()),
-            periods_of(system),
-            casts_of(setting.job),
-            finality_of(setting, history) if setting.has_own_job else None,
-            tuple(history),
-            _ended(setting, history) if setting.has_own_job else frozenset(),
-            any(env._disk is not None for env in clients),
-            "client-0" in readers,
+            heartbeats=periods,
+            work=frozenset(working),
+            leaders=leaders,
+            flushes=frozenset(flushes),
+            bustle=events / (idle / 2),
+            reads_clocks=not own.isdisjoint(readers),
+            effort=effort / _VISITS,
+            own_nodes=bool(functions_of(setting.architecture.system())),
+            periods=tuple(sorted({*_distinct(timers), *declared})),
+            key_sets=key_sets_of(setting.job),
+            finality=finality_of(setting, history) if setting.has_own_job else None,
+            history=tuple(history),
+            ended=_ended(setting, history) if setting.has_own_job else frozenset(),
+            clients_write=any(env._disk is not None for env in clients),
+            clients_read_clocks="client-0" in readers,
         )
     return setting.routine
+
+
+def _distinct(timers: Sequence[float]) -> list[float]:
+    found: list[float] = []
+    for seconds in sorted(timers, reverse=True):
+        if _LONG <= seconds < (found[-1] / _ALIKE if found else _NEVER):
+            found.append(float(seconds))
+    return found
+
+
+def _time_scales(architecture: Architecture) -> list[float]:
+    scales = architecture.time_scales
+    if isinstance(scales, tuple | list | set | frozenset) and all(
+        type(one) in (int, float) and 0.001 <= one <= 1e9 for one in scales
+    ):
+        return [*map(float, scales)]
+    wanted = "seconds from 0.001 to 1e9, such as (30, 3600)"
+    raise ValueError(f"{type(architecture).__name__}.time_scales takes {wanted}, not {scales!r:.60}")
 
 
 def _ended(setting: Setting, history: Sequence[Done]) -> frozenset[str]:
@@ -125,15 +141,6 @@ def _ended(setting: Setting, history: Sequence[Done]) -> frozenset[str]:
     judged = perform(calm, made=made, hashed=False, aftermath=aftermath).history
     failing = frozenset(done.name for done in complete[-1] if not done.ok)
     return failing - {done.name for done in (*history, *judged) if not done.ok}
-
-
-def _unmarked(job: Job) -> int | None:
-    """After how many visits the job's changes have marks (``copies.py``), if they ever do."""
-    for skip in _SKIPS:
-        marks = [*map(Marks().of, itertools.islice(job.visits(Random(0)), skip, skip + 40))]
-        if sum(map(bool, marks[20:])) > 3:
-            return skip
-    return None
 
 
 def heartbeats(setting: Setting) -> tuple[float, ...]:

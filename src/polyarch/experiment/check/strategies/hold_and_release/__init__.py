@@ -1,0 +1,1 @@
+"""Holds one step of a protocol while others run, and releases it later."""

@@ -1,0 +1,1 @@
+"""Repeats a change or a fault until something fills up."""
