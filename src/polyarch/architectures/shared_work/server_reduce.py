@@ -38,23 +38,18 @@ class Server(Adder):
         if place == 0 and self.pipelined:
             self.spawn(self.add_up(part))
         elif place == 0 and part.index == 0:
-            self.spawn(self.add_up_whole(part))
+            slices = range(-(-part.length // SLICE))
+            self.spawn(self.add_up(*(Slice(part.number, index, part.length) for index in slices)))
 
-    async def add_up_whole(self, first: Slice) -> None:
-        """Answer only when every slice of every vector has arrived."""
-        parts = [Slice(first.number, index, first.length) for index in range(-(-first.length // SLICE))]
+    async def add_up(self, *parts: Slice) -> None:
+        """When these slices of all workers have arrived, each worker gets their sums."""
+        totals = {}
         for part in parts:
-            for place in range(len(self.machines)):
-                await self.box(part, place)
-        for part in parts:
-            await self.add_up(part)
-
-    async def add_up(self, part: Slice) -> None:
-        """When the numbers of all workers have arrived, each worker gets the sum."""
-        vectors = await gather(*(self.arrival(part, place) for place in range(len(self.machines))))
-        total = functools.reduce(operator.add, vectors)
-        for worker in self.machines:
-            self.push(worker, part, 0, total)
+            vectors = await gather(*(self.arrival(part, place) for place in range(len(self.machines))))
+            totals[part] = functools.reduce(operator.add, vectors)
+        for part, total in totals.items():
+            for worker in self.machines:
+                self.push(worker, part, 0, total)
 
 
 class ServerReduce(Architecture):
