@@ -177,3 +177,16 @@ def test_a_time_with_a_unit_and_a_file_for_a_ci(tmp_path):
     found = pa.check("single_server", "kv", workers=1, time="1us", junit=tmp_path / "junit.xml")
     names = [case.get("name") for case in ElementTree.parse(tmp_path / "junit.xml").iter("testcase")]
     assert (found.seeds_tried, names) == (1, [*found.tested, *found.untested, "the whole run"])
+
+
+@pytest.mark.parametrize("strategy", ["timed_faults", "swarm", "exhaustive"])
+def test_the_record_names_the_chosen_strategy(monkeypatch, tmp_path, strategy):
+    monkeypatch.setattr(Kv, "check", lambda *_: [pa.Verdict("is never right", False)])
+    found = pa.check("single_server", "kv", workers=1, folder=tmp_path, strategy=strategy)
+    assert (found.exit_code, found.to_dict()["strategy"]) == (1, strategy)
+
+
+@pytest.mark.parametrize("strategy", ["swarms", "swarm,exhaustive"])
+def test_an_impossible_strategy_is_refused(strategy):
+    with pytest.raises(ValueError, match="strategy"):
+        pa.check("single_server", "kv", strategy=strategy)

@@ -17,6 +17,7 @@ from polyarch.experiment.check.loop.search import CheckRecord, Replay
 from polyarch.experiment.check.loop.tally import Tally
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.exhaustive.exhaustive import Enumeration, exhaust
+from polyarch.experiment.check.strategies.presets import check_strategies
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import shown
@@ -163,8 +164,10 @@ def _explore(
         if misplaced := {"deviations", "operations"} & simulation.changed().keys():
             raise BadUse(f"--{min(misplaced)} requires --exhaustive")
         workers = parse_workers(simulation.workers)
-        if options.strategies:
-            raise BadUse("--strategy takes exhaustive")
+        setting.strategies = (
+            () if options.strategies == ("all",) else tuple(dict.fromkeys(options.strategies))
+        )
+        check_strategies(setting)
 
     def tell(phase: str, tally: Tally) -> None:
         speed = f" {tally.seeds / tally.seconds:.0f} schedules/s" if tally.seconds > 0.5 else ""

@@ -17,6 +17,7 @@ from polyarch import api
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.summary import check_summary
+from polyarch.experiment.check.strategies.presets import NAMES
 from polyarch.faults.kinds import FAULTS, OF_PROGRAMS, RANDOM_FAULTS, USUAL_FOR_APPLICATIONS, USUAL_FOR_STORES
 from polyarch.runtimes.hints import say
 
@@ -62,7 +63,12 @@ class Simulated:
 
     strategy: Annotated[
         tuple[str, ...],
-        Option(help="How schedules are made: exhaustive.", negative=(), show_default=False),
+        Option(
+            help=f"How schedules are made: some of {', '.join(NAMES)}, with commas; or exhaustive.  "
+            "[default: all but exhaustive]",
+            negative=(),
+            show_default=False,
+        ),
     ] = ()
     duration: Annotated[
         float, Option(help="Simulated seconds of a schedule; those of long_waits and volume last longer.")
