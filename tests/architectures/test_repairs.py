@@ -29,3 +29,7 @@ def test_scamp_reaches_every_peer_after_nearly_all_have_restarted(monkeypatch):
 
 def test_a_file_that_a_late_request_brings_back_is_not_taken_for_a_copy_of_the_next():
     assert broken("edges_files") == []
+
+
+def test_a_refusal_after_a_lost_answer_leaves_the_outcome_unknown():
+    assert broken("message_broker") == []

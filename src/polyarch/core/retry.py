@@ -10,7 +10,7 @@ import math
 from collections.abc import Awaitable, Callable, Iterator
 from typing import TypeVar
 
-from polyarch.core.errors import Failure
+from polyarch.core.errors import Failure, Timeout
 from polyarch.core.node import Node
 
 T = TypeVar("T")
@@ -29,15 +29,22 @@ async def retry(
     *failures: type[Failure],
     until: float = math.inf,
     pauses: Iterator[float] | None = None,
+    reads: bool = False,
 ) -> T:
     """Retry ``attempt`` while it fails with one of ``failures`` and ``node``'s clock is before ``until``;
-    then raise the failure.  ``pauses``: seconds between attempts (0: none); by default ``backoff()``."""
-    pauses = pauses or backoff()
+    then raise the failure.  ``pauses``: seconds between attempts (0: none); by default ``backoff()``.
+
+    If an earlier attempt may have had an effect, giving up raises ``Timeout`` even though the last one was
+    refused, unless the attempt only ``reads``."""
+    pauses, unknown = pauses or backoff(), False
     while True:
         try:
             return await attempt()
-        except failures:
+        except failures as failure:
             if node.now >= until:
+                if unknown and failure.definite and not reads:
+                    raise Timeout(f"an attempt got no answer, and the last was refused: {failure}") from None
                 raise
+            unknown |= not failure.definite
         if pause := next(pauses):
             await node.sleep(pause)

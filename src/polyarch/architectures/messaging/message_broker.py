@@ -49,6 +49,7 @@ from polyarch.core import (
     Failure,
     Node,
     Record,
+    Refused,
     System,
     Timeout,
     Unreachable,
@@ -112,7 +113,12 @@ class Producer(Messaging):
         """Send the events that arrived while the last message was in transit."""
         events, self.waiting[topic] = self.waiting[topic], []
         for at in range(0, len(events), self.batch):
-            await self.send(topic, *events[at : at + self.batch])
+            try:
+                await self.send(topic, *events[at : at + self.batch])
+            except Refused as refused:
+                if at:  # all callers get this outcome
+                    raise Timeout(f"only some of the waiting events were published: {refused}") from None
+                raise
 
     async def send(self, topic: str, *events: Event) -> None:
         """Publish events as one message; returns when it is acknowledged."""

@@ -145,4 +145,4 @@ class AtMostOnceClient(Node):
     async def ask(self, server: str, of: type[S], send: Callable[[S], Awaitable[T]], give_up: float) -> T:
         """Send a request that changes nothing."""
         there = self.at(server, of, timeout=self.attempt)
-        return await retry(self, lambda: send(there), Unreachable, Timeout, until=give_up)
+        return await retry(self, lambda: send(there), Unreachable, Timeout, until=give_up, reads=True)

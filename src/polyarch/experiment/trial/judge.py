@@ -184,7 +184,7 @@ async def patiently(x: Experimenter, ask: Callable[[], Awaitable[T]], limit: flo
         return ask()
 
     try:
-        return await retry(x, attempt, Failure, until=x.now + limit, pauses=repeat(0.25))
+        return await retry(x, attempt, Failure, until=x.now + limit, pauses=repeat(0.25), reads=True)
     except Failure as failure:
         detail = with_limits(failure.detail, limit, x.now - began if failure.code == Timeout.code else None)
         raise failure_from_wire(failure.code, detail, failure.definite) from failure.__cause__
