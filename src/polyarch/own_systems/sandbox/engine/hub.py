@@ -15,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
@@ -135,8 +135,11 @@ class Hub:
 
         addresses: dict[HeldNetwork, str] = {}
 
-        def connect(_: str) -> Chosen:
+        def connect(source: str) -> Chosen | Literal["later"]:
             for process, network in able():
+                # A store's waiting clients are tried again after every answer, so that must cost no socket.
+                if source != CLIENT and self.wires.is_cut(source, process):
+                    return "later"
                 with contextlib.suppress(OSError):
                     if len(network.addresses) > 1 or network not in addresses:
                         addresses[network] = network.address_of(port)
