@@ -23,7 +23,9 @@ from polyarch.components.base import find_program
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
 from polyarch.own_systems.sandbox.engine.libraries import is_compiled, libraries_of
 
-POSTGRESQL = Path(os.environ.get("POLYARCH_TEST_POSTGRESQL", Path(__file__).parents[2] / ".venv-engine"))
+POSTGRESQL = Path(
+    os.environ.get("POLYARCH_TEST_POSTGRESQL", Path(__file__).parents[2] / ".venv-engine")
+).resolve()
 
 USERS = {
     "/etc/passwd": "root:x:0:0::/root:/bin/sh\npostgres:x:999:999::/var/lib/postgresql:/bin/sh\n"

@@ -52,6 +52,7 @@ def test_on_macos_lessons_drafts_and_programs_in_real_time_work(tmp_path):
     ("line", "reason"),
     [
         ("run single_server kv --on local", "needs Linux"),
+        ("transparency kv single_server --on local", "needs Linux"),
         ("check compose.yaml --on local", "needs Linux"),
         ("run compose.yaml", "no container engine answers"),
     ],

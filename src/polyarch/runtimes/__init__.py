@@ -26,8 +26,8 @@ RUNTIMES = {
 
 
 def require_linux(runtime: str) -> None:
-    """``SessionError`` on any other system."""
-    if sys.platform != "linux":
+    """``SessionError`` if this runtime needs Linux, and this is another system."""
+    if runtime in ("local", "cluster") and sys.platform != "linux":
         from polyarch.runtimes.base import SessionError
 
         raise SessionError(
@@ -50,8 +50,7 @@ def open_session(
     ``options`` are specific to the runtime (``network`` on ``sim``, ``http_ports`` on ``local``)."""
     if runtime not in RUNTIMES:
         raise ValueError(f"unknown runtime {runtime!r}; choose from {', '.join(RUNTIMES)}")
-    if runtime in ("local", "cluster"):
-        require_linux(runtime)
+    require_linux(runtime)
     module, _, name = RUNTIMES[runtime].partition(":")
     session = getattr(importlib.import_module(module), name)
     opened: Session = session(

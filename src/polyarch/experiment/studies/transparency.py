@@ -32,6 +32,7 @@ from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.experiment.workers.pool import spread_out
+from polyarch.runtimes import require_linux
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.network import LOOPBACK
@@ -107,6 +108,7 @@ def transparency(asked: ComparisonRequest, tell: Callable[[str, float, float | N
     """Apply all kinds of changes to each architecture, and measure what clients notice."""
     jobs = [(contestant, kind) for contestant in asked.contestants for kind in KINDS]
     (first, *_), _ = asked.questions()
+    require_linux(first.runtime)
 
     def measure(job: tuple[Chosen[Architecture], Kind]) -> Noticed | None:
         try:
