@@ -47,6 +47,9 @@ networks:
         assert ask("a", "/udp/b") == "echo"
         system.wait(system.sandbox.disturb([Rule(sources=("a-0",), targets=("b-0",), loss=1.0)]))
         assert ask("a", "/udp/b") == "failed: TimeoutError"
+        system.wait(system.sandbox.disturb([Rule(sources=("a-0",), targets=("b-0",), loss=0.5)]))
+        asked = [system.loop.create_task(system.asking("a", "/udp/b")) for _ in range(24)]
+        assert {system.wait(one) for one in asked} >= {"echo", "failed: TimeoutError"}
         system.wait(system.sandbox.disturb([]))
         assert ask("a", "/udp/b") == "echo"
 

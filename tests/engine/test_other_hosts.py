@@ -82,7 +82,8 @@ def test_from_macos_an_application_runs_and_any_user_can_write_to_its_mounts(uns
     service = MOUNTED.replace(
         "python probe.py", "sh -c 'touch new && echo > data.txt && exec python probe.py'"
     )
-    text = f"services: {{a: {{{service.replace(':ro', '')}, user: nobody, ports: [8000]}}}}"
+    service = service.replace(":ro", "")
+    text = f"services: {{a: {{{service}, platform: linux/{find_engine().processor}, user: nobody}}}}"
     options = (
         "--ask",
         "GET /hello",
@@ -93,6 +94,8 @@ def test_from_macos_an_application_runs_and_any_user_can_write_to_its_mounts(uns
         "--json",
         unshared / "run.json",
     )
-    code, out, err = polyarch("run", project(unshared, text), *options, **on("macos"))
+    code, out, err = polyarch(
+        "run", project(unshared, text), *options, DOCKER_DEFAULT_PLATFORM="linux/s390x", **on("macos")
+    )
     assert code == 0, out + err
     assert json.loads((unshared / "run.json").read_text())["runtime"] == "docker"

@@ -62,11 +62,12 @@ class Compose:
         self, *words: str, log: str = "compose", shown: str = "", project: Path | None = None
     ) -> str:
         """Run a command; returns why it failed, or nothing.  ``shown``: the prefix of its progress lines.
-        ``project``: another file than the derived project's."""
+        ``project``: a file of Polyarch's own, which is for the engine's processor."""
         file = self.logs / f"{log}.txt"
         begin = read = file.stat().st_size if file.exists() else 0
+        variables = self.environment | ({"DOCKER_DEFAULT_PLATFORM": ""} if project else {})
         process = await self.janitor.spawn(
-            [*self.command, "--file", project or self.file, *words], log=file, env=self.environment
+            [*self.command, "--file", project or self.file, *words], log=file, env=variables
         )
         self.running.add(process)
         said = 0.0

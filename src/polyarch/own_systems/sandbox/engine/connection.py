@@ -43,6 +43,13 @@ class Engine(NamedTuple):
     version: str
     """The version of its API."""
     is_podman: bool = False
+    processor: str = ""
+    """``amd64`` or ``arm64``, for example."""
+
+    @property
+    def own_platform(self) -> dict[str, str]:
+        """The field that keeps Polyarch's own containers out of an emulator, if the user's run in one."""
+        return {"platform": f"linux/{self.processor}"} if os.environ.get("DOCKER_DEFAULT_PLATFORM") else {}
 
 
 def connect(engine: Engine, timeout: float = 120) -> Any:
@@ -71,7 +78,9 @@ def find_engine() -> Engine:
             try:
                 with connect(Engine(host, _ANY_VERSION), _PATIENCE) as client:
                     found = client.version(api_version=False)
-                return Engine(host, found["ApiVersion"], "Podman" in str(found.get("Components")))
+                return Engine(
+                    host, found["ApiVersion"], "Podman" in str(found.get("Components")), found.get("Arch", "")
+                )
             except Exception as error:  # the client passes on the errors of several libraries
                 reasons.append(f"{host}: {reason_of(error)}")
     raise NotStarted(f"no container engine answers ({(reasons or ['start Docker, or podman.socket'])[0]})")

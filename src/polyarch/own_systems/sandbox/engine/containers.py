@@ -107,7 +107,7 @@ class Containers:
         )
         # Podman answers unknown names itself, and would replace its own server by ours.
         resolvers = [] if self.engine.is_podman else [LISTENERS[socket.AF_INET]]
-        ours = Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers)
+        ours = Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers, fields=self.engine.own_platform)
         derived = derive(description, ours)
         self.containers = {name: Container(one, client, self.hub) for name, one in derived.members.items()}
         self._turns = {one.network: asyncio.Lock() for one in derived.members.values()}
@@ -128,7 +128,7 @@ class Containers:
         assert self.compose is not None
         if await asyncio.to_thread(self._inspect, image):
             return
-        if await asyncio.to_thread(can_pack, self.client):
+        if can_pack(self.engine.processor):
             await asyncio.to_thread(make_image, self.client, image, libraries)
         else:
             await self.compose.build_own(image, libraries)

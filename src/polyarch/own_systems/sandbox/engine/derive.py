@@ -92,6 +92,8 @@ class Run(NamedTuple):
     """Name servers for names that the engine does not know."""
     shares_files: bool = True
     """Whether the engine sees this machine's files."""
+    fields: Mapping[str, str] = {}
+    """Further fields of the holders."""
 
 
 def derive(description: Description, run: Run) -> Derived:
@@ -222,6 +224,7 @@ class _Deriving:
             if line.replace("=", ":").split(":")[0] not in outside
         ]
         return made | {
+            **self.run.fields,
             "image": self.run.image,
             "command": [*(word.replace("$", "$$") for word in self.run.holder), member.process],
             "cap_add": ["NET_ADMIN"],

@@ -50,11 +50,10 @@ RUN {compile}
 """
 
 
-def can_pack(client: Any) -> bool:
-    """Whether the engine can run this machine's programs."""
-    theirs: str = client.version().get("Arch")
+def can_pack(processor: str) -> bool:
+    """Whether an engine with this processor can run this machine's programs."""
     ours = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
-    return sys.platform == "linux" and theirs == ours
+    return sys.platform == "linux" and processor == ours
 
 
 def image_name(role: str = "hub", libraries: Libraries = OF_THE_HUB) -> str:
