@@ -292,6 +292,6 @@ class Restarting(Logging):
 
 @pytest.mark.parametrize(("job", "seconds", "code"), [(Demanding, 600, 0), (Hopeful, 1e9, 3)])
 def test_without_a_deadline_a_long_wait_is_no_violation(job, seconds, code):
-    options = {"seeds": 3, "workers": 1, "random": "none", "faults": "crash:log-0@0.1-0.11"}
+    options = {"seeds": 3, "workers": 1, "random": "none", "faults": "crash:log-0@1-1.01", "duration": 2}
     record = pa.check(Restarting(closed_for=seconds), job, **options)
     assert (record.exit_code, bool(record.perhaps_stuck)) == (code, bool(code))
