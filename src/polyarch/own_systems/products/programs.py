@@ -134,5 +134,6 @@ def first_files(container: Container) -> list[str]:
 
 
 def port_in(command: Sequence[str], otherwise: int) -> int:
+    """The port that a command names."""
     found = re.search(r"(?:^|\s)(?:--port|-p)[ =](\d+)", " ".join(command))
     return int(found[1]) if found else otherwise
