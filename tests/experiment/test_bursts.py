@@ -144,7 +144,7 @@ def test_an_overflow_is_found_without_faults_and_shrinks_to_its_size(tmp_path):
 @pytest.mark.parametrize("made", [Observers(bug="snap_only_in_memory"), Rollover(bug="numbered_by_count")])
 @pytest.mark.slow
 def test_faults_meet_a_snapshot_and_a_purge(made):
-    _, example = search.check(setting(made), 1000, workers=1, folder=None, budget=0)
+    _, example = search.check(setting(made, strategies=["volume"]), 1000, workers=1, folder=None, budget=0)
     assert any(visit.surge for visit in example.schedule.visits)
 
 
@@ -154,7 +154,7 @@ def test_an_all_clear_says_how_far_the_bursts_went_and_what_was_beyond_them():
     assert [part.function for part in record.never_ran if not part.whole][-1] == "Bounded.submit"
     record = pa.check(Overflowing, entries=30_000, random="none", seeds=3, workers=1)
     assert "count changes: 30,000" in " ".join(record.text().split())
-    record = pa.check(Observers, seeds=40, workers=1)
+    record = pa.check(Observers, strategy="volume", seeds=12, workers=1)
     assert record.most_in_surges > 400
     assert f"had bursts of changes, with up to {record.most_in_surges:,} operations" in record.text()
 

@@ -24,6 +24,8 @@ OWN = ("key-0", "key-1", "key-2")
 class Pages(Server):
     """Keys are in a first page until it is full.  Then they move to an archive."""
 
+    room: int
+
     async def start(self):
         self.lock = Lock(self)
         self.page = self.disk.get("page", State, State({}, {}))
@@ -48,7 +50,7 @@ class Pages(Server):
         result = self.page.apply(command)
         if command.name != "get":
             await self.save("page")
-        if len(self.page.data) > PAGE:
+        if len(self.page.data) > self.room:
             moved, self.page = [*self.page.data.items()], State({}, self.page.sessions)
             self.archive |= moved[:-1] if self.bug == "last_key_dropped" else moved
             for name in ("page", "archive") if self.bug == "page_first" else ("archive", "page"):
@@ -61,8 +63,10 @@ class Pages(Server):
 
 
 class Paged(Planted):
+    page: int = pa.parameter(PAGE, "keys in the first page")
+
     def build(self, system):
-        system.role("server", Pages(bug=self.bug))
+        system.role("server", Pages(bug=self.bug, room=self.page))
         system.clients(Client(servers=system.addresses("server", 1)))
 
 

@@ -61,7 +61,7 @@ def _offered(setting: Setting) -> set[str]:
 
 
 def _busy_clients(setting: Setting, usual: Routine) -> float:
-    return 60 if setting.has_own_job else 4 if usual.leaders else 14
+    return 80 if setting.has_own_job else 4 if usual.leaders else 14
 
 
 def _first_decision(setting: Setting, usual: Routine) -> float:
@@ -89,7 +89,7 @@ def _bursts(setting: Setting, usual: Routine) -> float:
 
 
 def _repeated_fault(setting: Setting, usual: Routine) -> float:
-    return (7 if setting.has_own_job else 4) * usual.own_nodes
+    return (7 if setting.has_own_job else 3) * usual.own_nodes
 
 
 def _timed_faults(setting: Setting, usual: Routine) -> float:

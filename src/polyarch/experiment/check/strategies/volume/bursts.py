@@ -26,7 +26,7 @@ from polyarch.experiment.check.strategies.support.workload import Steps, spread,
 from polyarch.runtimes.sim.agenda import ns
 
 _LADDER = (256, 1024, 4096)  # changes
-_OF_A_RUNG = 100.0  # the mean number of events that each adds to a schedule
+_OF_A_RUNG = 25.0  # the mean number of events that each adds to a schedule
 _OF_PARAMETERS = 45.0  # the mean number of changes that these add
 _OFTEN = 0.1  # of the schedules at most
 _SIZES = range(40, 2**20 + 1)  # ordinary schedules pass smaller ones, and no burst a larger one
