@@ -33,3 +33,7 @@ def test_a_file_that_a_late_request_brings_back_is_not_taken_for_a_copy_of_the_n
 
 def test_a_refusal_after_a_lost_answer_leaves_the_outcome_unknown():
     assert broken("message_broker") == []
+
+
+def test_a_repeated_publish_is_confirmed_only_when_its_message_is_on_disk():
+    assert broken("anti_entropy") == []

@@ -75,8 +75,14 @@ class AntiEntropy(BroadcastMember):
         await super().start()
         self.checksum = 0
         for news in self.disk.entries("store", News):  # from before a restart
-            self.deliver(news)
+            if news.message not in self.store:
+                self.deliver(news)
         in_cycles(self, self.period, self.cycle, together=self.together)
+
+    @rpc
+    async def publish(self, news: News) -> None:
+        """A client's retry may find its message here, but only in memory."""
+        await (self.disseminate(news) if news.message in self.store else super().publish(news))
 
     async def disseminate(self, news: News) -> None:
         """Other members will find the message when they compare; until then it must survive a crash."""
