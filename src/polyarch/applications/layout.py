@@ -43,7 +43,7 @@ class Tier(NamedTuple):
     @property
     def name(self) -> str:
         """``server``, ``booking-service``, ``cache-dallas``"""
-        stem = f"{self.module}-service" if self.module else self.kind
+        stem = f"{slug(self.module)}-service" if self.module else self.kind
         return f"{stem}-{slug(self.region)}" if self.region else stem
 
     @property

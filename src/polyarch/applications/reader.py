@@ -20,6 +20,7 @@ from polyarch.applications.description import (
     RequestKind,
     Step,
 )
+from polyarch.applications.layout import slug
 from polyarch.applications.quantities import FIELDS, RATE, SHARE, STEP, TIME, Quantity, quoted
 from polyarch.applications.targets import target_of
 from polyarch.core import Record, regions
@@ -144,6 +145,10 @@ def _requests(top: Map, defaults: dict[str, str]) -> tuple[RequestKind, ...]:
     modules = {step.subject for kind in kinds for step in kind.steps if step.action == "compute"}
     if max(len(kinds), len(modules)) > MOST:
         raise ValueError(f"{top.at('requests')}: the limit is {MOST} kinds of request and {MOST} modules")
+    spellings: dict[str, str] = {}
+    for name in sorted({*modules, *(kind.entry for kind in kinds)}):
+        if (other := spellings.setdefault(slug(name), name)) != name:
+            raise ValueError(f"{top.at('requests')}: {other} and {name} differ only in spelling; rename one")
     total = sum(kind.share for kind in kinds)
     if lacking := [kind.name for kind in kinds if not kind.share]:
         if total >= 100 or 0 < total < 1:

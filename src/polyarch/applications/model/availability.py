@@ -108,11 +108,9 @@ class Availability:
     def _overloaded(self, tier: Tier, failed: int) -> list[Route]:
         """The routes that meet an overloaded role when so many machines are down."""
         layout, left = self._layout, self._layout[tier] - failed
-        if tier in (MONITOR, CONSUMER):
+        if tier in (MONITOR, QUEUE, CONSUMER):
             return []
-        if tier == QUEUE:
-            rest = layout.resized({CONSUMER: 0})
-        elif left or tier.kind == "cache" or tier == Tier("replica"):
+        if left or tier.kind == "cache" or tier == Tier("replica"):
             rest = layout.resized({tier: left})
         elif tier.region:
             rest = dataclasses.replace(layout, regions=tuple(r for r in layout.regions if r != tier.region))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from functools import partial
 from urllib.parse import quote
 
 from msgspec.structs import replace
@@ -15,6 +16,7 @@ from polyarch.applications.nodes.stores import Cache, Database, ReadReplica, Sha
 from polyarch.blocks.ports.queue import Delivery, Queue
 from polyarch.core import Broken, Failure, Http, Record, Request, Response
 from polyarch.core.http import failure_of, failure_response
+from polyarch.core.retry import backoff, retry
 from polyarch.jobs.workload.durations import Durations
 
 _OK = Response(200, b"{}")
@@ -161,16 +163,16 @@ class Deferred(Record):
 
 
 class Publisher(Server):
-    """Leaves the later steps to the consumers of a queue, unless the queue is down."""
+    """Leaves the later steps to the consumers of a queue.  While the queue is down, it keeps them."""
 
     queue: Queue
 
     async def defer(self, kind: RequestKind) -> None:
         await self.compute(self.application.overheads.call)
-        try:
-            await self.queue.publish(_TOPIC, Deferred(request_for(kind).target), id=self.secret(12).hex())
-        except Failure:
-            await super().defer(kind)
+        publish = partial(
+            self.queue.publish, _TOPIC, Deferred(request_for(kind).target), id=self.secret(12).hex()
+        )
+        await retry(self, publish, Failure, pauses=backoff(self.health.period, 10 * self.health.period))
 
 
 class Consumer(Server):

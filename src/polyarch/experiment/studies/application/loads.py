@@ -23,7 +23,8 @@ from polyarch.experiment.trial.trial import run
 _REQUESTS, _MOST_REQUESTS = 4000, 150_000
 _SAMPLE = {"p99": 1300, "p90": 200}
 """Requests of a kind that suffice for a percentile."""
-_LONGER = 4
+_LONGER, _MOST_REPEATED = 4, 28_000
+"""A close load is repeated so many times as long, with at most so many requests."""
 _WHOLE_RATE, _WHOLE_CORES = 5000.0, 48
 """Of a system with a higher rate, or with more busy cores, only a part is simulated."""
 
@@ -49,14 +50,19 @@ def question_for(model: Model, deployed: Deployed, conditions: Conditions, secon
     )  # fmt: skip
 
 
-def under_load(model: Model, layout: Layout, targets: Sequence[Target], conditions: Conditions) -> Loaded:
-    """Simulate a layout, and again for longer if a latency is close to its target."""
+def under_load(
+    model: Model, layout: Layout, targets: Sequence[Target], conditions: Conditions, *, rough: bool = False
+) -> Loaded:
+    """Simulate a layout, and again for longer if a latency is close to its target.  ``rough``: a close
+    miss is final."""
     latencies = [target for target in targets if is_latency(target)]
     part = _part(model, layout)
     rate = model.application.rate * part
     seconds = conditions.duration or _duration(model, layout, latencies, rate)
     found = _simulate(model, layout, latencies, conditions, part, seconds)
-    longer = min(_LONGER * seconds, _MOST_REQUESTS / rate, 9e8)
+    longer = min(_LONGER * seconds, _MOST_REPEATED / rate, 9e8)
+    if rough and any(one.met is False for one in judge(latencies, found.run)):
+        return found
     if found.close and conditions.duration is None and longer > 1.5 * seconds:
         return _simulate(model, layout, latencies, conditions, part, float(f"{longer:.2g}"))
     return found
@@ -86,7 +92,9 @@ def _duration(model: Model, layout: Layout, latencies: Sequence[Target], rate: f
         path.mean for path in model.demands(layout).paths.values()
     )
     requests = max(
-        _REQUESTS, min(5 * _REQUESTS, rate * settled), *(n for n in samples if n <= _MOST_REQUESTS)
+        _REQUESTS,
+        min(5 * _REQUESTS, rate * settled * bool(latencies)),
+        *(n for n in samples if n <= _MOST_REQUESTS),
     )
     return float(f"{requests / rate:.2g}")
 

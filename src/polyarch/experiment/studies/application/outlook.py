@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import math
 from collections.abc import Callable
 
@@ -78,7 +79,7 @@ def _computed(needs: Needs) -> Sized | None:
 
 
 def _at(needs: Needs, rate: float) -> Needs:
-    return needs.about(replace(needs.model.application, rate=rate))
+    return dataclasses.replace(needs.about(replace(needs.model.application, rate=rate)), rough=True)
 
 
 def _boundary(rate: float, holds: Callable[[float], bool], precision: float) -> tuple[float, float]:

@@ -35,6 +35,8 @@ class Needs:
     losses: Losses
     survive: bool = False
     most_cores: float = math.inf
+    rough: bool = False
+    """Whether a close miss is accepted without a longer load."""
 
     def about(self, application: Application) -> Needs:
         """The same question for another rate, or for other times."""
@@ -89,7 +91,9 @@ class Search:
 
     def _loaded(self, layout: Layout) -> Loaded:
         if layout not in self.loads:
-            self.loads[layout] = under_load(self.model, layout, self.planner.targets, self.needs.conditions)
+            self.loads[layout] = under_load(
+                self.model, layout, self.planner.targets, self.needs.conditions, rough=self.needs.rough
+            )
         return self.loads[layout]
 
     def found(self, layout: Layout) -> Found:
