@@ -89,6 +89,11 @@ def test_a_cache_hides_a_lost_database_only_until_its_entries_expire(described):
     assert 90 < run.operations.ok < 170
 
 
+def test_compare_finds_the_single_point_of_failure_of_a_rarely_used_tool():
+    (card,) = pa.compare(EXAMPLES / "tool.yaml", "one_server", saturate=False, workers=1).blast_radius
+    assert card.stopped == ("convert",)
+
+
 def test_compare_and_scale_take_the_file(described):
     path = described("rate: 20", "requests: {get: {steps: [web 20ms constant]}}")
     runs = pa.compare(path, kills=False, saturate=False, duration=1, workers=1).runs

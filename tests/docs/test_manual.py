@@ -129,6 +129,7 @@ def test_the_commands_of_a_page_run(page, text, folder):
         if new := re.fullmatch(r"polyarch new example (\w+)", command):
             shutil.rmtree(folder / new[1], ignore_errors=True)
             (folder / f"{new[1]}.py").unlink(missing_ok=True)
+            (folder / f"{new[1]}.yaml").unlink(missing_ok=True)
         if saved := sorted(folder.glob("failing/*.json"), key=os.path.getmtime):
             command = re.sub(r"failing/\S+", str(saved[-1]), command)
         elif "failing/" in command:

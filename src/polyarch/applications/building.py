@@ -92,8 +92,9 @@ class Builder:
         layout = self.layout
         kinds = [path.kind for (_, at), path in self.demands.paths.items() if at == site]
         entries = {request_for(kind).target: self._addresses(layout.host(kind.entry, site)) for kind in kinds}
+        backends = tuple(dict.fromkeys(address for some in entries.values() for address in some))
         self._role(
-            Tier("switch", site), CheckingSwitch, backends=next(iter(entries.values())),
+            Tier("switch", site), CheckingSwitch, backends=backends,
             branches=tuple(Branch(to, path) for path, to in entries.items() if layout.style == "services"),
             seconds=self.application.overheads.request, backend_seconds=self.application.timeout,
             check_seconds=self.machine.failover / 2, shun_seconds=self.machine.failover,

@@ -91,9 +91,9 @@ def application_document(choice: Choice) -> Document:
     names = [
         "architecture",
         "machines",
-        "cost a:month",
-        f"{kind}:p99 ms".lstrip(":"),
-        "downtime:a year",
+        "cost a\nmonth",
+        f"{kind}\np99 ms".lstrip(),
+        "downtime\na year",
         "bottleneck",
     ]
     partly = any(one.simulated_part < 1 for one in rows)
@@ -109,16 +109,19 @@ def application_document(choice: Choice) -> Document:
         brief=[
             Grid("", names, [_row(one, p99(one), one is choice.best) for one in rows], note=note),
             Grid(
-                "",
+                "Machines and failures",
                 ["architecture", "machines", "what stops with one lost machine"],
                 [[one.architecture, _machines(one), _stops(one)] for one in rows],
                 words=True,
                 note=_LEFT_OUT,
             ),
             Grid(
-                "", ["not enough", "because"], [[o.architecture, o.limit] for o in choice.others], words=True
+                "Not enough",
+                ["architecture", "because"],
+                [[o.architecture, o.limit] for o in choice.others],
+                words=True,
             ),
-            Grid("", ["not given", "default"], _defaults(choice), words=True),
+            Grid("Defaults that were used", ["", ""], _defaults(choice), words=True),
         ],
         pictures=[*filter(None, plots), *(_drawing(one) for one in rows if one.wires)],
         commands=choice.commands,
@@ -138,7 +141,9 @@ def _row(one: Sized, p99: float | None, best: bool) -> Row:
 
 
 def _machines(one: Sized) -> str:
-    return ", ".join(f"{count:,} {role}" for role, count in one.nodes.items()) or "none"
+    return (
+        ", ".join(f"{count:,} x {role}" if count > 1 else role for role, count in one.nodes.items()) or "none"
+    )
 
 
 def _stops(one: Sized) -> str:
@@ -147,7 +152,7 @@ def _stops(one: Sized) -> str:
     roles: dict[str, list[str]] = {}
     for role, kinds in one.stops.items():
         roles.setdefault(", ".join(kinds) + " (by overload)" * (role in one.overloading), []).append(role)
-    return "\n".join(f"{several(lost, 'or')}: {kinds}" for kinds, lost in roles.items()) or "nothing"
+    return ";\n".join(f"{several(lost, 'or')}: {kinds}" for kinds, lost in roles.items()) or "nothing"
 
 
 def _defaults(choice: Choice) -> list[Row]:
@@ -171,4 +176,6 @@ def _plot(title: str, rows: Sequence[Sized], figure: Callable[[Sized], float | N
 def _drawing(one: Sized) -> Picture:
     labels = {role: f"{role} x {count:,}" for role, count in one.nodes.items() if count > 1}
     wires = {role: dict.fromkeys(targets) for role, targets in one.wires.items()}
-    return Picture(_named(one), f"It costs {_price(one)}.", boxes(wires, labels, one.architecture), wide=True)
+    return Picture(
+        _named(one), f"It costs {_price(one)}.", boxes(wires, labels, one.architecture), wide=len(wires) > 3
+    )

@@ -29,6 +29,15 @@ def candidates_for(job: Any) -> dict[str, type[Architecture]]:
     return dict(getattr(described_job(job), "candidates", {}))
 
 
+def outage_load(job: Any, rate: float) -> tuple[float, float]:
+    """A rate and a duration with which every kind of request meets an outage.  A low rate is raised, but to
+    no more than a third of a core."""
+    kinds = job.application.requests
+    work = sum(k.share * step.mean for k in kinds for step in (*k.steps, *k.later) if step.action != "wait")
+    rate = max(rate, 0.3 / max(work, 0.006))
+    return rate, 10 / rate / max(0.005, min(kind.share for kind in kinds))
+
+
 def generated_architecture(name: str, job: Any) -> type[Architecture] | None:
     """The candidate of this name for a described job.  The description itself means the cheapest one."""
     own: Any = described_job(name)

@@ -21,7 +21,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.applications import candidates_for, described_job
+from polyarch.experiment.settings.applications import candidates_for, described_job, outage_load
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.settings.resolve import Chosen, word
@@ -39,6 +39,8 @@ _CHEAP = 400
 """The same on ``sim``, where time is virtual, unless something is varied: three rounds are enough for p99."""
 _PATIENCE = {"sim": 30.0, "local": 6.0}
 """Maximum seconds for that, at low rates."""
+_RARELY_USED = 20_000.0
+"""The same for a simulated description, whose rate may be a few requests a day."""
 _WARM = 0.2
 """Minimum seconds of closed loops for a simulated system whose maximum throughput is not measured."""
 _MOST_VALUES = 100
@@ -129,7 +131,10 @@ class ComparisonRequest:
             # Rounds are ranked by their means; live, only all of them together need enough for a percentile.
             rounds = self.rounds if runtime == "sim" or self.varied else 1
             enough = rounds * answers / (c.rate or job.rate)
-            steady = max(steady, min(enough, _PATIENCE.get(runtime, 6.0)))
+            patience = (
+                _RARELY_USED if runtime == "sim" and described_job(job) else _PATIENCE.get(runtime, 6.0)
+            )
+            steady = max(steady, min(enough, patience))
         disturbed = bool(c.faults or c.churn)
         # Faults, traces and targets refer to the whole load.  A part of it would be judged differently.
         undivided = disturbed or c.trace is not None or (self.has_targets and c.duration is not None)
@@ -163,6 +168,10 @@ class ComparisonRequest:
         if not self.saturate and runtime == "sim":
             seconds = min(seconds, _WARM)
         pace = Pace.of(runtime, rounds=self.rounds, seconds=seconds, clients=c.clients, kills=self.kills)
+        if described_job(job):
+            rate, down = outage_load(job, c.rate or job.rate)
+            down = down if runtime == "sim" else min(down, USUAL)
+            pace = dataclasses.replace(pace, load=rate / (c.rate or job.rate)).for_slow(down / 2)
         # The maximum throughput does not depend on the rate.
         saturate = self.saturate and self.varied not in ("clients", "rate")
         return questions, dataclasses.replace(pace, steady=each, undivided=undivided, saturate=saturate)

@@ -60,7 +60,7 @@ def silenced(
     """Lose a machine of each role without whose ``killed`` process anything worked; None if there is none.
     ``before``: the record so far.  ``usual``: the longest duration of each kind of operation."""
     q = trial.question
-    rate = q.rate if q.rate is not None else q.job.rate
+    rate = max(1.0, pace.load) * (q.rate if q.rate is not None else q.job.rate)
     cards: list[BlastRadius] = []
     for card in killed:
         if card.working:
