@@ -50,6 +50,8 @@ def test_released_calls_still_fit_the_signatures():
             continue
         if function == "Component.attach_live":  # a hook: test_released_hooks.py has its first form
             released = [*released[:2], ["addresses", *released[2][1:]]]
+        if function == "parameter":  # its description has become optional
+            released = [released[0], [*released[1][:2], "''"], *released[2:]]
         positional = [one for one in released if one[1].startswith("POSITIONAL")]
         assert now[function][: len(positional)] == positional, function
         assert [one for one in released if one not in now[function]] == [], function
