@@ -53,3 +53,8 @@ def test_raft_with_one_server_does_not_win_a_tie():
         pa.choose("kv", "raft,single_server", rate=5000, duration=0.1, workers=1).best.architecture
         == "single_server"
     )
+
+
+def test_a_single_server_does_not_survive_its_loss_because_the_rate_is_low():
+    (card,) = pa.compare("kv", "single_server", rate=0.01, saturate=False, workers=1).blast_radius
+    assert card.single_point_of_failure

@@ -41,6 +41,8 @@ _PATIENCE = {"sim": 30.0, "local": 6.0}
 """Maximum seconds for that, at low rates."""
 _RARELY_USED = 20_000.0
 """The same for a simulated description, whose rate may be a few requests a day."""
+_IN_OUTAGE = 5
+"""A low rate is raised during kills, so that this many operations meet each outage."""
 _WARM = 0.2
 """Minimum seconds of closed loops for a simulated system whose maximum throughput is not measured."""
 _MOST_VALUES = 100
@@ -172,6 +174,8 @@ class ComparisonRequest:
             rate, down = outage_load(job, c.rate or job.rate)
             down = down if runtime == "sim" else min(down, USUAL)
             pace = dataclasses.replace(pace, load=rate / (c.rate or job.rate)).for_slow(down / 2)
+        elif runtime == "sim" and c.rate and c.rate < (least := min(job.rate, _IN_OUTAGE / pace.down)):
+            pace = dataclasses.replace(pace, load=least / c.rate)
         # The maximum throughput does not depend on the rate.
         saturate = self.saturate and self.varied not in ("clients", "rate")
         return questions, dataclasses.replace(pace, steady=each, undivided=undivided, saturate=saturate)
