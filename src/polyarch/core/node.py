@@ -38,6 +38,7 @@ import msgspec
 from polyarch.core.bulk import Bulk
 from polyarch.core.disk import Disk
 from polyarch.core.env import Env
+from polyarch.core.field_types import hide_methods_from_annotations
 from polyarch.core.forgotten import forgotten_awaits
 from polyarch.core.hooks import open_hooks
 from polyarch.core.messages import Schema, schema_of
@@ -92,6 +93,10 @@ class Node:
     """Inherited messages that nodes of this class do not accept from other nodes."""
 
     _env: Env
+
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        hide_methods_from_annotations(cls)
 
     def __init__(self, **config: Any) -> None:
         if hooks := open_hooks(type(self)):

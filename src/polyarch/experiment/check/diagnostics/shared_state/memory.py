@@ -116,7 +116,8 @@ class Memory:
             if self._is_new((id(space), name), space):
                 self._add((name, Path(space.get("__file__") or file).name), places.entry(space, name))
         for name, cell in zip(code.co_freevars, function.__closure__ or ()):
-            self._follow((name, file), [cell])
+            if name != "__classdict__":  # Python 3.14 keeps it for annotations
+                self._follow((name, file), [cell])
         defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
         self._follow((f"a default argument of {code.co_qualname}", file), defaults)
         attributes = places.entries(vars(function), lambda name: not is_internal(name))
