@@ -126,7 +126,9 @@ def evidence_of(runs: Sequence[RunRecord]) -> tuple[list[Verdict], dict[str, Ope
     """The verdicts and the operations of several rounds together."""
     operations: dict[str, Operations] = {}
     for run in runs:
-        for kind, done in run.operations_by_kind.items():
+        # A record of the first release has only the total.
+        total = {"operation": run.operations} if run.operations.attempted else {}
+        for kind, done in (run.operations_by_kind or total).items():
             operations[kind] = operations[kind] + done if kind in operations else done
     return [verdict for run in runs for verdict in run.verdicts], operations
 
