@@ -169,7 +169,7 @@ MAY_IMPORT = {
     "__main__": ["cli", "compiled"],
     "compiled": [],
     "moved": ["moved"],
-    "moved.adapters": ["core", "blocks", "architectures"],
+    "moved.adapters": ["core", "own_systems", "blocks", "architectures"],
     # L4
     "report": [
         "core",
