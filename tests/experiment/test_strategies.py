@@ -266,7 +266,7 @@ def test_no_strategy_uses_a_fault_that_is_left_out(unwanted):
     assert kinds >= {"loss", "crash", "partition", "pause", "duplicate", "reorder"} - {unwanted}
 
 
-@pytest.mark.parametrize("preset", ["per_event", "preemption"])
+@pytest.mark.parametrize("preset", ["per_event", "preemption", "stale_leader"])
 @pytest.mark.parametrize("kind", [Raft, MultiPaxos, Register])
 def test_what_is_decided_after_a_message_has_left_replays(kind, preset, only_preset):
     only_preset(preset)
@@ -277,7 +277,7 @@ def test_what_is_decided_after_a_message_has_left_replays(kind, preset, only_pre
         assert not first.violations
         assert (again.history, again.schedule) == (first.history, first.schedule)
         kinds |= {fault.kind for fault in first.schedule.faults}
-    assert kinds >= {"partition", "reorder", "crash"}
+    assert kinds >= {"partition", "delay" if preset == "stale_leader" else "reorder", "crash"}
 
 
 def test_a_clock_that_drifts_does_not_jump_when_that_ends():

@@ -46,7 +46,7 @@ def made(job, node, waived=()):
 
 
 def calm(job, node, waived=()):
-    return attempt(Setting(*made(job, node, waived), kinds=(), duration=2.0), 1)
+    return attempt(Setting(*made(job, node, waived), kinds=(), duration=2.0, strategies=["swarm"]), 1)
 
 
 def broken(job, node, waived=()):

@@ -18,6 +18,7 @@ from polyarch.experiment.check.simulated.moments import LASTING
 from polyarch.experiment.check.simulated.schedule import Routine, Setting
 from polyarch.experiment.check.strategies.hold_and_release.first_decision import FirstDecision
 from polyarch.experiment.check.strategies.hold_and_release.preemption import Preemption
+from polyarch.experiment.check.strategies.hold_and_release.stale_leader import StaleLeader
 from polyarch.experiment.check.strategies.long_waits.expiries import Expiries
 from polyarch.experiment.check.strategies.long_waits.idle import idle, lengths_of
 from polyarch.experiment.check.strategies.support.client_crashes import clients_crash as clients_crash
@@ -53,6 +54,7 @@ def _offered(setting: Setting) -> set[str]:
     kinds = {*setting.kinds}
     facts = {
         "any_length": not setting.faults,  # those of ``--fault`` have their times
+        "peers": len(setting.processes) > 1 and setting.clients > 1,
         "late": setting.may_be_late,
         "mild": not kinds or kinds & MILD,
         "repeatable": kinds & REPEATABLE.keys(),
@@ -62,6 +64,14 @@ def _offered(setting: Setting) -> set[str]:
 
 def _busy_clients(setting: Setting, usual: Routine) -> float:
     return 80 if setting.has_own_job else 4 if usual.leaders else 14
+
+
+def _preemption(setting: Setting, usual: Routine) -> float:
+    return 45 - _stale_leader(setting, usual)
+
+
+def _stale_leader(setting: Setting, usual: Routine) -> float:
+    return 7 if usual.leaders else 3 * bool(usual.heartbeats)
 
 
 def _first_decision(setting: Setting, usual: Routine) -> float:
@@ -104,7 +114,8 @@ PRESETS = {
     "duplicates": Preset("swarm", PerEvent, 1.5, "duplicate", Options(only="duplicate")),
     "from_boot": Preset("swarm", FromBoot, 10),
     "busy_clients": Preset("swarm", BusyClients, _busy_clients, "any_length mild", Options(visits=2)),
-    "preemption": Preset("hold_and_release", Preemption, 45, "late loss partition"),
+    "preemption": Preset("hold_and_release", Preemption, _preemption, "late loss partition"),
+    "stale_leader": Preset("hold_and_release", StaleLeader, _stale_leader, "partition peers"),
     "first_decision": Preset("hold_and_release", FirstDecision, _first_decision, "any_length mild"),
     "expiries": Preset("long_waits", Expiries, _expiries, "any_length lasting"),
     "idle": Preset("long_waits", PerEvent, _idle, "any_length", Options(sequel=idle, visits=0.3)),

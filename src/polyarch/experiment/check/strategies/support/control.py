@@ -239,12 +239,11 @@ class Control:
             both_ways=both_ways, open_ended=True,
         )  # fmt: skip
 
-    def witnesses_of(self, name: str) -> list[int]:
+    def witnesses_of(self, name: str, count: int = 0) -> list[int]:
         """Idle clients that stay with a process: first those that used it last."""
         idle = self.random.sample(self.run.plan.idle, len(self.run.plan.idle))
         idle.sort(key=lambda client: self.clients.homes.get(client) != name)
-        count = len(self.clients_names)
-        witnesses = idle[: min(count // 2, 1 + self.random.chance(0.7))]
+        witnesses = idle[: count or min(len(self.clients_names) // 2, 1 + self.random.chance(0.7))]
         self.clients.keep(witnesses, name)
         return witnesses
 
