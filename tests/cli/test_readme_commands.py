@@ -21,7 +21,7 @@ COMMANDS = [
     if guide.stem != "claims"  # test_claims.py looks at these
     for command in re.findall(r"^    (?:\$ )?polyarch (.*)$", guide.read_text(), re.MULTILINE)
 ]
-OWN = "compose.yaml", "online_retail.csv", "access.log", ".profile.json", ".handler", ".py"
+OWN = "compose.yaml", "tickets.yaml", "online_retail.csv", "access.log", ".profile.json", ".handler", ".py"
 """Files that readers have."""
 ASKED = [
     command
