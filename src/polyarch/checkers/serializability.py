@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import dataclasses
 import heapq
+import itertools
 import math
 from collections.abc import Iterator, Sequence
 
@@ -69,7 +70,7 @@ def check(deeds: Sequence[Deed], opening: dict[str, int], *, budget: int = 10_00
             return outcome
         first = first or outcome
     if first is not None and any(run.size > 1 for run in graph.runs):
-        return graph.undecided()  # other orders of the changes in a run were not tried
+        return graph.reordered(budget)
     return first or graph.unexplained()
 
 
@@ -190,6 +191,22 @@ class _Graph:
             for run in self.runs
             for i, deed in enumerate(sorted(run.makers, key=lambda d: d.start))
         }
+
+    def reordered(self, budget: int) -> Outcome:
+        """Try other orders of the changes in each run: a late request takes effect after later ones."""
+
+        def orders(runs: list[_Run], placed: dict[Slot, Deed]) -> Iterator[dict[Slot, Deed]]:
+            if not runs:
+                yield placed
+                return
+            for makers in itertools.permutations(runs[0].makers):
+                slots = {(runs[0].thing, runs[0].version + i): deed for i, deed in enumerate(makers)}
+                yield from orders(runs[1:], placed | slots)
+
+        longer = [run for run in self.runs if run.size > 1]
+        every = (one for placed in filter(None, self.placements(budget)) for one in orders(longer, placed))
+        outcomes = map(self.order, itertools.islice(every, budget))
+        return next((outcome for outcome in outcomes if outcome.holds), self.undecided())
 
     def undecided(self) -> Outcome:
         """Too many combinations."""
