@@ -56,7 +56,8 @@ def setting(architecture, **more):
 
 @pytest.mark.parametrize("kind", [Raft, Journal, Failover, Register, Viewstamped])
 def test_a_run_is_the_same_without_the_strategy(kind):
-    made = setting(kind())
+    """Long waits and bursts have their own tests: a replay may widen the slack of their triggers."""
+    made = setting(kind(), strategies=["swarm", "hold_and_release"])
     for seed in range(9):
         first = attempt(made, seed)
         again = perform(first.schedule, made=(made.architecture, made.job))
