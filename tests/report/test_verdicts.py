@@ -307,3 +307,15 @@ def test_the_only_one_that_violates_nothing_is_named() -> None:
 def test_a_missing_maximum_throughput_is_explained_without_full() -> None:
     found = compared(make_run("a", saturation_clients=2462), make_run("b"))
     assert "because it would take up to 2,462 clients" in " ".join(found.text().split())
+
+
+def test_a_kill_that_no_operation_met_is_not_survived():
+    idle = BlastRadius(
+        architecture="a", role="server", process="server-0", runtime="local", attempted=1, lost=0, unknown=0,
+        recovery_s=0.0, single_point_of_failure=False, restart_s=0.1,
+    )  # fmt: skip
+    run = load("a", 99, 100, 101)
+    said = " ".join(answer(Comparison(job="kv", runtime="local", runs=(run,), blast_radius=(idle,))))
+    assert "The survival of a was not tested" in said
+    assert "survives" not in said
+    assert "keeps working" not in sentence(run, [idle])

@@ -6,7 +6,9 @@ cannot distinguish are not ranked, and the answer says so.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
 
 from polyarch.core.job import Measure
 from polyarch.core.system import NO_EXCEPTION
@@ -259,8 +261,22 @@ def _price_of(name: str, runs: Sequence[RunRecord]) -> str:
 # -- failures -----------------------------------------------------------------------------------------
 
 
+def _unexercised(cards: Iterable[BlastRadius]) -> list[str]:
+    """The systems that seem to survive every kill, although no operation was tried during one of them."""
+    cards = [card for card in cards if card.way == "crash"]
+    weak = {card.architecture for card in cards if card.single_point_of_failure}
+    idle = (card.architecture for card in cards if card.restart_s is not None and not card.working)
+    return [name for name in dict.fromkeys(idle) if name not in weak]
+
+
 def _survival(comparison: Comparison) -> list[str]:
     """Whether they continue to work when any one process is killed."""
+    if idle := _unexercised(comparison.blast_radius):
+        others = tuple(card for card in comparison.blast_radius if card.architecture not in idle)
+        return [
+            *_survival(msgspec.structs.replace(comparison, blast_radius=others)),
+            f"The survival of {several(idle)} was not tested: no operation met an outage; raise --rate.",
+        ]
     weak: dict[str, dict[str, None]] = {}
     for card in comparison.blast_radius:
         roles = weak.setdefault(card.architecture, {})
@@ -445,7 +461,7 @@ def _weak(cards: Sequence[BlastRadius]) -> list[str]:
     lines += [f"{stop(what)} without {several(roles, 'or')}" for what, roles in stopped.items()]
     if partly := {card.role: None for card in cards if card.partly and not card.single_point_of_failure}:
         lines.append(f"some operations fail or wait without {several(partly, 'or')}")
-    return lines or (["keeps working without any one process"] if cards else [])
+    return lines or (["keeps working without any one process"] if cards and not _unexercised(cards) else [])
 
 
 def _far(run: RunRecord) -> list[str]:
