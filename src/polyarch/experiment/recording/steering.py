@@ -113,7 +113,7 @@ class Steering:
         self._steps = self._succeeded = self._failed = 0
         self._load = 1.0
         self._led = False
-        self._problem = ""
+        self._problem = self._reported = ""
 
     def order(self, order: Order) -> None:
         """Queue an order.  May be called from any thread."""
@@ -201,7 +201,8 @@ class Steering:
         read: Callable[[str], Fault],
         faults: list[Fault],
     ) -> None:
-        self._problem = ""
+        if self._problem == self._reported:  # otherwise a quick next order would hide it
+            self._problem = self._reported = ""
         if order.do == "speed":
             self._speed = None if self._speed is None else min(max(order.amount, 0.0), 1.0)
         elif order.do == "step":
@@ -259,6 +260,7 @@ class Steering:
         self._failed += len(history) - good
         # Sentences do not need values, which are slow to format.
         self._recent += ((n, msgspec.structs.replace(one, arguments=(), value=None)) for n, one in history)
+        self._reported = self._problem
         self._tell(
             Report(
                 run=self._run(taken, history[:: -(-len(history) // _MOST) or 1], load),
