@@ -272,9 +272,9 @@ def _unexercised(cards: Iterable[BlastRadius]) -> list[str]:
 def _survival(comparison: Comparison) -> list[str]:
     """Whether they continue to work when any one process is killed."""
     if idle := _unexercised(comparison.blast_radius):
-        others = tuple(card for card in comparison.blast_radius if card.architecture not in idle)
+        rest = tuple(card for card in comparison.blast_radius if card.architecture not in idle)
         return [
-            *_survival(msgspec.structs.replace(comparison, blast_radius=others)),
+            *_survival(msgspec.structs.replace(comparison, blast_radius=rest)),
             f"The survival of {several(idle)} was not tested: no operation met an outage; raise --rate.",
         ]
     weak: dict[str, dict[str, None]] = {}

@@ -161,6 +161,7 @@ def preset_of(setting: Setting, seed: int) -> str:
 
 
 def strategy_of(setting: Setting, seed: int) -> str:
+    """The name of the strategy that makes this seed's schedule."""
     return PRESETS[preset_of(setting, seed)].strategy
 
 
