@@ -21,5 +21,6 @@ services:
 def test_a_crash_of_redis_loses_writes_unless_it_has_an_append_only_file(tmp_path, member, holds):
     (file := tmp_path / "compose.yaml").write_text(COMPOSE)
     found = pa.check(file, on="docker", members=member, seeds=1, folder=tmp_path / "failing")
-    assert (found.on, found.exit_code, found.noticed) == ("docker", int(not holds), 1), found.text()
+    crashes = 1 if holds else 2  # a failing round is repeated
+    assert (found.on, found.exit_code, found.noticed) == ("docker", int(not holds), crashes), found.text()
     assert (found.verdicts[0].name, found.verdicts[0].holds) == ("no-lost-writes", holds)
