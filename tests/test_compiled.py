@@ -94,6 +94,7 @@ for name in {names}:
 """
 
 
+@pytest.mark.slow
 @compiled_kernel
 def test_both_kernels_give_the_same_traces_whatever_runs_and_breaks() -> None:
     names = ("raft", "chord", "kademlia", "averaging", "two_phase_commit", "microservices", "swarm", "paxos")
@@ -269,6 +270,7 @@ values = st.recursive(
 )
 
 
+@pytest.mark.slow
 @compiled_kernel
 @given(st.integers(0, 2), values, st.sampled_from(("", "a" * 31, "b" * 32, "c" * 256)), st.integers(0, 300))
 def test_both_kernels_measure_the_same_frames(kind: int, value: Any, name: str, depth: int) -> None:

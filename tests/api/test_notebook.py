@@ -50,6 +50,7 @@ def notebook() -> Iterator[Notebook]:
     manager.shutdown_kernel(now=True)
 
 
+@pytest.mark.slow
 def test_what_cells_define_runs_live_by_itself_and_awaited(notebook: Notebook) -> None:
     head, store, arrangement = (
         STORE.partition("class Store")[0],
@@ -78,6 +79,7 @@ def test_a_schedule_that_fails_is_replayed_where_its_architecture_is_defined(
     assert notebook(f"print({replay}.exact)") == ("True\n", {})
 
 
+@pytest.mark.slow
 def test_what_is_wrong_is_one_line_there_too(notebook: Notebook) -> None:
     text, _ = notebook("import polyarch as pa; pa.run('rafft')")
     assert text == "ValueError: no such architecture: 'rafft'; did you mean 'raft'?"

@@ -26,6 +26,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("way", ["a script without a guard", "a pipe"])
 def test_what_a_program_defines_runs_live_too_and_the_program_runs_once(tmp_path: Path, way: str) -> None:

@@ -45,6 +45,7 @@ def mmc_ms(rate, seconds, cores):
     return 1e3 * seconds * (1 + waits / (cores - load))
 
 
+@pytest.mark.slow
 def test_one_server_is_an_mmc_queue(described):
     path = described("rate: 180", "requests: {get: {steps: [web 10ms]}}", "machine: {cores: 3}", FREE)
     run = pa.run("one_server", path, duration=100, latency="0ms")

@@ -34,6 +34,7 @@ def test_orders_of_the_same_products_no_longer_commit_one_after_another() -> Non
     assert checkout_ms("batched") < 25 < checkout_ms("saga") / 4
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("architecture", ["client_server", "highly_available"])
 def test_live_the_books_add_up(architecture: str) -> None:

@@ -118,6 +118,7 @@ def test_who_is_bullied_by_nobody_leads_itself_only_while_it_hears_nobody_above(
     assert session.perform(experiment)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_the_second_takes_over_when_the_first_is_killed() -> None:
     faults = ["crash:participant-2@0.5-2"]

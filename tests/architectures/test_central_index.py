@@ -135,6 +135,7 @@ def test_the_index_does_half_as_much_as_all_peers_together() -> None:
     assert metrics["upkeep"] == pytest.approx(2 * 50 / 51, rel=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_peers_lose_the_index_and_find_everything_when_it_is_back() -> None:
     architecture = CentralIndex(nodes=5, refresh=0.3)

@@ -20,6 +20,7 @@ from polyarch.runtimes.sim.session import SimSession
 HEAD, MIDDLE, TAIL = ALL = ["server-0", "server-1", "server-2"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 @pytest.mark.parametrize("servers", [3, 5])
 def test_under_faults_the_history_is_linearizable(seed: int, servers: int) -> None:
@@ -33,6 +34,7 @@ def test_a_run_can_be_repeated_exactly() -> None:
     assert a == b
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_servers_survive_the_kills_of_head_and_tail() -> None:
     ok, verdicts = live_kill(Chain(), [HEAD, TAIL])

@@ -109,6 +109,7 @@ def test_a_run_with_crashes_and_losses_ends_in_agreement() -> None:
     assert record.metrics["messages_per_change"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_another_is_elected_when_one_is_killed() -> None:
     faults = [f"crash:process-{i}@{0.5 + i}-{1.3 + i}" for i in range(2)]

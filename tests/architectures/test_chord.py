@@ -181,6 +181,7 @@ def test_who_has_lost_its_whole_successor_list_does_not_take_the_others_with_it(
     assert later == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_the_ring_heals_after_crashes_leaves_and_restarts(seed: int) -> None:
     architecture = ChordRing(nodes=40, arrival=0.05)
@@ -244,6 +245,7 @@ async def right_in_the_end(x: Experimenter, members: list[str]) -> list[Any]:
     return answers
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_eight_live_peers_answer_while_a_quarter_is_killed() -> None:
     architecture = ChordRing(nodes=8)

@@ -46,6 +46,7 @@ PROTOCOLS: list[tuple[str, dict[str, Any]]] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "parameters"), PROTOCOLS, ids=str)
 def test_all_seeds_are_clean(name: str, parameters: dict[str, Any]) -> None:
     kind = catalogue.architecture(name)

@@ -281,6 +281,7 @@ def test_who_comes_back_joins_whatever_the_formation_was() -> None:
     assert joined > 0
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_peers_know_each_other_again_after_a_quarter_is_killed() -> None:
     overlay = CyclonOverlay(nodes=8, view_size=7, shuffle=4, cycle=0.3, fanout=7)

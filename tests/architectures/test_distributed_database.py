@@ -32,6 +32,7 @@ def ran(job: Job, *faults: str, architecture: Any = None, **more: Any) -> RunRec
     return record
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("job", [BankJob, Kv])
 def test_every_promise_holds_under_random_faults(job: type[Job]) -> None:
     made = Setting(DistributedDatabase(), job(**job.small), rate=30.0, duration=4.0)
@@ -70,6 +71,7 @@ def test_more_servers_have_a_part_of_the_rows_each() -> None:
     assert ran(Kv(), "crash:server-4@1", architecture=DistributedDatabase(servers=7)).operations.failed == 0
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize(
     ("architecture", "job", "server"),

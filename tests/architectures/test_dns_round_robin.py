@@ -371,6 +371,7 @@ def test_live_an_answer_that_does_not_fit_into_a_datagram_is_asked_for_again_by_
         assert session.perform(experiment) == (40, 2)
 
 
+@pytest.mark.slow
 def test_a_comparison_tells_who_is_replaced_after_the_ttl_from_who_is_not() -> None:
     """With one domain all requests go to one server, until the TTL ends."""
     questions = [Question(DnsRoundRobin(domains=1, ttl=1, **more), ComputeJob(), rate=60.0)  # type: ignore[arg-type]

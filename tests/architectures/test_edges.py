@@ -229,6 +229,7 @@ def test_edges_answer_faster_than_the_origin_alone_and_are_outdated_for_as_long_
     assert len(edges.metrics["latency_by_region_ms"]) == 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
     ["crash:edge-0@1-3", "crash:origin@1-3", "pause:edge-1@1-3", "loss:5%@0-5", "partition:edge|origin@1-4"],

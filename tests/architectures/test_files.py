@@ -116,11 +116,13 @@ def test_children_of_a_client_that_dies_go_on_with_their_grandparent() -> None:
     assert run.metrics["last_client_s"] < 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["client_server", "tree", "swarm"])
 def test_random_faults_leave_nobody_without_the_file_when_they_are_over(name: str) -> None:
     assert pa.check(name, "files", seeds=2, duration=4).exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("up", "seed"), [(0.7, 0), (2.0, 1)])
 def test_the_default_swarm_is_near_its_bound_if_the_origin_is_faster_than_its_receivers(up, seed):
     """With a fixed number of slots and of neighbours, the origin's link is a third idle."""
@@ -135,6 +137,7 @@ def test_the_default_swarm_is_near_its_bound_if_the_origin_is_faster_than_its_re
     assert bound <= measure(seed) <= 1.25 * bound
 
 
+@pytest.mark.slow
 def test_the_end_game_does_not_fill_the_link_of_the_last_client_with_copies():
     """When the others have finished, they all send to it, and each piece takes longer than usual."""
     links = {"origin": Rates(225e3), "peer": Rates(50e3, 50e3)}

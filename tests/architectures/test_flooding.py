@@ -343,6 +343,7 @@ def test_a_plan_is_the_same_for_all_who_build_it() -> None:
     assert Plan.of("scale-free", 4, peers(50), 3) != Plan.of("scale-free", 4, peers(50), 4)
 
 
+@pytest.mark.slow
 def test_ten_thousand_peers_are_flooded_with_little_memory() -> None:
     architecture = FloodingOverlay(nodes=10_000, formation="converged", repair=0, graph="scale-free")
 
@@ -352,6 +353,7 @@ def test_ten_thousand_peers_are_flooded_with_little_memory() -> None:
     assert all(isinstance(a, Holder) for a in run(architecture, experiment, detailed=False))
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_twelve_live_peers_find_keys_while_a_quarter_is_killed() -> None:
     architecture = FloodingOverlay(nodes=12, graph="regular", copies=4, ttl=4, repair=0.3)

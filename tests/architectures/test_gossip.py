@@ -148,6 +148,7 @@ def test_nothing_new_costs_two_messages_a_cycle_and_no_text() -> None:
     assert 9 <= copies <= 12
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_six_live_peers_tell_each_other_while_one_is_killed() -> None:
     question = Question(

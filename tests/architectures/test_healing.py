@@ -74,6 +74,7 @@ async def fault(x: Experimenter, architecture: Architecture, job: type) -> str:
     return ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OVERLAYS)
 def test_an_overlay_is_whole_again_after_one_peer_was_cut_off_and_after_halves_were(name: str) -> None:
     kind = catalogue.architecture(name)

@@ -9,6 +9,7 @@ import polyarch as pa
 SMALL = {"products": 200, "browse_per_order": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("process", ["front-0", "logic-1", "data-0"])
 @pytest.mark.parametrize("fault", ["crash", "pause"])
 def test_nothing_fails_when_a_process_dies_or_falls_silent(fault: str, process: str) -> None:
@@ -28,6 +29,7 @@ def test_without_both_fronts_it_refuses_and_nothing_happens() -> None:
     assert (run.operations.failed > 5, run.operations.unknown) == (True, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_it_takes_orders_without_one_process_of_each_tier() -> None:
     faults = [f"crash:{role}-0@0.2" for role in ("front", "logic", "data")]

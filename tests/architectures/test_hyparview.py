@@ -43,6 +43,7 @@ async def heard(x: Experimenter, members: list[str], message: int) -> int:
     return sum([d.message for d in account.deliveries].count(message) == 1 for account in told)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_after_joining_views_are_full_and_every_connection_has_two_ends(seed: int) -> None:
     # Messages overtake each other here.
@@ -217,6 +218,7 @@ def test_who_leaves_is_replaced_at_once_and_who_is_alone_joins_again() -> None:
     assert not one_ended(session)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sizes", [(6, 10), (8, 8), (6, 6, 6), (12, 60), (45, 45)], ids=str)
 def test_islands_with_full_views_unite_although_all_have_forgotten_the_others(sizes: tuple[int, ...]) -> None:
     everybody = peers(sum(sizes))
@@ -329,6 +331,7 @@ def test_what_does_not_fit_is_refused_and_changes_nothing() -> None:
     session.perform(experiment)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_peers_replace_killed_neighbours_and_miss_nothing() -> None:
     overlay = HyParViewOverlay(nodes=10, active=3, cycle=0.5)

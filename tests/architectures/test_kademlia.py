@@ -249,6 +249,7 @@ def test_without_other_contacts_in_a_bucket_a_crash_of_its_only_one_leads_astray
     assert session.perform(experiment)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "settings"), [(0, {}), (1, {"spares": 0}), (2, {**MAINLINE, "refresh": 3})])
 def test_the_network_bears_crashes_leaves_and_restarts(seed: int, settings: dict[str, Any]) -> None:
     architecture = KademliaNetwork(nodes=40, arrival=0.05, **settings)
@@ -524,6 +525,7 @@ def test_who_is_left_alone_among_few_is_soon_a_network_by_itself() -> None:
     assert not session.perform(experiment)
 
 
+@pytest.mark.slow
 def test_a_network_that_does_not_form_says_soon_what_it_lacks() -> None:
     class Lost(KademliaNetwork):
         async def is_connected(self, x: Any) -> Verdict:

@@ -73,6 +73,7 @@ def test_the_listing_has_a_line_for_each_event_and_a_column_for_each_process() -
     assert line(sent, 3).split() == ["9", "|", "1.4>", "|", "to", "2", "(1,", "5,", "0)"]
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_processes_order_their_events() -> None:
     faults = ["crash:process-1@0.7-1.3"]

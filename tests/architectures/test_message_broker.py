@@ -129,6 +129,7 @@ def test_order_and_delivery_hold_under_random_faults(order: str) -> None:
 # -- live -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("broker", ["nats", pytest.param("redis", marks=WITH_REDIS)])
 def test_a_real_broker_loses_and_repeats_nothing_when_it_is_killed(broker: str) -> None:

@@ -36,6 +36,7 @@ def test_a_run_can_be_repeated_exactly() -> None:
     assert a == b
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_servers_survive_the_kills_of_two() -> None:
     ok, verdicts = live_kill(MultiPaxos(election_timeout=0.2), ["server-0", "server-1"])

@@ -166,6 +166,7 @@ def test_who_is_alone_all_of_a_sudden_refuses_or_becomes_the_root(overlay: str) 
     assert not session.kernel.bugs
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_members_all_deliver_though_some_are_killed() -> None:
     architecture = Multicast(nodes=8)

@@ -99,6 +99,7 @@ def test_a_run_measures_the_entries_and_their_messages(way: type[Architecture]) 
     assert record.metrics["longest_wait_s"] >= record.metrics["mean_wait_s"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @everywhere
 def test_live_processes_survive_a_kill(way: type[Architecture]) -> None:

@@ -318,6 +318,7 @@ def test_a_message_that_goes_round_in_a_circle_is_given_up() -> None:
 # -- scale, live ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_five_thousand_peers_need_little_and_a_fifth_may_fail() -> None:
     session = SimSession(
         PastryOverlay(nodes=5000, formation="converged", keep_alive=0, bits=40), detailed=False

@@ -17,6 +17,7 @@ def contradictions(architecture: Paxos, nodes: dict[str, Any]) -> list[str]:
     return list(architecture.invariants(nodes, {}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_under_faults_one_value_is_chosen_and_the_history_is_linearizable(seed: int) -> None:
     wreckage = chaos(Paxos(), seed=seed, most=3)
@@ -29,6 +30,7 @@ def test_a_run_can_be_repeated_exactly() -> None:
     assert a == b
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_servers_survive_the_kills_of_two() -> None:
     ok, verdicts = live_kill(Paxos(), ["server-0", "server-1"])

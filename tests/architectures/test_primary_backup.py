@@ -40,6 +40,7 @@ def test_asynchronous_under_faults_all_replicas_agree_in_the_end(seed: int) -> N
     assert not wreckage.fails("all replicas agree when it is quiet")
 
 
+@pytest.mark.slow
 def test_asynchronous_it_is_not_always_linearizable_and_does_not_say_so() -> None:
     wreckages = [chaos(PrimaryBackup(synchronous=False), seed=seed) for seed in range(10)]
     assert any(w.fails(LINEARIZABLE) for w in wreckages)
@@ -50,6 +51,7 @@ def test_a_run_can_be_repeated_exactly() -> None:
     assert a == b
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_servers_survive_the_kill_of_their_primary() -> None:
     ok, verdicts = live_kill(PrimaryBackup(), ["server-0", "server-1"])

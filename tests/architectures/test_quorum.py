@@ -18,6 +18,7 @@ from polyarch.runtimes.sim.session import SimSession
 AGREE = "all replicas agree when it is quiet"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_strict_quorums_under_faults_give_no_stale_read_and_lose_nothing(seed: int) -> None:
     architecture = Quorum()
@@ -27,6 +28,7 @@ def test_strict_quorums_under_faults_give_no_stale_read_and_lose_nothing(seed: i
     assert wreckage.ok > 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize(
     "values",
@@ -47,6 +49,7 @@ def test_a_run_can_be_repeated_exactly() -> None:
     assert a == b
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_servers_survive_the_kills_of_two() -> None:
     ok, verdicts = live_kill(Quorum(), ["server-0", "server-1"])

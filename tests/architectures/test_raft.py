@@ -113,6 +113,7 @@ def test_without_a_majority_nothing_is_answered_and_nothing_is_said_to_be_certai
     assert isinstance(get, Failure)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_servers_survive_the_kill_of_their_leader() -> None:
     architecture, job = RaftStore(election_timeout=0.2, snapshot_every=500), Kv(keys=10)

@@ -76,6 +76,7 @@ def test_vectors_are_not_kept_after_their_sum(name: str, monkeypatch: pytest.Mon
     assert max(kept) <= 3
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @BOTH
 def test_live_real_bytes_are_summed(name: str) -> None:

@@ -131,6 +131,7 @@ def searched(kind: type[Guarded], safeguard: str, path: Path) -> None:
     path.write_bytes(msgspec.json.format(msgspec.json.encode(example), indent=1) + b"\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "safeguard"), CASES, ids=[f"{k.name}-{s}" for k, s in CASES])
 def test_without_it_a_promise_is_broken_and_with_it_none_is(kind: type[Guarded], safeguard: str) -> None:
     path = SCHEDULES / f"{kind.name}-{safeguard}.json"

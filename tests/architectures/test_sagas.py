@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from polyarch.architectures.agreement.sagas import Sagas
 from polyarch.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.core import Architecture
@@ -21,6 +23,7 @@ def ran(
     return record
 
 
+@pytest.mark.slow
 def test_no_money_is_lost_under_random_faults() -> None:
     made = Setting(Sagas(), BankJob(**BankJob.small), rate=50.0)
     results = [perform(draw(made, seed), made=(made.architecture, made.job)) for seed in range(12)]
@@ -28,6 +31,7 @@ def test_no_money_is_lost_under_random_faults() -> None:
     assert sum(done.outcome == "ok" for result in results for done in result.history) > 1000
 
 
+@pytest.mark.slow
 def test_transfers_are_seen_half_done() -> None:
     job = BankJob(totals=0.3)
     record = ran(Sagas(), job=job)

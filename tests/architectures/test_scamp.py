@@ -244,6 +244,7 @@ def test_places_are_found_in_numbered_and_in_other_addresses() -> None:
     assert place_in(["b-1", "b-0", "x"], "x") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_peers_are_in_one_piece_and_hear_each_other_after_a_quarter_is_killed() -> None:
     overlay = ScampOverlay(nodes=8, additional=3, lease=3.0, cycle=0.3)

@@ -228,6 +228,7 @@ def shares(model: Architecture) -> tuple[float, float]:
     return record.metrics["fairness"], record.metrics["refused_share"]
 
 
+@pytest.mark.slow
 def test_a_fair_queue_gives_clients_alike_and_one_in_order_gives_those_more_who_ask_more() -> None:
     for kind in SingleThreaded, ThreadPool:
         (fifo, refused), (fair, refused_too) = shares(kind(order="fifo")), shares(kind(order="fair"))
@@ -407,6 +408,7 @@ def test_sockets_wait_for_work_no_longer_than_work_has_waited_for_them(
         assert done == pieces
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_threads_block_at_the_same_time_and_a_single_one_blocks_everybody() -> None:
     async def experiment(x: Experimenter) -> dict[str, float]:

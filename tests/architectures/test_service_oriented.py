@@ -192,6 +192,7 @@ def test_a_paused_instance_costs_its_patience_and_no_answer() -> None:
 # -- live ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_javascript_publishes_itself_is_found_gives_the_same_weather_changes_and_leaves() -> None:
     if shutil.which("node") is None:
@@ -244,6 +245,7 @@ def test_live_javascript_publishes_itself_is_found_gives_the_same_weather_change
         assert status("/elsewhere") == 404
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("weather", ["both", "node"])
 def test_live_without_node_js_the_others_run_and_if_there_are_none_a_word_says_what_is_missing(

@@ -351,6 +351,7 @@ def test_a_user_of_a_check_does_everything_in_one_visit_as_browsers_do_not_share
     assert perform(draw(setting, 1), made=(setting.architecture, setting.job)).history
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_sessions_survive_the_kill_of_a_server_that_has_none() -> None:
     faults = ["crash:server-0@0.5-1"]

@@ -46,6 +46,7 @@ def explored(architecture: Sharded, seeds: Sequence[int], **more: Any) -> list[s
     return []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", ["hash", "range"])
 @pytest.mark.parametrize("faults", [[], ECHOES])
 def test_while_shards_come_and_go_and_everything_fails_each_key_is_linearizable(
@@ -229,6 +230,7 @@ def test_hashes_are_cut_evenly_and_regions_move_from_the_full_to_the_empty() -> 
     assert heavy({"a": [one], "b": [two, three]}, weights, ("b",)) == (one, "a", "b")
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_shards_join_and_leave_and_are_killed() -> None:
     architecture = Sharded(shards=3, slots=8, join_at=0.6, leave_at=1.2)

@@ -16,6 +16,7 @@ def waits(**given: object) -> float:
     return float(run.metrics["wait_s"])
 
 
+@pytest.mark.slow
 def test_fair_shares_protect_others_from_a_user_who_sends_too_much() -> None:
     first_come, fair = (waits(rate=1000, greed=10, policy=policy) for policy in ("fcfs", "drf"))
     assert fair < first_come / 10

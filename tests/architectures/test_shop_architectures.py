@@ -144,6 +144,7 @@ def crashes() -> list[tuple[str, str]]:
 # -- everything in its place --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ARRANGEMENTS)
 def test_without_faults_nothing_fails_and_everything_adds_up(name: str) -> None:
     outcome = run(ARRANGEMENTS[name])
@@ -159,6 +160,7 @@ def test_the_same_seed_gives_the_same_run() -> None:
     assert runs[0].books == runs[1].books
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "process"), crashes())
 def test_a_crash_of_any_role_breaks_no_promise(name: str, process: str) -> None:
     outcome = run(ARRANGEMENTS[name], crash=process, seconds=1.2)
@@ -410,6 +412,7 @@ def test_stock_that_is_not_locked_is_sold_twice() -> None:
     assert "stock adds up" in without(Products, CarelessProducts)
 
 
+@pytest.mark.slow
 def test_without_the_outbox_an_order_is_never_shipped_when_the_queue_was_down() -> None:
     wrong = without(Orders, OrdersWithoutOutbox, crash="queue-0")
     assert "every sale is shipped once" in wrong

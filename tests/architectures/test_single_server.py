@@ -156,6 +156,7 @@ def test_a_log_that_became_long_begins_anew_with_the_same_values() -> None:
     SimSession(SingleServer()).perform(experiment)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_a_live_server_survives_its_kill() -> None:
     question = Question(

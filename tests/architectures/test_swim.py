@@ -284,6 +284,7 @@ def test_parameters_out_of_range_are_refused() -> None:
         SwimGroup(probing="all")
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_five_live_members_notice_that_one_is_killed() -> None:
     architecture = SwimGroup(nodes=5, period=0.3)

@@ -198,6 +198,7 @@ def test_slow_half_open_and_vanishing_clients_cost_only_themselves(live: Any) ->
     raise AssertionError(f"{len(left)} connections are left")
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_servers_come_go_and_are_killed_under_load_and_no_request_is_lost_that_could_be_saved() -> None:
     safe: list[Any] = []

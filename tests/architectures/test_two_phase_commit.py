@@ -42,6 +42,7 @@ def explored(seeds: Sequence[int], **setting: Any) -> list[Result]:
     return results
 
 
+@pytest.mark.slow
 def test_every_transfer_is_atomic_under_random_faults() -> None:
     results = explored(range(6))
     assert [v for r in results for v in r.violations] == []
@@ -134,6 +135,7 @@ def test_a_decision_on_disk_is_carried_out_after_a_crash_of_the_coordinator() ->
     assert session.perform(experiment) == [7, 13]
 
 
+@pytest.mark.slow
 def test_a_dead_coordinator_blocks_accounts_for_as_long_as_it_is_dead() -> None:
     question = Question(
         architecture=TwoPhaseCommit(),
@@ -234,6 +236,7 @@ def test_transfers_in_circles_all_come_to_an_end() -> None:
     session_of().perform(experiment)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_shards_and_a_live_coordinator_survive_their_kills() -> None:
     job = BankJob(accounts=10)

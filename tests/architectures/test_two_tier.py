@@ -113,6 +113,7 @@ def test_a_line_that_is_no_form_is_refused() -> None:
         session.perform(experiment)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("split", ["a", "e"])
 def test_live_clients_are_served_at_the_thinnest_and_the_fattest_cut(split: Split) -> None:

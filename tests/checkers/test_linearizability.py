@@ -84,6 +84,7 @@ def test_too_hard_is_unknown_and_not_true() -> None:
     assert "undecided" in outcome.detail
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(
     st.lists(

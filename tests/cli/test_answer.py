@@ -29,6 +29,7 @@ COMMON = {figure.name for figure in (*CHURN, *FIGURES)} | {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", catalogue.architectures())
 def test_every_architecture_has_a_question_and_comparisons_that_can_be_asked_for(name: str) -> None:
     kind = catalogue.architecture(name)

@@ -12,6 +12,7 @@ from polyarch.experiment.prescan import may_define
 from polyarch.experiment.settings.reserved import RESERVED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "says"),
     [

@@ -349,6 +349,7 @@ def test_a_violation_that_cannot_be_saved_is_shown_all_the_same(
     assert "It could not be saved: failing: No space left on device" in out
 
 
+@pytest.mark.slow
 def test_workers_end_when_their_parent_is_killed(tmp_path: Path) -> None:
     process = subprocess.Popen(
         [*COMMAND, "check", "raft", "--seeds", "100000", "--workers", "2", "--folder", str(tmp_path)],
@@ -365,6 +366,7 @@ def test_workers_end_when_their_parent_is_killed(tmp_path: Path) -> None:
     assert alive == []
 
 
+@pytest.mark.slow
 def test_a_failing_test_tells_the_seed_and_the_command_and_tries_that_seed_first(tmp_path: Path) -> None:
     test = tmp_path / "test_mine.py"
     text = f"""

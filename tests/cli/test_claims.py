@@ -91,6 +91,7 @@ def test_an_unknown_claim_is_refused(polyarch) -> None:
     assert f"unknown claim 999; choose from 1 to {len(CLAIMS)}" in polyarch.complaint("claims", "999")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [at for at, claim in CLAIMS.items() if isinstance(claim.shown, Shown)])
 def test_what_tests_a_claim_can_be_asked_for(number: int) -> None:
     shown = CLAIMS[number].shown

@@ -167,6 +167,7 @@ def test_a_file_of_the_users_own_runs_live_from_another_folder(store):
     assert record["runtime"] == "local"
 
 
+@pytest.mark.slow
 def test_a_simulation_does_not_depend_on_the_hash_seed():
     def record(hash_seed: str) -> dict[str, object]:
         arguments = "run", "chord", "--nodes", "8", "--duration", "0.5", "--json", "-"
@@ -218,6 +219,7 @@ def free_port() -> int:
         return int(probe.getsockname()[1])
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT])
 def test_a_served_system_speaks_http_until_it_is_told_to_end_and_nothing_is_left(signum):

@@ -67,6 +67,7 @@ SOLUTIONS = {
 """What replaces each missing body."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SOLUTIONS)
 def test_an_exercise_says_what_is_missing_and_can_be_solved(polyarch: Any, tmp_path: Path, name: str) -> None:
     file = tmp_path / f"{name}.py"
@@ -95,6 +96,7 @@ WRONG = {
 """What looks like a solution."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG)
 def test_what_only_looks_like_a_solution_fails(polyarch: Any, tmp_path: Path, name: str) -> None:
     polyarch("new", "exercise", name)

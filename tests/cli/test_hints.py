@@ -60,6 +60,7 @@ def stuck(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return write
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("where", "options"),
     [
@@ -77,6 +78,7 @@ def test_users_code_that_does_not_return_is_named_with_its_line(
     assert f"busy (stuck_{where}.py:13) has been running for more than 0.1 s" in err
 
 
+@pytest.mark.slow
 def test_workers_of_a_check_hint_once_for_all(stuck: Any, tmp_path: Path) -> None:
     program = "from polyarch.cli.main import main; main()"
     words = ["check", stuck("node"), "--seeds", "8", "--workers", "2", "--folder", tmp_path]

@@ -119,6 +119,7 @@ def test_a_verdict_refuses_what_is_always_true(holds):
         pa.Verdict("kept", holds)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("where", "name", "hook"),
     [

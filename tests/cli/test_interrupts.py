@@ -132,6 +132,7 @@ def test_a_record_is_saved_if_the_reader_of_the_text_is_gone(
     assert json.loads(file.read_text())["architecture"] == "single_server"
 
 
+@pytest.mark.slow
 def test_scaling_shows_the_sizes_that_were_measured(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -199,6 +200,7 @@ def test_what_takes_too_long_to_end_after_an_interrupt_is_ended_where_it_is(
         signal.signal(signal.SIGINT, before)
 
 
+@pytest.mark.slow
 def test_a_simulated_operation_that_takes_long_is_not_waited_for(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -46,6 +46,7 @@ for m in map(json.loads, sys.stdin):
     return sys.executable, "-S", "tiny.py"
 
 
+@pytest.mark.slow
 @traced
 def test_a_failure_is_shrunk_told_saved_and_replayed(polyarch):
     broken = (*NODE, "broadcast", "broken")
@@ -66,6 +67,7 @@ def test_a_failure_is_shrunk_told_saved_and_replayed(polyarch):
     assert (code, "The program has changed" in out) == (0, True)
 
 
+@pytest.mark.slow
 @traced
 def test_check_and_replay_record_the_run_that_failed(polyarch):
     broken = (*NODE, "lin-kv", "broken")
@@ -238,6 +240,7 @@ def test_a_program_stands_beside_raft(polyarch):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(bool(obstacle()) or not shutil.which("node"), reason="needs the tracer and Node.js")
 def test_node_js_repeats(polyarch):
     command = ("maelstrom", "test", "-w", "broadcast", "--node-count", 2, "--time-limit", 1, "--settle", 2)
@@ -258,6 +261,7 @@ def test_without_the_tracer_it_runs_in_real_time_and_says_so(polyarch, monkeypat
     assert "needs virtual time" in polyarch.complaint(*options, "--random", "skew", "--", *NODE, "echo")
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("on", ["sim", "local"])
 def test_nothing_survives_sigkill(tmp_path, on):

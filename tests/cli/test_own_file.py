@@ -132,6 +132,7 @@ def test_what_is_not_to_be_awaited_is_left_alone(polyarch, write, call):
     assert polyarch("run", write(call), "--duration", 1)[0] == 0
 
 
+@pytest.mark.slow
 def test_the_catalogue_forgets_no_await():
     catalogue.architectures()
     kinds, seen = [Node], []

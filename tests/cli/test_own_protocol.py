@@ -36,6 +36,7 @@ def changed(tmp_path, request):
     return write
 
 
+@pytest.mark.slow
 def test_the_guide_shows_the_example_and_what_its_commands_print(polyarch, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     file = tmp_path / "counter.py"

@@ -43,6 +43,7 @@ STEPS = re.compile(
 """What readers of a page do: save a file, change it, run a command that prints something."""
 
 
+@pytest.mark.slow
 def test_every_command_has_the_options_that_a_guide_gives_it() -> None:
     for command in COMMANDS:
         words = [one for word in shlex.split(command, comments=True) for one in each(word)]
@@ -50,6 +51,7 @@ def test_every_command_has_the_options_that_a_guide_gives_it() -> None:
             app.parse_args(words, exit_on_error=False, print_error=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [*ASKED, *OF_ARCHITECTURES])
 def test_it_is_asked_for_what_can_be_asked(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch, command: str
@@ -83,6 +85,7 @@ LESSONS = sorted((ROOT / "src/polyarch/course").glob("[0-9]*.md"))
 PAGES = [ROOT / "docs" / "tutorial.md", *LESSONS, ROOT / "docs" / "results.md"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "source",
     [*PAGES[:2], *(pytest.param(page, marks=pytest.mark.docs) for page in PAGES[2:])],

@@ -21,6 +21,7 @@ def test_it_answers_in_a_sentence_and_writes_a_record_and_a_page(polyarch, tmp_p
     assert (folder / "index.html").is_file()
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_it_works_on_this_machine_too(polyarch):
     words = ["--on", "local", "--nodes", "1,2,3", "--rounds", 1, "--duration", 0.2, "--clients", 4]

@@ -29,6 +29,7 @@ NEVER = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "unneeded"),
     [
@@ -81,6 +82,7 @@ NOT_FOR_SIMULATIONS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "said", "unneeded"),
     [

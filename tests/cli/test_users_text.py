@@ -65,6 +65,7 @@ def test_a_run_of_an_own_system_shows_and_saves_no_secret(polyarch, tmp_path):
     assert not re.search("LEAK|\x1b", out + err)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_a_diagnosis_keeps_secrets_out_of_findings_files_for_ci_and_logs(polyarch, tmp_path):
     (tmp_path / "web.py").write_text(TALKATIVE)

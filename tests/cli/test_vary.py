@@ -11,6 +11,7 @@ from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.plans import ComparisonRequest, axis_of, contestants
 
 
+@pytest.mark.slow
 def test_a_sweep_writes_a_table_a_record_and_a_page_and_says_where_the_break_even_is(polyarch, tmp_path):
     record, folder = tmp_path / "sweep.json", tmp_path / "page"
     words = ["lookup", "chord,central_index", "--vary", "nodes=48,6", "--rounds", 2, "--duration", 0.6]
@@ -58,6 +59,7 @@ def test_figures_are_shown_even_if_none_changes(polyarch):
     assert "messages per operation   raft" in out
 
 
+@pytest.mark.slow
 def test_latency_is_that_of_as_many_clients_as_are_varied(polyarch, tmp_path):
     record = tmp_path / "sweep.json"
     words = ["compare", "compute", "single_threaded", "--vary", "clients=1,64", "--duration", 1.5]
@@ -72,6 +74,7 @@ def test_latency_is_that_of_as_many_clients_as_are_varied(polyarch, tmp_path):
     assert "cannot be combined with --rate" in err
 
 
+@pytest.mark.slow
 def test_an_architecture_is_compared_with_itself(polyarch, tmp_path):
     record = tmp_path / "sweep.json"
     words = ["two_tier:split=b", "two_tier:split=d:rows=1,two_tier:split=d", "--vary", "power=0.1,10"]

@@ -82,6 +82,7 @@ def test_a_stopped_run_does_not_block_others_for_ever(cache, monkeypatch):
         os.close(held)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_postgresql_runs_initdb_once_and_every_run_begins_empty(cache, local):
     async def run():

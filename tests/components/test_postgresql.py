@@ -309,6 +309,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["while its data is made", "while it runs"])
 def test_no_process_and_no_shared_memory_is_left_however_the_run_dies(tmp_path: Path, moment: str) -> None:
     def segments() -> dict[int, int]:

@@ -219,6 +219,7 @@ def test_waiting_too_long_for_a_lock_is_a_conflict_and_then_all_is_well(store: S
     store.run(test())
 
 
+@pytest.mark.slow
 def test_a_transaction_that_takes_too_long_is_rolled_back_and_its_locks_are_free(store: Store) -> None:
     async def test() -> None:
         slow, other = store.tables(0.7), store.tables()

@@ -80,6 +80,7 @@ def ask(url: str, **arguments: Any) -> Any:
         return json.load(answer)
 
 
+@pytest.mark.slow
 def test_the_processes_of_a_compose_file_form_the_system_and_answer(up: Any) -> None:
     url = up(files_of("chain", "compose", servers=2))
     ask(f"{url}/put", key="a", value=7)

@@ -105,6 +105,7 @@ def test_a_paused_service_answers_when_it_resumes(system):
     assert waits_until(system, lambda: system.sandbox.kill("b-0", signal.SIGCONT), "/call/b:8000/") == "ok"
 
 
+@pytest.mark.slow
 def test_a_cut_link_holds_requests_until_it_is_healed_and_spares_others(system):
     disturbed(system, Rule(sources=("a-0",), targets=("b-0",), loss=1.0))
     assert system.ask("returning", "/call/b:8000/") == "ok"

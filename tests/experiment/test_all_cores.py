@@ -1,10 +1,12 @@
 """A simulated comparison uses all cores, and its figures do not depend on their number."""
 
 import msgspec
+import pytest
 
 import polyarch as pa
 
 
+@pytest.mark.slow
 def test_the_figures_are_those_of_one_core():
     def figures(workers):
         found = pa.compare("kv", "single_server,primary_backup", duration=0.3, workers=workers)

@@ -58,12 +58,14 @@ def test_a_run_says_that_it_cannot_sustain_its_load():
     assert "three_tier cannot sustain the stated load" in " ".join(run_answer(heavy))
 
 
+@pytest.mark.slow
 def test_a_comparison_says_whose_maximum_throughput_cannot_be_sustained():
     found = pa.compare("shop", "three_tier,client_server", on="sim", rounds=1, duration=0.5, kills=False)
     assert [run.saturation_backlog.growth > 0 for run in found.runs] == [True, False]
     assert "three_tier cannot sustain its maximum throughput" in " ".join(found.answer)
 
 
+@pytest.mark.slow
 def test_a_card_names_the_operations_that_fail_only_in_part():
     found = pa.compare("kv", "sharded,raft", on="sim", rounds=1, duration=0.5, saturate=False)
     assert {card.architecture for card in found.blast_radius if card.partly} == {"sharded"}

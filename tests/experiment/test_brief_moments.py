@@ -247,6 +247,7 @@ def results(monkeypatch, kinds, bound, reduced=True):
     return seen
 
 
+@pytest.mark.slow
 def test_a_call_times_out_on_a_link_that_keeps_its_order_and_nothing_overtakes_it(monkeypatch):
     found = results(monkeypatch, ("delay",), 3)
     assert {done.value for result in found for done in result.history} == {0, 1, 2}
@@ -256,6 +257,7 @@ def test_a_call_times_out_on_a_link_that_keeps_its_order_and_nothing_overtakes_i
     assert any(result.violations for result in results(monkeypatch, ("delay", "reorder"), 2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kinds", [("delay",), ("delay", "reorder", "crash")])
 def test_the_reduction_loses_none_of_these_outcomes(kinds, monkeypatch):
     def outcomes(reduced):

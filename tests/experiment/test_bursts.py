@@ -148,6 +148,7 @@ def test_faults_meet_a_snapshot_and_a_purge(made):
     assert any(visit.surge for visit in example.schedule.visits)
 
 
+@pytest.mark.slow
 def test_an_all_clear_says_how_far_the_bursts_went_and_what_was_beyond_them():
     record = pa.check(Overflowing, entries=10**7, random="none", seeds=20, workers=1)
     assert (record.exit_code, record.sizes_not_passed) == (0, ())
@@ -159,6 +160,7 @@ def test_an_all_clear_says_how_far_the_bursts_went_and_what_was_beyond_them():
     assert f"had bursts of changes, with up to {record.most_in_surges:,} operations" in record.text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Shipping, Observers])
 def test_a_schedule_with_bursts_is_repeated_without_its_strategy(kind, always):
     made = setting(kind())

@@ -39,6 +39,7 @@ def replayed(made, result):
     return perform(result.schedule, made=(made.architecture, made.job))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "architecture",
     [
@@ -69,6 +70,7 @@ def test_a_correct_system_passes_and_is_replayed(kind):
     assert max(len(result.schedule.visits) for result in results) >= 140
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unwanted", [kind for kind in RANDOM_FAULTS if kind != "operate"])
 def test_it_uses_no_fault_that_is_left_out(unwanted):
     kinds = [kind for kind in RANDOM_FAULTS if kind != unwanted]

@@ -53,6 +53,7 @@ def test_no_cost_is_negative() -> None:
     assert fitted([(1, 1, 1.0), (1, 2, 0.5)]) == pytest.approx((0.6, 0.0))  # else 1.5 and -0.5
 
 
+@pytest.mark.slow
 def test_costs_that_a_system_really_has_are_found_again() -> None:
     question = resolve.question("single_server", "kv", Conditions(on="local"), {})
     loads = [Load(duration=0.3, rate=rate, name=f"{rate}") for rate in (200.0, 800.0)]
@@ -149,6 +150,7 @@ def test_nothing_is_measured_beside_other_programs(monkeypatch: pytest.MonkeyPat
         pa.calibrate("raft", "kv")
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_a_live_run_tells_what_a_system_costs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(calibration, "SECONDS", 0.3)

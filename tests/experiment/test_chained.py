@@ -70,6 +70,7 @@ def test_the_chain_closes_when_a_visit_is_left_out():
     assert changes(puts[0], puts[2]) == [(None, 1, True), (1, 3, True)]
 
 
+@pytest.mark.slow
 def test_a_saved_schedule_does_not_depend_on_how_the_job_chains(monkeypatch):
     """A put would overwrite the old state that this bug's new owner has kept."""
     setting = Setting(Tokens(bug="upgrade_keeps_copy"), Kv(**Kv.small | {"swaps": 1e-9}))

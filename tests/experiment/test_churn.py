@@ -230,6 +230,7 @@ def test_a_comparison_churns_while_it_measures_latency_and_all_are_back_before_t
         assert record.holds
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_a_live_churn_stops_and_starts_processes():
     question = Question(Crowd(peers=4), Draw(), runtime="local", duration=2.0, churn=["poisson:1.5"], seed=3)

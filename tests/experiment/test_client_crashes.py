@@ -107,6 +107,7 @@ def test_a_client_that_syncs_passes_and_its_crashes_are_counted(tmp_path):
     assert "a crash of a client" not in record.text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
     [
@@ -228,6 +229,7 @@ class Stamped(pa.Architecture):
         system.clients(Stamping(store=store, keeps="memory"))
 
 
+@pytest.mark.slow
 def test_an_all_clear_says_that_the_clocks_of_clients_were_right(tmp_path):
     line = "Not injected: a wrong clock of a client (--random all,client_skew)"
     record = checked(tmp_path, Stamped)

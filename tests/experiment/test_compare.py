@@ -288,6 +288,7 @@ def test_where_answers_come_before_the_work_is_done_nobody_tries_to_saturate():
     assert "100 % of the expected deliveries" in words[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 3])
 def test_a_part_is_not_called_harmless_because_no_order_came_while_it_was_dead(seed):
     found = pa.compare("shop", ["microservices"], seed=seed, saturate=False, on="sim")
@@ -337,6 +338,7 @@ def test_everything_stops_only_if_every_common_way_to_begin_a_visit_was_tried(mo
     assert killed_live(monkeypatch, first, common=both, opening=["get"]) == (("get",), ())
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_the_only_server_is_needed_and_comes_back():
     pace = dataclasses.replace(Pace.of("local", rounds=1, seconds=0.2, clients=2, kills=True), saturate=False)

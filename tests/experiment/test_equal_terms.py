@@ -123,6 +123,7 @@ def test_a_leader_that_owes_its_lead_to_its_cores_is_said_to() -> None:
     assert otherwise.startswith("With 4 cores each, one handles more than many")
 
 
+@pytest.mark.slow
 def test_a_leader_that_owes_its_lead_to_a_slow_disk_is_said_to_unless_the_disk_was_given() -> None:
     contestants = [Many, One(takes=0.0001, flushes=True)]
     found = pa.compare(Draw, contestants, kills=False, duration=0.5, rounds=2)

@@ -91,6 +91,7 @@ def test_enough_deviations_give_every_order_and_links_that_keep_theirs_give_one(
     assert orders((), 3) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "operations", "bound"),
     [(Journal(), 2, 2), (Journal(bug="read_unsynced"), 3, 2), (Chain(bug="forward_before_sync"), 1, 2)],
@@ -104,6 +105,7 @@ def test_the_reduction_loses_no_outcome(monkeypatch, architecture, operations, b
     assert few < many
 
 
+@pytest.mark.slow
 def test_two_phase_commit_is_clean_with_any_workers_and_says_what_was_covered():
     one, two = (pa.check("two_phase_commit", exhaustive=True, deviations=1, workers=n) for n in (1, 2))
     assert (one.exit_code, one.covered, one.cut) == (0, 1, 0)

@@ -105,6 +105,7 @@ class Store(Architecture):
             yield "one holder: there are two"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "operation", "operations", "kinds", "bound", "promise"),
     [

@@ -125,6 +125,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bug", "style", "wait", "kinds", "promise"), CASES)
 def test_a_bug_within_the_bound_is_found_and_its_twin_is_clean(tmp_path, bug, style, wait, kinds, promise):
     def checked(bug):
@@ -144,6 +145,7 @@ def test_the_answer_counts_operations_that_outlast_the_load():
     assert "without further deviations" in " ".join(record.text().split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", ["stamp", "compact", "oneway"])
 def test_the_reduction_loses_no_outcome_of_clocks_and_timers(monkeypatch, style):
     setting = Setting(Store(bug="skips_older", style=style, wait=2), Adding(), kinds=("crash", *LATE))

@@ -198,6 +198,7 @@ def test_they_are_rare_if_heartbeats_make_waiting_costly():
     assert len(of_expiries(made, 100)) < 0.6 * len(of_expiries(setting(Weekly()), 100))
 
 
+@pytest.mark.slow
 def test_an_all_clear_names_the_times_and_the_clock_jumps_that_it_has_not_tried(monkeypatch):
     monkeypatch.setattr(Registry, "time_scales", (7200, 86400))
     record = pa.check(Registry, seeds=30, workers=1)
@@ -253,6 +254,7 @@ def test_a_time_that_no_fault_has_outlasted_is_named():
     assert "Not outlasted by a fault: 7 days" in record.text()
 
 
+@pytest.mark.slow
 def test_an_all_clear_says_if_nodes_read_clocks_but_show_no_long_time():
     record = pa.check(Leases, seeds=60, workers=1)
     assert record.periods_s == ()

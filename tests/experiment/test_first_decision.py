@@ -74,6 +74,7 @@ def test_there_are_none_for_a_built_in_job_or_with_given_faults():
     assert not its_seeds(setting(Decree, faults=[crash]), 50)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "bug", "more"),
     [
@@ -91,6 +92,7 @@ def test_a_bug_in_the_first_decision_is_found_and_replayed(kind, bug, more):
     assert not search.replay(example, (kind(), made.job)).violations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [ChandraToueg, FastRound])
 @pytest.mark.parametrize(
     "more",

@@ -71,6 +71,7 @@ def boot_seeds(setting, count):
     return [seed for seed in range(40 * count) if preset_of(setting, seed) == "from_boot"][:count]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", ["one_flush", "two_flushes"])
 def test_a_crash_interrupts_the_formatting_of_a_disk(bug, tmp_path):
     record = pa.check(Formatted, bug=bug, seeds=400, workers=1, folder=tmp_path)
@@ -88,6 +89,7 @@ def test_the_very_first_message_can_be_lost(tmp_path):
     assert pa.replay(record.violation.file).exact
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Formatted, Raft])
 def test_a_correct_start_survives_and_is_repeated_without_its_strategy(kind):
     setting = Setting(kind(), Kv(**Kv.small))
@@ -97,6 +99,7 @@ def test_a_correct_start_survives_and_is_repeated_without_its_strategy(kind):
         assert perform(result.schedule).history == result.history
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kinds", [("crash",), ("pause",), ("loss",), ("partition", "duplicate")])
 def test_only_the_wanted_faults_meet_the_start(kinds):
     setting = Setting(Raft(), Kv(**Kv.small), kinds=kinds)
@@ -105,6 +108,7 @@ def test_only_the_wanted_faults_meet_the_start(kinds):
     assert injected == {*kinds}
 
 
+@pytest.mark.slow
 def test_an_all_clear_says_that_a_ready_hook_hid_the_start():
     hidden = pa.check(Awaited, bug="one_flush", seeds=20, workers=1)
     assert (hidden.violation, hidden.faults_begin_s) == (None, 0.5)

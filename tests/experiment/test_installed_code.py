@@ -38,6 +38,7 @@ class Shared(pa.Architecture):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["project", "site-packages"])
 def test_a_global_that_replicas_share_is_noticed(folder, tmp_path, monkeypatch):
     (place := tmp_path / folder).mkdir()

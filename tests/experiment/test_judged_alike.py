@@ -11,6 +11,7 @@ CHURN = {"churn": "poisson:4:crash", "nodes": 8, "rate": 30, "duration": 4, "exp
 OVERLOAD = {"handler_cost": "15ms", "cores": 1, "duration": 1.5, "expect": "max<500ms"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "options"),
     [
@@ -47,6 +48,7 @@ def test_scale_does_not_ignore_a_disturbance(given):
         pa.scale("sharded", **given)
 
 
+@pytest.mark.slow
 def test_the_time_after_the_load_is_no_outage():
     served = pa.run("highly_available", "shop", on="sim", rate=300, duration=3, faults="power:front-0@1-2")
     assert (served.outage_s or 0) < 0.3

@@ -91,6 +91,7 @@ def test_an_absence_outlasts_a_long_timer(made):
     assert record.faults_injected["lasting"]
 
 
+@pytest.mark.slow
 def test_only_a_failure_in_a_wait_suggests_leaving_lasting_out(tmp_path):
     options = {"workers": 1, "folder": tmp_path}
     assert "all,-lasting" in words(pa.check(Orphans, bug="silent_shard_skipped", **options))
@@ -99,6 +100,7 @@ def test_only_a_failure_in_a_wait_suggests_leaving_lasting_out(tmp_path):
     assert "all,-lasting" not in words(given)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Backlog, Watchdog])
 def test_no_fault_lasts_if_that_is_left_out(kind, always):
     made = setting(kind(), kinds=[kind for kind in RANDOM_FAULTS if kind != "lasting"])
@@ -129,6 +131,7 @@ def test_an_all_clear_names_a_timer_that_no_schedule_has_outlasted():
     assert f"and long waits in {record.schedules_with_lulls} schedules" in words(record)
 
 
+@pytest.mark.slow
 def test_a_slow_clock_does_not_make_a_timer_look_longer():
     made = setting(Expiring(seconds=2e6, timer=True), kinds=("drift", "crash"))
     tally = search.explore(made, range(60), workers=1)

@@ -39,6 +39,7 @@ def only_preemptions(only_preset):
     only_preset("preemption")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "architecture",
     [

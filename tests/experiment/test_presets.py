@@ -102,6 +102,7 @@ def test_a_small_value_must_not_change_the_processes():
         Setting(Chain(), Paying())
 
 
+@pytest.mark.slow
 def test_a_saved_schedule_is_performed_without_any_random_strategy():
     """The stepper of the exhaustive search is needed, because a schedule may name its order of steps."""
     file = Path(__file__).parents[1] / "architectures" / "schedules" / "raft-stick_to_leader.json"

@@ -118,6 +118,7 @@ def test_so_it_is_by_an_exhaustive_search():
     assert checked(Wedging(), seeds=1000, exhaustive=True).exit_code == 0
 
 
+@pytest.mark.slow
 def test_one_stuck_server_among_several_is_found():
     setting = Setting(Wedging(flaw="hangs", servers=5), Adding(), kinds=())
     stuck = [r.violations[0].detail for seed in range(60) if (r := attempt(setting, seed)).violations]
@@ -153,6 +154,7 @@ def test_a_lasting_refusal_that_only_a_race_causes_is_inconclusive():
     assert checked(Wedging(flaw="refuses"), Patient).exit_code == 0
 
 
+@pytest.mark.slow
 def test_a_stuck_operation_that_polls_is_found_too():
     assert checked(Wedging(flaw="polls")).violation.kind == HANGS
 
@@ -179,6 +181,7 @@ def test_an_expected_refusal_that_is_no_code_is_pointed_out(monkeypatch, capsys)
     assert "no class of refusals has the code 'locked'" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_one_that_is_also_given_rightly_is_only_pointed_out_unless_the_operation_must_succeed():
     record = checked(Wedging(flaw="refuses", picky=True), seeds=80)
     seed = record.perhaps_stuck.seed
@@ -233,6 +236,7 @@ class Queueing(pa.OneServer):
     server = Queue
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clients", [1, 5])
 def test_an_operation_that_waits_for_another_kind_gets_it(clients):
     assert checked(Queueing, Taking, seeds=100, clients=clients, random="all").exit_code == 0

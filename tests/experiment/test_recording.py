@@ -182,6 +182,7 @@ def test_a_comparison_records_each(tmp_path: Path) -> None:
         check_causes(made)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_live_processes_note_their_messages_and_what_caused_them(tmp_path: Path) -> None:
     file = tmp_path / "live.json"
@@ -202,6 +203,7 @@ def test_live_processes_note_their_messages_and_what_caused_them(tmp_path: Path)
     assert any(m.kind[i] == FAILURE and m.source[i] == crash.who[0] for i in range(len(m.kind)))
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_what_a_database_is_asked_is_seen_on_a_link_that_can_be_disturbed(tmp_path: Path) -> None:
     file = tmp_path / "live.json"
@@ -217,6 +219,7 @@ def test_what_a_database_is_asked_is_seen_on_a_link_that_can_be_disturbed(tmp_pa
     assert set(asked) & set(m.call)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_who_leads_live_is_noted_when_it_changes(tmp_path: Path) -> None:
     file = tmp_path / "live.json"

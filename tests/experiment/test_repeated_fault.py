@@ -64,6 +64,7 @@ def its_seeds(setting, count):
     return [seed for seed in range(count) if preset_of(setting, seed) == "repeated_fault"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("leaks", [False, True])
 def test_a_slot_that_leaks_at_each_timeout_is_found(leaks):
     setting = Setting(Pooled(leaks=leaks), Asking())
@@ -71,6 +72,7 @@ def test_a_slot_that_leaks_at_each_timeout_is_found(leaks):
     assert kinds == ({HANGS} if leaks else set())
 
 
+@pytest.mark.slow
 def test_a_schedule_repeats_one_fault_and_replays_exactly():
     setting = Setting(Pooled(), Asking())
     results = [attempt(setting, seed) for seed in its_seeds(setting, 400)]

@@ -138,6 +138,7 @@ def test_a_process_that_crashes_while_it_is_paused_is_not_said_to_continue(crash
     assert any("continues" in event.text for event in told.events) == continues
 
 
+@pytest.mark.slow
 def test_the_diagram_says_which_unsynced_writes_a_crash_destroys(tmp_path):
     found = pa.check(Raft(bug="append_unsynced"), Kv(**Kv.small), workers=1, folder=tmp_path)
     assert re.search(

@@ -103,6 +103,7 @@ def test_a_wrong_answer_is_a_verdict_that_does_not_hold():
     assert [v.name for v in record.verdicts if v.holds is False] == ["what is drawn is what was asked for"]
 
 
+@pytest.mark.slow
 def test_progress_is_told_in_virtual_time_of_the_total():
     told = []
     question = Question(Well(), Draw(), rate=3000.0, duration=20.0)
@@ -114,6 +115,7 @@ def test_progress_is_told_in_virtual_time_of_the_total():
     assert [done for done, _ in loading] == sorted(done for done, _ in loading)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize(
     "architecture",

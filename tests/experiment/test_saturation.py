@@ -5,10 +5,13 @@ from __future__ import annotations
 from types import SimpleNamespace as Simple
 from typing import Any
 
+import pytest
+
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.studies.saturation import Effort, closed_loop
 
 
+@pytest.mark.slow
 def test_a_system_that_too_many_clients_overload_is_not_measured_for_longer_than_it_takes_to_see_that() -> (
     None
 ):

@@ -154,6 +154,7 @@ def test_it_says_when_the_clients_did_not_saturate_it():
     assert sentence.startswith("How pool scales is not known: at servers = ")
 
 
+@pytest.mark.slow
 def test_what_never_succeeds_has_no_scalability_and_is_not_waited_for():
     with pytest.raises(SessionError, match=r"pool: no operation succeeded \(\d+ x timeout\)"):
         scaled([1, 2, 4], patience=1e-5)
@@ -210,6 +211,7 @@ def test_the_report_draws_the_measurements_the_law_and_the_ideal(at_the_till, tm
     assert "Universal Scalability Law" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "job", "full"),
     [

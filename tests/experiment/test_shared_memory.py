@@ -196,6 +196,7 @@ def _counting(ids):
 _MEMO = "import functools\n@functools.{}\ndef table(): return {{}}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "ids", "parts"),
     [
@@ -234,6 +235,7 @@ def test_memory_that_only_outlives_a_crash_is_inconclusive(written):
     assert checked(path, random="none").exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "work"),
     [
@@ -246,6 +248,7 @@ def test_statistics_and_a_memo_only_warn(body, work, written):
     assert (record.exit_code, named(record)) == (0, [("memory", "table")])
 
 
+@pytest.mark.slow
 def test_configuration_and_memos_of_lists_are_no_escapes(written):
     head = "\n".join(
         [

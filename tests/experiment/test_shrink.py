@@ -29,6 +29,7 @@ def from_seven(number):
     return SimpleNamespace(number=number, pid=os.getpid()) if number >= 7 else None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2, 4])
 def test_the_first_failing_candidate_counts_and_not_the_fastest(workers):
     with Candidates(from_seven, 10, workers, lambda runs: None) as tried:

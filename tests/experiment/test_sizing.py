@@ -131,6 +131,7 @@ def test_a_queue_of_one_kind_is_seen_to_grow_among_many_fast_operations() -> Non
     assert piling_up(history(lambda at: at * 1.3), 2.0) == "buy"
 
 
+@pytest.mark.slow
 def test_the_command_prints_the_winner_with_a_run_that_meets_the_targets(tmp_path, capsys) -> None:
     line = "choose kv single_server,raft --rate 1500 --expect p99<20ms --survive any --workers 1 --json"
     assert performed([*line.split(), str(tmp_path / "choice.json")]) == 0
@@ -169,6 +170,7 @@ def test_it_uses_an_architecture_s_tuned_values_unless_others_are_given() -> Non
     assert [best.parameters["retries"] for best in found] == [1, 2]
 
 
+@pytest.mark.slow
 def test_a_queue_whose_consumer_falls_behind_is_not_enough():
     assert pa.choose("queue", "message_broker:consumers=1", rate=500).best is not None
     found = pa.choose("queue", "message_broker:consumers=1", rate=1000)
@@ -181,6 +183,7 @@ def test_a_process_that_is_needed_only_at_the_start_is_not_blamed():
     assert found.others[0].limit == "does not survive the loss of switch"
 
 
+@pytest.mark.slow
 def test_the_answer_says_if_the_winner_promises_less_under_crashes():
     found = pa.choose("kv", "pastry,raft", rate=200, survive="any")
     assert (found.best.architecture, found.best.promises_less) == ("pastry", True)
@@ -190,6 +193,7 @@ def test_the_answer_says_if_the_winner_promises_less_under_crashes():
     )
 
 
+@pytest.mark.slow
 def test_a_shop_whose_fulfilment_falls_behind_is_not_enough_until_it_has_another_worker():
     given = {"rate": 3000, "duration": 1, "checkout": "saga", "cores": 1, "data_servers": 1, "workers": 1}
     found = pa.choose("shop", "three_tier,replicated", **given)
@@ -213,6 +217,7 @@ def test_failures_are_tolerated_only_where_a_target_limits_them(expect, untolera
     assert _untolerated(kinds, targets.parse(expect, ShopJob, [])) == untolerated
 
 
+@pytest.mark.slow
 def test_a_load_is_extended_until_a_percentile_of_one_kind_is_measured():
     best = pa.choose("kv", "single_server", rate=1000, reads=0.9, expect="put.p99<1s", workers=1).best
     assert best.duration_s > 10
@@ -325,6 +330,7 @@ class Desk(Architecture):
         system.clients(Worker(behind=system.addresses("server")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_a_lucky_percentile_does_not_save_a_core(seed):
     """An M/D/c queue at 300/s has a p99 of 28.8 ms with four cores, and of 17.7 ms with five."""

@@ -54,6 +54,7 @@ def setting(architecture, **more):
     return Setting(architecture, Kv(**Kv.small | getattr(architecture, "load", {})), **more)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Raft, Journal, Failover, Register, Viewstamped])
 def test_a_run_is_the_same_without_the_strategy(kind):
     """Long waits and bursts have their own tests: a replay may widen the slack of their triggers."""
@@ -65,6 +66,7 @@ def test_a_run_is_the_same_without_the_strategy(kind):
         assert (again.history, again.audit, again.schedule) == (first.history, first.audit, first.schedule)
 
 
+@pytest.mark.slow
 def test_an_answer_that_does_not_name_its_question_is_found():
     assert explore(setting(Handover(bug="read_state_unmatched")), range(400), workers=1).failing is not None
 
@@ -117,6 +119,7 @@ def test_the_load_ends_when_its_visits_are_used_up_and_its_faults_are_over(kind)
     assert all(fault.end <= done.duration for done in short for fault in done.faults)
 
 
+@pytest.mark.slow
 def test_a_late_message_is_found_shrunk_alike_by_any_workers_and_replayed(tmp_path, monkeypatch):
     monkeypatch.setattr(candidates, "_ALONE", 0.0)
     made = setting(Cached(bug="stale_fill"), kinds=("delay", "reorder"))
@@ -166,6 +169,7 @@ def test_heartbeats_are_measured_and_slow_ones_get_longer_outages():
     assert max(fault.end - fault.start for fault in faults) > 2.5, "long enough for an election"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Register, Viewstamped])
 def test_clients_never_crash_and_one_way_replies_show_who_leads(kind):
     made = setting(kind())
@@ -224,6 +228,7 @@ def test_a_bug_that_needs_narrow_timing_is_found_by_a_default_search(architectur
     assert perform(failing.schedule, made=(made.architecture, made.job)).violations == failing.violations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Register, Failover, Fencing])
 def test_a_swarm_pauses_clients_ends_its_outages_and_replays(kind, only_preset):
     only_preset("per_event")
@@ -259,6 +264,7 @@ def test_a_swarm_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, e
     assert (max(late) > BRIEF) == ("delay" in wanted)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unwanted", ["loss", "crash", "partition", "pause", "duplicate", "reorder"])
 def test_no_strategy_uses_a_fault_that_is_left_out(unwanted):
     made = setting(Raft(), kinds=[kind for kind in RANDOM_FAULTS if kind not in (unwanted, "torn")])
@@ -267,6 +273,7 @@ def test_no_strategy_uses_a_fault_that_is_left_out(unwanted):
     assert kinds >= {"loss", "crash", "partition", "pause", "duplicate", "reorder"} - {unwanted}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("preset", ["per_event", "preemption", "stale_leader"])
 @pytest.mark.parametrize("kind", [Raft, MultiPaxos, Register])
 def test_what_is_decided_after_a_message_has_left_replays(kind, preset, only_preset):

@@ -56,6 +56,7 @@ def swept() -> Sweep:
     return complete(measured(["0.002", "0.004", "0.008"]))
 
 
+@pytest.mark.slow
 def test_the_break_even_is_where_the_two_take_as_long(swept):
     found = {b.figure: b for b in swept.break_even}
     latency = found["latency p50"]
@@ -99,6 +100,7 @@ def test_each_round_has_a_seed_of_its_own_and_each_point_all_rounds(swept):
     assert swept.exit_code == 0
 
 
+@pytest.mark.slow
 def test_the_same_question_has_the_same_answer(swept):
     again = complete(measured(["0.002", "0.004", "0.008"]))
     assert again.break_even == swept.break_even
@@ -125,6 +127,7 @@ class Fast(Steady):
         self.service = asked
 
 
+@pytest.mark.slow
 def test_who_overtakes_whom_behind_the_best_is_told_too():
     result = complete(measured(["0.002", "0.008"], (Fast, Well, Steady)))
     (sentence,) = [s for s in result.sentences if "latency p50" in s]
@@ -137,6 +140,7 @@ class Twin(Steady):
     name = "twin"
 
 
+@pytest.mark.slow
 def test_those_that_are_equally_good_are_named_together_and_what_was_not_measured_is_left_out():
     swept = measured(["0.002", "0.004", "0.008"], (Well, Steady, Twin))
     (sentence,) = [s for s in complete(swept).sentences if "latency p50" in s]

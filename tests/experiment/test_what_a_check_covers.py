@@ -82,6 +82,7 @@ def test_a_waived_violation_is_shown_and_replayed_on_request(tmp_path):
     assert pa.replay(found.file).exact
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "random"),
     [

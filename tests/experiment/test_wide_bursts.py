@@ -81,6 +81,7 @@ def always(monkeypatch, only_preset):
     monkeypatch.setattr(bursts, "_WIDE", 1.0)
 
 
+@pytest.mark.slow
 def test_a_key_that_a_full_page_drops_is_read_again(tmp_path):
     record = pa.check(Paged, bug="last_key_dropped", random="none", workers=1, folder=tmp_path)
     operations = rows(record.violation.example.schedule)
@@ -90,6 +91,7 @@ def test_a_key_that_a_full_page_drops_is_read_again(tmp_path):
     assert pa.replay(record.violation.file).exact
 
 
+@pytest.mark.slow
 def test_a_crash_meets_the_move_of_a_full_page(tmp_path):
     record = pa.check(Paged, bug="page_first", workers=1, folder=tmp_path)
     assert [fault.kind for fault in record.violation.example.schedule.faults] == ["crash"]
@@ -155,6 +157,7 @@ def test_a_number_of_keys_that_the_user_has_chosen_is_kept(keys, always):
     assert used == {f"key-{number}" for number in range(keys)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Paged, Lsm])
 def test_a_correct_store_survives_and_is_repeated_without_its_strategy(kind, always):
     setting = Setting(kind(), Kv(**Kv.small))

@@ -94,6 +94,7 @@ def test_such_a_bug_is_found_soon(bug):
     assert explore(Setting(Hotel(bug=bug), Guests()), range(30), workers=1).failing is not None
 
 
+@pytest.mark.slow
 def test_the_correct_design_passes_and_replays():
     made = Setting(Hotel(), Guests())
     for seed in range(30):
@@ -102,6 +103,7 @@ def test_the_correct_design_passes_and_replays():
         assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [kind for kind in RANDOM_FAULTS if kind not in ("operate", "lasting")])
 def test_a_kind_that_is_named_alone_is_in_most_schedules(kind):
     tally = explore(Setting(Hotel(), Guests(), kinds=(kind,)), range(20), workers=1)

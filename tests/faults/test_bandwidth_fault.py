@@ -31,6 +31,7 @@ def test_it_is_refused_where_it_would_do_nothing(on):
         pa.run("raft", "kv", on=on, faults="bandwidth:1@0-1")
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_an_answer_is_held_up_until_the_limit_is_lifted(tmp_path):
     """At this rate the answer would take 50 s, which no client waits for."""

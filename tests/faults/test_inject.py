@@ -139,6 +139,7 @@ async def heard(x: Experimenter) -> int:
     return await x.at("peer-1", Peer).count() - before
 
 
+@pytest.mark.slow
 @runtimes
 @pytest.mark.parametrize("kind", ["crash", "pause"])
 def test_what_is_crashed_or_paused_does_not_answer_until_it_is_back(runtime, kind):
@@ -156,12 +157,14 @@ def test_a_share_of_a_role_crashes_at_once():
     assert (inside, after) == ((False, False), (True, True))
 
 
+@pytest.mark.slow
 @runtimes
 @pytest.mark.parametrize("link", ["partition:peer-0|peer-1", "partition:peer-0>peer-1", "loss:100%:*>peer-1"])
 def test_nothing_crosses_a_cut_until_it_heals(runtime, link):
     assert during(runtime, link, reaches) == ((False, False), (True, True))
 
 
+@pytest.mark.slow
 @runtimes
 def test_a_one_way_cut_lets_the_other_way_through(runtime):
     inside, after = during(runtime, "partition:peer-1>peer-0", heard)
@@ -177,6 +180,7 @@ def test_a_delay_is_added_each_way(runtime):
     assert after < 0.04
 
 
+@pytest.mark.slow
 @runtimes
 def test_loss_and_duplication_come_with_their_probability(runtime):
     inside, after = during(runtime, "loss:50%:peer-0>peer-1", heard)

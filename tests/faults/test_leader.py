@@ -22,6 +22,7 @@ def test_comparisons_aim_at_the_leader_of_each() -> None:
     assert all(run.metrics["aimed_at"].keys() == {"pause:leader@0.1-0.2"} for run in compared.runs)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on", ["sim", pytest.param("local", marks=pytest.mark.local)])
 def test_of_two_that_believe_to_lead_the_later_one_does(on: str) -> None:
     faults = ["partition:leader|others@0.3-3", "pause:leader@2-2.3"]

@@ -19,6 +19,7 @@ from polyarch.foreign.workloads.kafka import Commit, least_committed
 NODE = [sys.executable, "-S", Path(__file__).parent / "nodes" / "node.py"]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(bool(obstacle()), reason=obstacle())
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_a_correct_node_passes_and_a_broken_one_is_found(workload, tmp_path):
@@ -40,6 +41,7 @@ REQUESTS = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(bool(obstacle()), reason=obstacle())
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_no_node_passes_that_ignores_or_refuses_one_kind_of_request(workload, tmp_path):

@@ -252,6 +252,7 @@ def test_dates_that_fit_both_ways_are_those_of_the_shorter_time(tmp_path: Path) 
         assert [invoice.seconds for invoice in orders.invoices()] == [0, seconds]
 
 
+@pytest.mark.slow
 def test_a_file_as_large_as_the_published_one_is_not_held_in_memory(tmp_path: Path) -> None:
     lines = "".join(
         f"@,{code},HOLDER,6,12/1/2010 8:26,2.55,17850,United Kingdom\n" for code in range(10000, 10025)

@@ -103,6 +103,7 @@ SMALL: list[tuple[str, dict[str, Any]]] = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("id", "given"), SMALL, ids=lambda value: value if isinstance(value, str) else "")
 def test_a_law_holds(id: str, given: dict[str, Any]) -> None:
     record = check(dataclasses.replace(laws()[id], seeds=1), 11, given)

@@ -37,6 +37,7 @@ def test_two_straight_lines_with_negative_values_cross_where_they_do():
     assert (found.low, found.high, found.share) == (None, None, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("runs", "common"), [(2, 0.0), (3, 0.0), (3, 0.1), (12, 0.0)])
 def test_the_interval_covers_the_truth_as_often_as_it_says_however_few_the_rounds(runs, common):
     places, covered = [10, 100, 1000], 0

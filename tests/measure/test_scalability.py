@@ -46,6 +46,7 @@ def test_with_two_per_cent_of_noise_they_are_found_within_ten_per_cent():
     assert fmean([f.coherence.value for f in found]) == pytest.approx(0.0005, rel=0.1)
 
 
+@pytest.mark.slow
 def test_the_intervals_cover_the_truth_about_as_often_as_they_say():
     covered = {"contention": 0, "coherence": 0, "peak": 0}
     truth = {"contention": 0.05, "coherence": 0.001, "peak": math.sqrt(0.95 / 0.001)}

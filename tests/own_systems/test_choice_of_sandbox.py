@@ -14,6 +14,7 @@ def run(*words):
     return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_one_line_says_that_no_engine_answers():
     done = run(PROJECT, "--duration", 0.2)

@@ -93,6 +93,7 @@ def damaged(text, seed):
     return "".join(words)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
 def test_a_damaged_file_is_read_or_refused(project, name):
     for other, text in {**FILES, "part.yaml": "services: {part: {command: node}}"}.items():

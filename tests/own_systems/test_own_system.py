@@ -59,6 +59,7 @@ def shop(tmp_path: Path) -> Path:
     return procfile
 
 
+@pytest.mark.slow
 def test_each_part_is_killed_and_the_worst_is_named(shop: Path):
     found = pa.run(shop, ask="GET /user/{1-9}", quick=True)
     assert isinstance(found, Diagnosis)
@@ -87,6 +88,7 @@ def test_a_recording_shows_the_requests_between_services(shop: Path, tmp_path: P
     assert all(made.names[name] == "http" for name in m.name)
 
 
+@pytest.mark.slow
 def test_faults_of_the_command_line_happen_between_services(shop: Path):
     calm = pa.run(shop, ask="GET /user/{1-9}", duration=1)
     assert (calm.lost, calm.exit_code) == (0, 0)
@@ -96,6 +98,7 @@ def test_faults_of_the_command_line_happen_between_services(shop: Path):
     assert late.latency_ms.p50 > calm.latency_ms.p50 + 50
 
 
+@pytest.mark.slow
 def test_a_service_can_be_tried_in_another_region(shop: Path):
     run = pa.run(shop, ask="GET /user/{1-9}", duration=1, place="users=frankfurt")
     assert run.latency_ms.p50 > 123  # the round trip between Dallas, where the others are, and Frankfurt
@@ -108,6 +111,7 @@ def test_a_service_that_does_not_start_says_why(tmp_path: Path):
         pa.run(tmp_path / "Procfile")
 
 
+@pytest.mark.slow
 def test_services_run_as_functions_and_the_requests_that_wait_for_a_start_are_told_apart(shop: Path):
     run = pa.run(shop, setup="functions", keep=0.3, ask="GET /user/{1-9}", rate=0.3, duration=7)
     assert run.lost == 0
@@ -117,11 +121,13 @@ def test_services_run_as_functions_and_the_requests_that_wait_for_a_start_are_to
     assert 0 < run.metrics["break_even_rate"] < 20
 
 
+@pytest.mark.slow
 def test_a_function_in_steady_use_is_not_stopped_although_each_connection_is_closed(shop: Path):
     run = pa.run(shop, setup="functions", keep=3, ask="GET /user/{1-9}", rate=10, duration=5)
     assert (run.lost, run.metrics["cold_share"]) == (0, 0)
 
 
+@pytest.mark.slow
 def test_a_request_between_services_that_takes_too_long_is_given_up(shop: Path):
     patient = pa.run(shop, ask="GET /user/{1-9}", duration=2, faults=["pause:users@0-2"])
     assert patient.lost == 0
@@ -152,6 +158,7 @@ def test_users_talk_to_no_database(services: dict[str, Any], front: str):
     assert front_of(Description(name="shop", file="compose.yaml", root="/", services=made)) == front
 
 
+@pytest.mark.slow
 def test_a_system_that_never_answers_is_not_broken_any_further(tmp_path: Path):
     (tmp_path / "users.py").write_text(USERS.replace("send_response(200)", "send_error(500, 'no table')"))
     (tmp_path / "Procfile").write_text(f"web: {sys.executable} users.py\n")
@@ -175,6 +182,7 @@ threading.Thread(target=watch).start()
 """
 
 
+@pytest.mark.slow
 def test_a_service_that_dies_with_another_is_named_and_says_why(shop: Path):
     (shop.parent / "shop.py").write_text(IMPATIENT + SHOP)
     (shop.parent / "users.py").write_text("import time; time.sleep(1)\n" + USERS)
@@ -196,6 +204,7 @@ FALLBACK = """
 """
 
 
+@pytest.mark.slow
 def test_an_answer_that_is_another_while_a_part_is_down_is_noticed(shop: Path):
     begin, _, rest = SHOP.partition("    def do_GET")
     (shop.parent / "shop.py").write_text(
@@ -220,6 +229,7 @@ while True:
 """
 
 
+@pytest.mark.slow
 def test_a_plain_tcp_server_is_examined_and_an_unused_part_is_not_called_fine(shop: Path):
     (shop.parent / "shop.py").write_text(ECHO)
     found = pa.run(shop, ask="tcp: Hello", quick=True, parts="web")

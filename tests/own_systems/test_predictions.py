@@ -94,6 +94,7 @@ def test_what_was_not_measured_is_one_line(project: Path, options: dict[str, Any
     assert "\n" not in str(error.value)
 
 
+@pytest.mark.slow
 def test_a_service_that_requests_do_not_need_is_known_too(project: Path) -> None:
     given = Conditions(profile=project / "profile.json")
     question = resolve.question(project / "Procfile", None, given, {})
@@ -119,6 +120,7 @@ def test_calls_are_told_apart_by_time() -> None:
     assert span.calls == ((a, b), (a,), (Span(service="queue", work=0.001),))
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_a_live_run_tells_what_requests_cost(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(calibration, "SECONDS", 0.3)

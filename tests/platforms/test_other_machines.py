@@ -48,6 +48,7 @@ def test_on_macos_lessons_drafts_and_programs_in_real_time_work(tmp_path):
     assert (tmp_path / "shop/polyarch.yaml").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "reason"),
     [
@@ -93,6 +94,7 @@ def test_on_macos_nothing_outlives_a_run_and_its_sockets_have_short_paths(tmp_pa
     assert not Path(folder).exists()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="the local sandbox needs Linux")
 def test_a_failed_start_without_namespaces_names_the_restriction_first(tmp_path):
     (tmp_path / "compose.yaml").write_text("services: {web: {image: busybox, command: 'false', ports: [80]}}")

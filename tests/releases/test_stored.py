@@ -68,6 +68,7 @@ def python(tmp_path):
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_a_stored_file_opens(python, case):
     command, wanted, pattern = CASES[case]
@@ -76,6 +77,7 @@ def test_a_stored_file_opens(python, case):
     assert re.search(pattern, said), said[:1000]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["run_api.py", "compare_api.py", "own_node.py"])
 def test_a_program_runs(python, program):
     code, said = python(f"programs/{program}", "failing")

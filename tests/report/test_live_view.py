@@ -120,6 +120,7 @@ def steered(on: str, duration: float, *orders: dict[str, Any]) -> tuple[Any, lis
     return watch(orders, reports, on=on, duration=duration), reports
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on", ["sim", pytest.param("local", marks=pytest.mark.local)])
 def test_an_order_becomes_a_fault_that_does_the_same_again(on: str) -> None:
     duration = 2.0 if on == "sim" else 4.0
@@ -149,6 +150,7 @@ def test_time_stands_still_and_goes_from_message_to_message() -> None:
     assert 0 < after[0] - before < 100_000  # heartbeats are sent more often
 
 
+@pytest.mark.slow
 def test_a_command_repeats_each_message_of_a_simulation_that_was_broken_and_ended_by_hand(
     tmp_path: Path,
 ) -> None:
@@ -178,6 +180,7 @@ def happened(run: Run, until: int) -> list[tuple[Any, ...]]:
     return [one for one in columns if one[0] < until]
 
 
+@pytest.mark.slow
 def test_more_load_is_asked_for() -> None:
     record, reports = steered("sim", 2.0, {"do": "load", "amount": 10})
     assert record.operations.attempted > 300  # 100 without the order

@@ -13,6 +13,7 @@ from polyarch.core.control import Experimenter
 from polyarch.runtimes import open_session
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_a_task_that_a_node_waits_for_is_not_collected_as_garbage() -> None:
     tasks = weakref.WeakSet[asyncio.Future[bytes]]()

@@ -540,6 +540,7 @@ fragments = st.lists(
 )
 
 
+@pytest.mark.slow
 def test_whatever_bytes_arrive_the_server_neither_fails_nor_leaks_a_connection(run: Run) -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()

@@ -68,6 +68,7 @@ def test_in_a_container_it_reaches_no_files_either_and_may_not_mount(tmp_path: P
     assert not mounts
 
 
+@pytest.mark.slow
 @pytest.mark.local
 @pytest.mark.parametrize("kind", KINDS)
 def test_an_isolated_system_does_its_job_and_survives_a_crash(kind: str, served) -> None:

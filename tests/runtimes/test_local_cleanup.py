@@ -108,6 +108,7 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Main]]:
         main.process.communicate()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("signum", [signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_nothing_is_left_when_the_main_process_is_signalled(start: Callable[..., Main], signum: int) -> None:
     main = start("await x.sleep(100)")
@@ -171,6 +172,7 @@ def test_nothing_is_left_when_the_session_ends_by_itself(start: Callable[..., Ma
     assert nothing_left(main)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("opening", "words"),
     [

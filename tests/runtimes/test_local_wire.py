@@ -363,6 +363,7 @@ def test_zeros_at_the_end_are_no_record(tmp_path: Path) -> None:
     assert LocalDisk(None, file).entries("log", int) == [1]
 
 
+@pytest.mark.slow
 def test_what_is_synced_after_a_full_disk_is_there_after_a_restart(tmp_path: Path) -> None:
     """The limit of a file's size stands for the end of the disk."""
     file = tmp_path / "disk.journal"

@@ -72,6 +72,7 @@ def check(tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.slow
 def test_a_store_that_forgets_is_caught_saved_and_caught_again(check, tmp_path, monkeypatch, capsys):
     files = {"junit": "junit.xml", "record": "round.json"}
     found = check(ADAPTER, "forgetful", **files, progress=lambda phase, *_: print(phase, file=sys.stderr))
@@ -92,6 +93,7 @@ def test_a_store_that_forgets_is_caught_saved_and_caught_again(check, tmp_path, 
     assert "broke again in 1 of 1 run." in pa.replay(found.file, "compose.yaml").text()
 
 
+@pytest.mark.slow
 def test_a_store_that_keeps_its_promises_passes(check):
     found = check(ADAPTER)
     assert [(v.name, v.holds) for v in found.verdicts] == [("no-lost-writes", True), ("linearizable", True)]
@@ -99,6 +101,7 @@ def test_a_store_that_keeps_its_promises_passes(check):
     assert pa.verify(found.histories[0]).verdict == "true"
 
 
+@pytest.mark.slow
 def test_a_given_fault_slows_the_clients_down(check):
     found = check(ADAPTER, "forgetful", random="none", faults="delay:200ms@0-1")
     assert (found.exit_code, found.faults, found.noticed) == (0, {"delay": 1}, 1)
@@ -111,12 +114,14 @@ def adapter_with(get):
     )
 
 
+@pytest.mark.slow
 def test_faults_without_any_effect_give_no_verdict(check):
     found = check(adapter_with("return values.get(key)"))
     assert found.exit_code == 3
     assert "no fault had any effect" in found.text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("get", "words"),
     [
@@ -135,6 +140,7 @@ def test_a_broken_adapter_gets_a_message_and_the_store_no_verdict(check, monkeyp
         check(adapter_with(get))
 
 
+@pytest.mark.slow
 def test_a_service_that_has_failed_is_named_before_the_adapter(check, monkeypatch, tmp_path):
     monkeypatch.setattr(cluster, "FIRST_CALLS", 2.0)
     (tmp_path / "setup.py").write_text(

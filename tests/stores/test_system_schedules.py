@@ -58,6 +58,7 @@ def system(tmp_path, monkeypatch):
     return write
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_lost_writes_are_found_shrunk_saved_and_found_again(system, tmp_path, monkeypatch):
     found = pa.check(system("forgetful"), on="local", seeds=2, random="crash")
@@ -73,6 +74,7 @@ def test_lost_writes_are_found_shrunk_saved_and_found_again(system, tmp_path, mo
     assert "broke again in 1 of 1 run." in pa.replay(found.file, "compose.yaml").text()
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_downtime_breaks_no_promise_and_no_schedule_begins_after_the_time(system):
     found = pa.check(system("durable"), on="local", time=0.01)
@@ -80,6 +82,7 @@ def test_downtime_breaks_no_promise_and_no_schedule_begins_after_the_time(system
     assert [verdict.holds for verdict in found.verdicts] == [True, True, True]
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_requests_that_are_always_refused_give_no_verdict(system):
     found = pa.check(system("durable"), on="local", ask="GET /nothing")

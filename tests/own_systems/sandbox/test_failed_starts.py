@@ -30,6 +30,7 @@ async def start_all(lab: Lab) -> dict[str, Any]:
     return dict(zip(names, results, strict=True))
 
 
+@pytest.mark.slow
 def test_every_obstacle_is_listed_and_log_files_are_kept(here: Here, tmp_path) -> None:
     quiet = (
         "open('/data/web.log', 'w').write('FatalError: too old'); open('/tmp/b.log', 'w'); print('welcome')"
@@ -79,6 +80,7 @@ def test_tasks_unopened_ports_and_fixed_addresses(here: Here) -> None:
     here.run(lab.close())
 
 
+@pytest.mark.slow
 def test_a_front_that_waits_and_then_ends_is_reported_with_its_cause(here: Here, tmp_path) -> None:
     waits = (
         "import os, time\nwhile not os.path.exists('/go/now'): time.sleep(0.05)\nsys.exit('KeyError: URL')"

@@ -186,6 +186,7 @@ def test_bandwidth_is_shared_by_all_connections(here: Here, lab: Lab, front: str
     assert 0.45 < took < 0.95
 
 
+@pytest.mark.slow
 def test_lost_packets_are_sent_again(here: Here, lab: Lab, front: str) -> None:
     here.run(lab.disturb([Rule(targets=("client",), loss=0.5)]))
     times = [here.run(took(front, "/")) for _ in range(6)]
@@ -259,6 +260,7 @@ def odd(here: Here) -> Iterator[Lab]:
     here.run(lab.close())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "port"),
     [("six", 81), ("shy", 82), ("several", 83), ("several", 84), ("also_80", 80), ("slow", 85),
@@ -357,6 +359,7 @@ def test_programs_of_a_procfile_share_files_and_reach_only_the_outside_that_was_
     here.run(lab.close())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("signum", [signal.SIGKILL, signal.SIGINT, None])
 def test_nothing_is_left_when_the_program_ends(signum: int | None) -> None:
     command = [sys.executable, str(SERVER.with_name("alone.py")), "0" if signum is None else "60"]
@@ -375,6 +378,7 @@ def test_nothing_is_left_when_the_program_ends(signum: int | None) -> None:
     assert folder not in Path("/proc/self/mountinfo").read_text()
 
 
+@pytest.mark.slow
 def test_a_worker_that_finds_work_when_it_starts_again_is_ready(here: Here) -> None:
     work = """
 import os, socket, time
@@ -438,6 +442,7 @@ print(os.getuid(), flush=True)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
 def test_where_there_are_no_user_namespaces_root_becomes_nobody(tmp_path: Path) -> None:
     (tmp_path / "data").touch()

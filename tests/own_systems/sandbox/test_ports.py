@@ -73,6 +73,7 @@ def test_each_service_has_its_volumes_where_nothing_can_be_mounted(here: Here, t
     assert (tmp_path / "init" / "text").read_text() == "hello"
 
 
+@pytest.mark.slow
 @pytest.mark.local
 def test_services_find_each_other_and_can_be_disturbed(here: Here) -> None:
     front = service("front", 80, ports=(80,), environment={"USERS": "users:80"})

@@ -54,6 +54,7 @@ def test_files_stay_untouched_if_the_temporary_folder_is_in_the_project(here: He
     assert (root.parent / "outer/file").read_text() == "kept"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", [(), ("ports",)], ids=["namespaces", "ports"])
 def test_a_project_of_which_no_copy_can_be_made_is_refused(here: Here, root: Path, mode) -> None:
     with (root / "huge.db").open("w") as file:
