@@ -19,6 +19,7 @@ _CONFIGURATION = """user root root; worker_processes 1; pid cache.pid; error_log
 events { worker_connections 1024; }
 http {
   access_log off; client_body_temp_path body; proxy_temp_path proxy; client_max_body_size 0;
+  fastcgi_temp_path fastcgi; scgi_temp_path scgi; uwsgi_temp_path uwsgi;
   proxy_cache_path answers keys_zone=answers:10m;
   server {
     listen %s;

@@ -61,7 +61,7 @@ def _on_local(container: Container) -> Program:
         command,
         ports or (80,),
         prepare=(prepare,),
-        volumes=("/etc/nginx", "/var/log/nginx"),
+        volumes=("/etc/nginx", "/var/log/nginx", "/var/lib/nginx"),  # on the machine they belong to root
         folder="/etc/nginx",  # its configuration folder when a script starts it without arguments
         programs=os.path.dirname(program),
     )
