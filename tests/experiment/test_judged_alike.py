@@ -17,10 +17,11 @@ OVERLOAD = {"handler_cost": "15ms", "cores": 1, "duration": 1.5, "expect": "max<
     [
         ("single_server", {**CRASH, "duration": 10}),
         ("single_server", CRASH),
+        ("single_server", {**CRASH, "faults": "crash:server-0@3-15"}),
         ("chord", CHURN),
         ("single_server", OVERLOAD),
     ],
-    ids=["fault", "fault and default duration", "churn", "overload"],
+    ids=["fault", "fault and default duration", "late end", "churn", "overload"],
 )
 def test_a_target_that_a_run_misses_is_missed_in_comparisons(architecture, options):
     run = pa.run(architecture, "kv", on="sim", keys=20, **options)
@@ -84,3 +85,20 @@ def test_an_inconclusive_result_says_why():
 def test_chord_does_not_forward_a_lookup_to_itself_under_churn():
     run = pa.run("chord", "kv", seed=1, keys=20, **CHURN)
     assert run.operations.attempted == 120
+
+
+def test_a_system_that_loses_operations_is_named_and_is_not_the_fastest():
+    options = {"faults": "crash:front-0@0.5", "duration": 2, "rounds": 2, **QUICK}
+    for vary in None, "rate=50,60":
+        text = pa.compare("shop", "three_tier,highly_available", vary=vary, **options).text()
+        assert "Of the operations, three_tier lost" in " ".join(text.split())
+        assert not [
+            line for line in text.splitlines() if "three_tier" in line and "*" in line and "ms" in line
+        ]
+
+
+def test_a_sweep_measures_targets_for_as_long_as_a_run():
+    swept = pa.compare(
+        "kv", "single_server", vary="rate=110,120", rounds=1, expect=["p99<50ms", "ok>900"], **QUICK
+    )
+    assert swept.exit_code == 0

@@ -131,6 +131,11 @@ def over(texts: Sequence[str]) -> float:
     return max((fault.end or fault.start for fault in _valid(texts)), default=0.0)
 
 
+def last_start(texts: Sequence[str]) -> float:
+    """Seconds after which all of these faults have begun; invalid ones are ignored."""
+    return max((fault.start for fault in _valid(texts)), default=0.0)
+
+
 def changes_of(texts: Sequence[str]) -> tuple[tuple[float, float, float], ...]:
     """Start, end and factor of each change of the load by these faults; invalid ones are ignored."""
     return tuple((f.start, f.end, f.amount) for f in _valid(texts) if f.kind == "load" and f.end is not None)

@@ -24,6 +24,7 @@ from polyarch.report.figures import (
     counted,
     figures_of,
     latency_of_kind,
+    losses,
     machine,
     main_kinds,
     measured,
@@ -115,7 +116,7 @@ def comparison_document(c: Comparison) -> Document:
     return Document(
         title=f"{c.job} on {c.runtime}: {counted(len(runs), 'architecture')} compared",
         about="; ".join(filter(None, (_conditions(c), c.placement, "costs are assumed" * assumed))),
-        answer=[*(c.answer or answer(c)), *unsaturated(runs), *predictions(runs)],
+        answer=[*losses(runs), *(c.answer or answer(c)), *unsaturated(runs), *predictions(runs)],
         warnings=warnings(runs),
         brief=[
             *_columns(c),

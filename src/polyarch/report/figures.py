@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -270,16 +270,35 @@ def _failed(run: RunRecord) -> float:
     return (done.failed + done.unknown) / done.attempted if done.attempted else 0.0
 
 
+def failed_share(runs: Sequence[RunRecord]) -> float:
+    """The largest share of operations that one of these rounds lost."""
+    return max(map(_failed, runs), default=0.0)
+
+
+def reliable(shares: Mapping[int, float]) -> set[int]:
+    """Those that lose hardly more operations than the one that loses fewest."""
+    return {at for at, share in shares.items() if share <= min(shares.values()) + _FEW}
+
+
+def losses(runs: Sequence[RunRecord]) -> list[str]:
+    """A sentence about the systems that lost many operations, which their latencies do not show."""
+    names = dict.fromkeys(run.architecture for run in runs if _failed(run) > _FEW)
+    most = "up to " * (len(runs) > len({run.architecture for run in runs}))
+    shares = {name: failed_share([run for run in runs if run.architecture == name]) for name in names}
+    told = several(f"{name} lost {most}{percent(share)}" for name, share in shares.items()) if shares else ""
+    return [f"Of the operations, {told}."] if told else []
+
+
 def best(figure: Figure, runs: Sequence[RunRecord]) -> frozenset[int]:
     """The indices of the best runs by this figure: one, or several that are indistinguishable; empty if there
     is no difference, or if neither direction is better.  A system with wrong results is never the best, and
     one that fails more often than others is not the fastest."""
-    fewest = min((_failed(run) for run in runs if run.correct), default=0.0)
+    sound = reliable({at: _failed(run) for at, run in enumerate(runs) if run.correct})
     measured = [
         (value, at)
         for at, run in enumerate(runs)
         if run.correct and (value := figure.value(run)) is not None
-        if not figure.sampled or _failed(run) <= fewest + _FEW
+        if not figure.sampled or at in sound
     ]
     if figure.better is None or len(measured) < 2:
         return frozenset()

@@ -15,7 +15,7 @@ from polyarch.core import Architecture, Job
 from polyarch.core.messages import schema_of
 from polyarch.experiment.catalogue import near
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.results.run import RunRecord, Spread
+from polyarch.experiment.results.run import RunRecord, Spread, never
 from polyarch.experiment.studies.sweep import BreakEven, Sweep, SweepPoint
 from polyarch.measure.crossing import crossings
 from polyarch.measure.rounds import leading
@@ -30,11 +30,14 @@ from polyarch.report.figures import (
     Figure,
     checks,
     counted,
+    failed_share,
     latency_of_kind,
+    losses,
     main_kinds,
     measured,
     number,
     percent,
+    reliable,
     several,
     unsustained,
     warnings,
@@ -319,6 +322,12 @@ def sweep_document(sweep: Sweep) -> Document:
         for point in sweep.points
         for verdict in {v.name: v for run in point.runs for v in run.verdicts if v.broken}.values()
     ]
+    wrong += [
+        f"With {point.architecture} at {axis.parameter} = {point.value}, {several(kinds)} never succeeded."
+        for point in sweep.points
+        if (kinds := sorted({kind for run in point.runs for kind in never(run.operations_by_kind)}))
+    ]
+    lost = losses([run for point in sweep.points for run in point.runs])
     rows: list[Row] = [
         [name, *(_verdicts(point) for point in sweep.of(name))] for name in sweep.architectures
     ]
@@ -349,7 +358,8 @@ def sweep_document(sweep: Sweep) -> Document:
             *(f"{name} does not depend on {axis.parameter}" for name in sweep.unaffected),
             *filter(None, [sweep.placement]),
         ]),
-        answer=(*wrong[:3], *met, *judged[:2], *behind[:3], *unsure[:3], *errors_of(predicted, aims)),
+        answer=(*wrong[:3], *met, *lost, *judged[:2], *behind[:3],
+                *unsure[:3], *errors_of(predicted, aims)),
         warnings=warnings([run for point in sweep.points for run in point.runs]),
         brief=[figures_grid(sweep, main[: 5 if own else 3])] if main else [],
         pictures=sweep_pictures(sweep),
@@ -431,7 +441,8 @@ def _best(figure: Figure, points: Sequence[SweepPoint]) -> frozenset[int]:
     if figure.better is None:
         return frozenset()
     spreads = {at: s for at, p in enumerate(points) if p.correct and (s := p.figures.get(figure.name))}
-    medians = {at: spread.median for at, spread in spreads.items()}
+    sound = reliable({at: failed_share(points[at].runs) for at in spreads})
+    medians = {at: s.median for at, s in spreads.items() if at in sound or not figure.sampled}
     return leading(medians, lambda a, b: spreads[a].differs(spreads[b]), high=figure.better == "high")
 
 

@@ -105,7 +105,8 @@ def targets(judged: Mapping[str, Sequence[Judged]]) -> list[str]:
             for met, words in ((True, "met by"), (False, "missed by"), (None, "not measured for"))
         }
         told = [f"{words} {several(names)}" for words, names in groups.items() if names]
-        said.append(f"{target.target} is {', '.join(told)}.")
+        reasons = "; ".join(dict.fromkeys(one.reason for one in found.values() if one.reason))
+        said.append(f"{target.target} is {', '.join(told)}{': ' * bool(reasons)}{reasons}.")
     return said
 
 

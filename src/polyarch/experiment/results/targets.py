@@ -135,7 +135,7 @@ def _place(name: str, metrics: Mapping[str, str], operations: Sequence[str]) -> 
         raise ValueError(
             f"--expect: unknown figure {name!r}; the kinds of operation are {', '.join(operations)}"
         )
-    known = [*_FIGURES, *metrics]
+    known = list(dict.fromkeys([*_FIGURES, *metrics]))
     near = difflib.get_close_matches(rest or name, known, 1)
     hint = f"did you mean {near[0]!r}?" if near else f"choose from {', '.join(known)}"
     raise ValueError(f"--expect: unknown figure {name!r}; {hint}")

@@ -29,7 +29,7 @@ from polyarch.experiment.studies.scale import size_parameter
 from polyarch.experiment.studies.sweep import Axis
 from polyarch.experiment.studies.timing import Pace
 from polyarch.experiment.trial.spec import Question
-from polyarch.faults.spec import over
+from polyarch.faults.spec import last_start, over
 
 _SECONDS = 1.8
 """Minimum seconds of load for each figure."""
@@ -139,11 +139,12 @@ class ComparisonRequest:
             steady = max(steady, min(enough, patience))
         disturbed = bool(c.faults or c.churn)
         # Faults, traces and targets refer to the whole load.  A part of it would be judged differently.
-        undivided = disturbed or c.trace is not None or (self.has_targets and c.duration is not None)
+        undivided = disturbed or c.trace is not None or self.has_targets
         each = c.duration if undivided and c.duration is not None else steady / self.rounds
         if c.duration is None and disturbed:
-            last = over(c.faults) if c.faults else 0.0
-            each = USUAL if last < USUAL else last + 1.0
+            each = USUAL if last_start(c.faults) < USUAL else over(c.faults) + 1.0  # a run refuses later ones
+        elif c.duration is None and c.trace is None and self.has_targets:
+            each = max(steady, USUAL)
         if c.duration is None and c.trace is not None:
             each = max(each, self.job.make(job_values).replay_seconds(c.trace))
         session = c.session(runtime, self.job.kind)
