@@ -274,5 +274,5 @@ lock:
 		--output-file requirements/browser.lock
 
 clean:
-	rm -rf $(VENV) .venv-newest $(PROGRAMS) $(FOR_ENGINE) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
 	find src tests benchmarks -name __pycache__ -prune -exec rm -rf {} +
