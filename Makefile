@@ -162,7 +162,7 @@ languages: install
 	PATH="$$PATH:$(CURDIR)/$(VENV)/languages/bin" $(BIN)/python benchmarks/languages.py --repeats $(REPEATS) --json out/benchmarks/languages.json
 
 cluster-test: $(INSTALLED_CLUSTER)
-	tests/cluster/host.sh 1 $(BIN)/python -m pytest -m cluster --basetemp /tmp/shared/tests --durations 10 tests/conformance tests/cluster
+	tests/cluster/host.sh 1 $(BIN)/python -m pytest -m cluster --basetemp /tmp/shared/tests --durations 10 tests/cluster tests/conformance
 
 seeds: $(INSTALLED_DEV)
 	POLYARCH_SEEDS=10000 $(BIN)/python -m pytest -s $(UNLIMITED) tests/architectures/test_clean_seeds.py tests/architectures/test_safeguards.py \
