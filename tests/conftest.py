@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import signal
 from collections.abc import Generator
 from typing import Any
 
@@ -32,6 +33,14 @@ gc.set_threshold(50_000)
 @pytest.fixture(scope="session")
 def ray_nodes():
     return RayNodes()
+
+
+@pytest.fixture(autouse=True)
+def _interruptible():
+    """The command ignores Ctrl-C when it ends.  Later tests and their children must not inherit that."""
+    handler = signal.getsignal(signal.SIGINT)
+    yield
+    signal.signal(signal.SIGINT, handler)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -50,14 +50,18 @@ def notebook() -> Iterator[Notebook]:
     manager.shutdown_kernel(now=True)
 
 
-@pytest.mark.slow
-def test_what_cells_define_runs_live_by_itself_and_awaited(notebook: Notebook) -> None:
+def define_the_store(notebook):
     head, store, arrangement = (
         STORE.partition("class Store")[0],
         *STORE.partition("class Store")[2].split("class My"),
     )
     for cell in (head, f"class Store{store}", f"class My{arrangement}"):
         assert notebook(cell) == ("", {})
+
+
+@pytest.mark.slow
+def test_what_cells_define_runs_live_by_itself_and_awaited(notebook: Notebook) -> None:
+    define_the_store(notebook)
     text, _ = notebook("r = pa.run(MyStore(), on='local', duration=0.2); print(r.operations.ok, r.exit_code)")
     assert text == "20 0\n"
     text, _ = notebook("r = await pa.arun(MyStore, duration=0.2); print(r.operations.ok, r.exit_code)")
@@ -70,6 +74,7 @@ def test_what_cells_define_runs_live_by_itself_and_awaited(notebook: Notebook) -
 def test_a_schedule_that_fails_is_replayed_where_its_architecture_is_defined(
     notebook: Notebook, tmp_path: Path
 ) -> None:
+    define_the_store(notebook)
     cell = "class Forgetful(Store):\n    async def put(self, key: str, value: str | int) -> None: ..."
     assert notebook(cell.replace("    async", "    @pa.rpc\n    async")) == ("", {})
     assert notebook("Store = Forgetful") == ("", {})

@@ -105,7 +105,11 @@ volumes: ["./site:/usr/share/nginx/html:ro", "./nginx.conf:/etc/nginx/nginx.conf
     assert "pid" not in written["nginx.conf"]
     assert "text/html html;" in written["mime.types"]
     assert 8080 in web.ports
-    assert [volume.target for volume in web.volumes if not volume.source] == ["/etc/nginx", "/var/log/nginx"]
+    assert [volume.target for volume in web.volumes if not volume.source] == [
+        "/etc/nginx",
+        "/var/log/nginx",
+        "/var/lib/nginx",
+    ]
 
 
 def test_templates_of_nginx_get_the_services_variables(project) -> None:
