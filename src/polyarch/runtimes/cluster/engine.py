@@ -115,8 +115,8 @@ class Engine:
             try:
                 line = ray.get(answer, timeout=_SECONDS).strip()
                 hello = json.loads(line) if line.startswith("{") else {"refused": line or "it says nothing"}
-            except ray.exceptions.RayActorError:  # Ray considers a lost machine alive for some seconds
-                continue
+            except (ray.exceptions.RayActorError, ray.exceptions.ActorUnschedulableError):
+                continue  # Ray considers a lost machine alive for some seconds
             except Exception as error:
                 hello = {"refused": _line(error)}
             if why := hello.get("refused"):
