@@ -107,8 +107,8 @@ volumes: ["./site:/usr/share/nginx/html:ro", "./nginx.conf:/etc/nginx/nginx.conf
     assert 8080 in web.ports
     assert [volume.target for volume in web.volumes if not volume.source] == [
         "/etc/nginx",
-        "/var/log/nginx",
         "/var/lib/nginx",
+        "/var/log/nginx",
     ]
 
 
