@@ -5,12 +5,14 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import subprocess
 from collections.abc import Generator
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from polyarch.supervise.permissions import remedy
 from ray_hosts import RayNodes
 
 # The same examples everywhere, so that a failure is everybody's; POLYARCH_EXPLORE=1 looks for new ones.
@@ -33,6 +35,14 @@ gc.set_threshold(50_000)
 @pytest.fixture(scope="session")
 def ray_nodes():
     return RayNodes()
+
+
+@pytest.fixture(scope="session")
+def namespaces():
+    """For tests of what only namespaces can do.  Ubuntu 24.04 denies them to ordinary users."""
+    probe = subprocess.run(["unshare", "--map-root-user", "--mount", "--net", "true"], capture_output=True)
+    if probe.returncode:
+        pytest.skip(f"user namespaces are restricted; {remedy()}")
 
 
 @pytest.fixture(autouse=True)

@@ -13,6 +13,7 @@ from polyarch.machines.isolation import Isolation, _escapes
 pytestmark = pytest.mark.local
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_namespaces_hide_a_neighbours_process_but_not_its_files_and_ports() -> None:
     device = os.stat("/mnt").st_dev
     plain, isolated = asyncio.run(_escapes(["none", "namespaces"])).rows
@@ -22,6 +23,7 @@ def test_namespaces_hide_a_neighbours_process_but_not_its_files_and_ports() -> N
     assert (isolated["reads"], isolated["connects"]) == (True, True)
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_each_server_is_started_asked_and_weighed() -> None:
     found = asyncio.run(Isolation(servers=2, requests=5)._costs(["none", "namespaces"]))
     assert [row["isolation"] for row in found.rows] == ["none", "namespaces"]

@@ -78,6 +78,7 @@ def test_each_part_is_killed_and_the_worst_is_named(shop: Path):
     assert sorted(path.name for path in shop.parent.iterdir()) == ["Procfile", "shop.py", "users.py"]
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_a_recording_shows_the_requests_between_services(shop: Path, tmp_path: Path):
     pa.run(shop, ask="GET /user/{1-9}", duration=1, record=tmp_path / "shop.json")
     (made,) = load_recording(tmp_path / "shop.json").runs

@@ -51,6 +51,7 @@ def test_without_isolation_a_process_sees_and_reaches_all_that_its_user_may(tmp_
     assert {"signals", "reads"} <= set(said)
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_in_namespaces_it_sees_and_reaches_no_process_but_its_own(tmp_path: Path) -> None:
     said, mounts = told("namespaces", tmp_path)
     assert int(said[0].split()[1]) <= 4

@@ -60,6 +60,7 @@ def test_every_obstacle_is_listed_and_log_files_are_kept(here: Here, tmp_path) -
     assert sorted(path.name for path in (tmp_path / "quiet-0-files").iterdir()) == ["tmp_b.log", "web.log"]
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_tasks_unopened_ports_and_fixed_addresses(here: Here) -> None:
     shared = (Volume(source="", name="shared", target="/shared"),)
     count = "open('/shared/runs', 'a').write('x')"

@@ -26,7 +26,7 @@ pytestmark = pytest.mark.local
 
 
 @pytest.fixture(scope="module")
-def lab(here: Here) -> Iterator[Lab]:
+def lab(namespaces, here: Here) -> Iterator[Lab]:
     """Three services; two of them want the same port, and one has two processes."""
     lab = here.open("lab", service("front", 80), service("users", 80, replicas=2), service("stock", 5000))
 
@@ -275,6 +275,7 @@ def test_a_worker_and_a_task_are_ready_without_a_port(here: Here, odd: Lab) -> N
     assert odd.started["worker"].ports == odd.started["task"].ports == ()  # type: ignore[attr-defined]
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_closed_connections_do_not_use_up_the_ports_of_a_service(here: Here) -> None:
     limited = "assert int(open('/proc/sys/net/ipv4/tcp_max_tw_buckets').read()) < 10_000"
     lab = here.open("ports", script("web", limited, 80))
@@ -301,6 +302,7 @@ def test_all_processes_of_a_service_end_with_it(here: Here, odd: Lab) -> None:
         assert not [pid for pid in pids if Path(f"/proc/{pid}").exists()]
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_a_service_that_ends_says_why(here: Here) -> None:
     lab = here.open(
         "bad",
@@ -333,6 +335,7 @@ def test_what_a_service_writes_reaches_no_file_of_the_machine(here: Here, lab: L
     assert "No such file" in here.run(ask(front, f"/ask/stock:5000/file{file}"))
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_programs_of_a_procfile_share_files_and_reach_only_the_outside_that_was_named(here: Here) -> None:
     async def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\noutside")
@@ -406,6 +409,7 @@ while True:
 """
 
 
+@pytest.mark.usefixtures("namespaces")
 def test_a_connection_stays_what_it_began_as(here: Here) -> None:
     lab = here.open("shared", script("echo", ECHO))
     here.run(lab.start("echo-0"))

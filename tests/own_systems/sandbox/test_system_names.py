@@ -49,6 +49,7 @@ print('it is', socket.inet_ntoa(s.recv(512)[-4:]), 'and', socket.gethostbyname('
 
 
 @pytest.mark.local
+@pytest.mark.usefixtures("namespaces")
 def test_a_service_can_ask_dockers_name_server_or_be_one(here: Here) -> None:
     own = "import socket; socket.socket(type=socket.SOCK_DGRAM).bind(('0.0.0.0', 53)); print('bound')"
     lab = here.open("names", script("one", own, completes=True), script("two", ASK, completes=True))
