@@ -5,14 +5,13 @@ from __future__ import annotations
 import gc
 import os
 import signal
-import subprocess
 from collections.abc import Generator
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-from polyarch.supervise.permissions import remedy
+from polyarch.supervise.permissions import permits_private_network, remedy
 from ray_hosts import RayNodes
 
 # The same examples everywhere, so that a failure is everybody's; POLYARCH_EXPLORE=1 looks for new ones.
@@ -40,8 +39,7 @@ def ray_nodes():
 @pytest.fixture(scope="session")
 def namespaces():
     """For tests of what only namespaces can do.  Ubuntu 24.04 denies them to ordinary users."""
-    probe = subprocess.run(["unshare", "--map-root-user", "--mount", "--net", "true"], capture_output=True)
-    if probe.returncode:
+    if not permits_private_network():
         pytest.skip(f"user namespaces are restricted; {remedy()}")
 
 

@@ -497,6 +497,7 @@ def test_a_colon_in_a_text_begins_no_field() -> None:
 # -- costs ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.local
 def test_an_operation_costs_the_same_messages_bytes_and_depth_on_every_runtime(
     labs: Callable[[str], Session],
 ) -> None:
@@ -520,6 +521,7 @@ def test_an_operation_costs_the_same_messages_bytes_and_depth_on_every_runtime(
     assert on_sim["within a process"][1::2] == (2, 2)
 
 
+@pytest.mark.local
 def test_the_traffic_of_the_system_is_the_same_on_every_runtime_and_leaves_the_experimenter_out(
     labs: Callable[[str], Session],
 ) -> None:
@@ -544,6 +546,7 @@ def test_the_traffic_of_the_system_is_the_same_on_every_runtime_and_leaves_the_e
     assert on_sim[2] == {"add": 20, "note": 2}
 
 
+@pytest.mark.local
 def test_an_operation_over_http_costs_the_same_messages_and_depth_and_about_as_many_bytes(
     labs: Callable[[str], Session],
 ) -> None:
