@@ -35,6 +35,8 @@ class External(http.server.BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module", params=SANDBOXES)
 def system(request, tmp_path_factory):
+    if request.param == "local":
+        request.getfixturevalue("namespaces")
     with (
         http.server.ThreadingHTTPServer(("127.0.0.1", 0), External) as server,
         pytest.MonkeyPatch.context() as patch,

@@ -229,7 +229,7 @@ os.setsid()
 
 
 @pytest.fixture(scope="module")
-def odd(here: Here) -> Iterator[Lab]:
+def odd(namespaces, here: Here) -> Iterator[Lab]:
     """Services of all kinds, which all start together."""
     lab = here.open(
         "odd",
