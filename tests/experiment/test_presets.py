@@ -75,7 +75,7 @@ def test_all_take_part_by_default_and_named_ones_get_equal_shares():
     assert shares == pytest.approx({"swarm": 50, "volume": 50}, abs=2)
 
 
-@pytest.mark.parametrize(("name", "why"), [("storm", "there are: swarm"), ("volume", "leave out --fault")])
+@pytest.mark.parametrize(("name", "why"), [("storm", "choose from swarm"), ("volume", "leave out --fault")])
 def test_one_that_cannot_work_is_refused(name, why):
     pause = Fault("pause", ("till-0",), (), False, 0.0, 1.0, 2.0, "")
     with pytest.raises(ValueError, match=why):

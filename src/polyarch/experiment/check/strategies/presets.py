@@ -130,7 +130,7 @@ def check_strategies(setting: Setting) -> None:
     """``ValueError`` if one that the user has named does not exist, or cannot work."""
     for name in setting.strategies:
         if name not in NAMES:
-            raise ValueError(f"there is no strategy {name!r}; there are: {', '.join(NAMES)}")
+            raise ValueError(f"unknown strategy {name!r}; choose from {', '.join(NAMES)}")
         if all(preset.strategy != name for preset in _possible(setting).values()):
             remedy = "leave out --fault" if setting.faults else "add more kinds to --random"
             raise ValueError(f"the strategy {name} cannot work with these faults; {remedy}")
