@@ -8,6 +8,7 @@ what is still broken, so that no failure is attributed to the next part.
 from __future__ import annotations
 
 import dataclasses
+import functools
 import math
 import time
 from collections import Counter, defaultdict
@@ -24,6 +25,7 @@ from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.findings import Findings, Repeat
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
+from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Stores, held
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.traffic import Traffic
@@ -54,6 +56,8 @@ class Scope:
     parts: Sequence[str] = ()
     """The services to break; none: all."""
     ways: Sequence[str] = USUAL_FOR_APPLICATIONS
+    quick: bool = False
+    """Whether the user has asked for the quick diagnosis."""
     only: Sequence[tuple[str, str]] = ()
     """The pairs of part and way, if not all of them."""
     seconds: float = math.inf
@@ -76,7 +80,7 @@ def diagnose(
     trial, users = Trial(question), None
     try:
         users = Traffic(trial, scope.traffic) if scope.traffic else Scripted(trial)
-        scope = dataclasses.replace(scope, ways=("crash",)) if quick else scope
+        scope = dataclasses.replace(scope, ways=("crash",), quick=True) if quick else scope
         return Examiner(trial, users, scope).run(early)
     finally:
         trial.close()
@@ -93,6 +97,7 @@ class Examiner:
         self.stores = Stores(self.subject)
         self.prover = Prover(trial, users)
         self.observed: list[Observed] = []
+        self.series: Sequence[Series] = ()
         self.remarks: list[str] = []
         self.undecided: list[str] = []
         self.answers, self.work = Answers(), Work()
@@ -176,33 +181,44 @@ class Examiner:
             and (way == scope.ways[0] or part in reached or part not in wired)
         ]  # fmt: skip
 
+    def further_series(self) -> list[Series]:
+        """The experiments and checks other than those that break a whole part.  They come first, because a
+        killed store may lose what requests need."""
+        return []
+
     def break_all(self) -> None:
-        waiting = self.experiments()
+        self.series = self.further_series()
+        waiting = [experiment for series in self.series for experiment in series.planned()]
+        waiting += [Experiment(*one, functools.partial(self.break_one, *one)) for one in self.experiments()]
         while waiting and self.breaker.usual and time.monotonic() < self.trial.began + self.scope.seconds:
-            before = self.breaker.usual
-            self.observed.append(seen := self.broken(*waiting.pop(0)))
-            self.look_for_work(seen)
-            for _ in range(_REPETITIONS):
-                if not self.breaker.usual or not self.may_be_chance(self.observed[-1]):
-                    break
-                again = self.broken(seen.part, seen.way)
-                self.look_for_work(again)
-                if not self.may_be_chance(again) and not again.loss:
-                    self.remarks.append(
-                        f"{seen.way} of {seen.part} had a new effect once, but not when repeated"
-                    )
-                    self.observed[-1] = dataclasses.replace(again, loss=seen.loss)
+            before, latest = self.breaker.usual, waiting.pop(0)
+            latest.run()
+            for series in self.series:
+                series.after(latest)
             given_up = ", ".join(kind for kind in before if kind not in self.breaker.usual)
             if given_up and waiting and self.breaker.usual:
                 self.undecided.append(
-                    f"{given_up} never worked again after the {seen.way} of {seen.part}, so later "
+                    f"{given_up} never worked again after the {latest.way} of {latest.part}, so later "
                     "experiments could not use it"
                 )
         if waiting:
             why = "the time limit was reached" if self.breaker.usual else "no request works any more"
-            left = ", ".join(f"{way} of {part}" for part, way in waiting[:3])
+            left = ", ".join(f"{way} of {part}" for part, way, _ in waiting[:3])
             more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
             self.undecided.append(f"{why}, so these were not tried: {left}{more}")
+
+    def break_one(self, part: str, way: str) -> None:
+        """Break a whole part, and repeat that if a new finding may be chance."""
+        self.observed.append(seen := self.broken(part, way))
+        self.look_for_work(seen)
+        for _ in range(_REPETITIONS):
+            if not self.breaker.usual or not self.may_be_chance(self.observed[-1]):
+                break
+            again = self.broken(part, way)
+            self.look_for_work(again)
+            if not self.may_be_chance(again) and not again.loss:
+                self.remarks.append(f"{way} of {part} had a new effect once, but not when repeated")
+                self.observed[-1] = dataclasses.replace(again, loss=seen.loss)
 
     def broken(self, part: str, way: str) -> Observed:
         """One experiment, and the answers that it has changed."""
@@ -318,7 +334,7 @@ class Examiner:
         """The results so far."""
         subject, prover, q = self.subject, self.prover, self.trial.question
         work, checked = self.final_work()
-        findings: list[Finding] = []
+        findings = self.compared([one for series in self.series for one in series.findings()], None)
         for at, seen in enumerate(self.observed):
             wrong = work.get(at, Counter())
             findings += self.compared(self.findings.of(seen, wrong, checked or 0), seen, wrong["lost"])
@@ -361,8 +377,10 @@ class Examiner:
             writes_checked=checked,
             stores_checked={s.part: held(s.before) for s in self.observed if s.before and s.compared},
         )
+        for series in self.series:
+            found = series.recorded(found)
         weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
-        return msgspec.structs.replace(found, undecided=(*self.undecided, *weaker))
+        return msgspec.structs.replace(found, undecided=(*self.undecided, *found.undecided, *weaker))
 
     def steady_load(
         self, work: dict[int, Counter[str]], checked: int | None, findings: Sequence[Finding]

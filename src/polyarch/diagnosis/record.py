@@ -25,7 +25,7 @@ __all__ = [
     "Proof",
 ]
 
-Kind = Literal["lost", "twice", "stuck", "down", "slow", "risk"]
+Kind = Literal["lost", "twice", "partial", "stuck", "down", "slow", "risk"]
 KINDS: tuple[Kind, ...] = get_args(Kind)
 """The worst first."""
 
@@ -69,6 +69,10 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The observation from which the advice follows, such as ``no-restart-policy``."""
     service: str = ""
     """The service to change."""
+    request: str = ""
+    """The kind of request, if the finding is about a single one."""
+    call: str = ""
+    """The name of the call at which the fault was aimed; empty if the whole part was broken."""
     outlasts: bool = False
     """Whether users are affected long after the repair."""
     new: bool | None = None

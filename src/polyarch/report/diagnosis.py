@@ -15,6 +15,7 @@ from polyarch.report.figures import counted, several
 from polyarch.report.service_map import service_map
 from polyarch.report.verdict import targets
 
+_GRAVE = {"lost": "data lost", "twice": "done twice", "partial": "half done", "stuck": "stuck"}
 _BAR = 28
 _LINE = 68
 """Characters for the four columns of a request's steps in a terminal of 80 columns."""
@@ -219,8 +220,8 @@ def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
     """A failure in two or three words."""
     kinds = [one.kind for one in found.findings or () if (one.part, one.fault) == (card.role, card.way)]
     bad = card.lost + card.unknown
-    if kinds and kinds[0] in ("lost", "twice", "stuck"):
-        return Cell({"lost": "data lost", "twice": "done twice", "stuck": "stuck"}[kinds[0]], "bad")
+    if kinds and kinds[0] in _GRAVE:
+        return Cell(_GRAVE[kinds[0]], "bad")
     if any(part.name == card.role and part.exercised is False for part in found.parts):
         return Cell("not exercised", "quiet")
     if not card.attempted or not (card.stopped or card.working or bad or card.recovery_s):

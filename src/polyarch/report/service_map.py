@@ -18,11 +18,11 @@ _HEIGHT, _LETTERS, _IN_A_ROW = 44, 22, 5
 _COLOURS = {
     "lost": "var(--bad, #b3261e)", "twice": "var(--bad, #b3261e)", "stuck": "var(--bad, #b3261e)",
     "down": "var(--warn, #c25e00)", "slow": "var(--mild, #8f7a00)", "risk": "var(--mild, #8f7a00)",
-    "fine": "var(--good, #157a4f)", "unknown": "var(--quiet, #5d6778)",
+    "partial": "var(--bad, #b3261e)", "fine": "var(--good, #157a4f)", "unknown": "var(--quiet, #5d6778)",
 }  # fmt: skip
 _EFFECTS = {
     "lost": "data lost", "twice": "done twice", "stuck": "stuck", "down": "errors", "slow": "slow",
-    "risk": "at risk",
+    "risk": "at risk", "partial": "half done",
 }  # fmt: skip
 _FAULTS = {name: kind.words.label for name, kind in FAULTS.items()}
 _FAULTS |= {"replace": "replaced", "delay": "delayed"}  # "slow" is an effect here
