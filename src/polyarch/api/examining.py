@@ -21,13 +21,13 @@ from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
 from polyarch.diagnosis.findings import REPLACE
 from polyarch.diagnosis.fix import remedies, with_results
 from polyarch.diagnosis.record import Costs, Diagnosis, Fix
+from polyarch.diagnosis.ways import USUAL, WAYS
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.targets import Target
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.trial.spec import Question
-from polyarch.faults.kinds import OF_PROGRAMS, USUAL_FOR_APPLICATIONS
 from polyarch.own_systems.readers.detect import described, is_compose_file
 from polyarch.own_systems.settings import FILE
 from polyarch.own_systems.system import OwnSystem
@@ -68,9 +68,7 @@ class Examination(DiagnosisOptions):
     def _scope(self, question: Question) -> Scope:
         system = cast("OwnSystem", question.architecture)
         running = [service.name for service in system.description.services if not service.completes]
-        ways = _chosen(
-            "--fault-kinds", self.fault_kinds, [*dict.fromkeys(USUAL_FOR_APPLICATIONS + OF_PROGRAMS)]
-        )
+        ways = _chosen("--fault-kinds", self.fault_kinds, list(WAYS))
         if self.quick and ways not in ([], ["crash"]):
             raise BadUse("--quick means --fault-kinds crash: give only one of them")
         try:
@@ -81,7 +79,8 @@ class Examination(DiagnosisOptions):
             raise BadUse(f"--time-limit takes a duration such as 90s or 10min, not {self.time_limit!r}")
         return Scope(
             parts=_chosen("--parts", self.parts, running),
-            ways=["crash"] if self.quick else ways or USUAL_FOR_APPLICATIONS,
+            ways=["crash"] if self.quick else ways or USUAL,
+            quick=self.quick,
             seconds=limit,
             traffic=self.traffic or "",
             baseline=read_baseline(self.baseline) if self.baseline else None,
