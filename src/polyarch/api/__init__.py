@@ -11,6 +11,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from polyarch.core.suggestions import remembering_options
 from polyarch.experiment.settings.reserved import RESERVED, reserve
 
 if TYPE_CHECKING:
@@ -134,9 +135,10 @@ def _offered(name: str) -> Any:
     elif name in _WITH_PARAMETERS:
         from polyarch.experiment.settings.own_parameters import own_parameters_first
 
-        found = own_parameters_first(_defined(name))
+        found = own_parameters_first(remembering_options(_defined(name)))
     else:
         found = _defined(name)
+        found = remembering_options(found) if name == "replay" else found
     return globals().setdefault(name, found)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import shlex
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Literal
@@ -13,6 +12,7 @@ import msgspec
 from polyarch.api.background import Progress
 from polyarch.api.wording import in_words
 from polyarch.core.job import Job
+from polyarch.core.suggestions import shell_line, suggested
 from polyarch.core.system import Architecture
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import targets
@@ -21,7 +21,7 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.applications import described_job
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.options import workers as parse_workers
-from polyarch.experiment.settings.resolve import Chosen, one_line, word
+from polyarch.experiment.settings.resolve import Chosen, one_line
 from polyarch.experiment.studies.plans import contestants
 from polyarch.experiment.studies.sizing import Wanted, search
 from polyarch.experiment.trial.spec import Question
@@ -79,7 +79,8 @@ def choose(
         if survive not in ("none", "any"):
             raise BadUse(f"--survive takes any or none, not {survive!r}")
         if isinstance(job, str | Path) and is_system(str(job)):
-            raise BadUse(f"choose takes a job; for your own system use: polyarch compare {job}")
+            instead = suggested("compare", job, only=("rate", "seed", "duration", "expect", *parameters))
+            raise BadUse(f"choose takes a job; for your own system use: {instead}")
         work = resolve.job(job)
         computing = parse_workers(workers)
     if described_job(work.kind):
@@ -144,20 +145,11 @@ def _commands(
     if best is None:
         return ()
     name = files.get(best.architecture)
-
-    def options(values: dict[str, Any]) -> list[str]:
-        return [
-            text
-            for option, value in values.items()
-            for text in (f"--{option.rstrip('_').replace('_', '-')}", word(value).removesuffix(".0"))
-        ]
-
     used = dataclasses.replace(conditions, rate=choice.rate_per_s, duration=best.duration_s)
     usual = Conditions()
     load = {option: value for option, value in vars(used).items() if value != getattr(usual, option)}
-    system = [name or best.architecture, job, *options({**best.parameters, **job_values})]
-    expected = [text for target in choice.targets for text in ("--expect", target)]
+    system, values = (name or best.architecture, job), {**best.parameters, **job_values}
     return (
-        shlex.join(["polyarch", "run", *system, *options(load), *expected]),
-        shlex.join(["polyarch", "export", *system]),
+        shell_line("run", *system, options={**values, **load, "expect": choice.targets}),
+        shell_line("export", *system, options=values),
     )

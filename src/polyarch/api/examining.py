@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import functools
-import shlex
 import tempfile
 import time
 from collections.abc import Callable, Sequence
@@ -16,6 +15,7 @@ import msgspec
 from polyarch.api.diagnosis_options import DiagnosisOptions
 from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.core.durations import parse_duration
+from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
 from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
 from polyarch.diagnosis.findings import REPLACE
@@ -89,20 +89,15 @@ class Examination(DiagnosisOptions):
 
     def _command(self, question: Question, part: str, way: str) -> str:
         """The command that repeats one experiment."""
-        words, file = ["--on", question.runtime], cast("OwnSystem", question.architecture).file
-        for made in question.architecture, question.job:
-            for name, value in made.values.items():
-                if name not in ("file", "engine", "logs") and value != made.parameters[name].default:
-                    option = "--audit" if name == "final" else f"--{made.parameters[name].option}"
-                    lines = value.splitlines() if name == "ask" else [str(value)]
-                    words += [word for line in lines for word in (option, line)]
-        words += ["--traffic", self.traffic] if self.traffic else []
-        words += ["--seed", str(question.seed)] if question.seed else []
-        words += ["--rate", f"{question.rate:g}"] if question.rate else []
-        words += ["--parts", part, "--fault-kinds", way]
-        if file.startswith("$ "):
-            return f"polyarch run {shlex.join(words)} -- {file[2:]}"
-        return shlex.join(["polyarch", "run", file, *words])
+        values = {
+            name: value
+            for made in (question.architecture, question.job)
+            for name, value in made.values.items()
+            if name not in ("file", "engine", "logs") and value != made.parameters[name].default
+        }
+        values |= dict.fromkeys(("on", "quick", "fix", "baseline")) | {"parts": part, "fault_kinds": way}
+        file = cast("OwnSystem", question.architecture).file
+        return suggested("run", file, "--on", question.runtime, options=values)
 
     def run(
         self,

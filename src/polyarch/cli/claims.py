@@ -12,6 +12,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from polyarch.cli import options, output
+from polyarch.core.suggestions import shell_line
 from polyarch.evidence.claims import CLAIMS
 from polyarch.evidence.measure import ClaimRecord, ClaimsRecord, judged
 from polyarch.experiment.errors import BadUse
@@ -60,7 +61,8 @@ def claims_(
     if json:
         save(record, json)
     if page and not interrupted:
-        write_text(page, _page(record, " ".join(["polyarch claims", *map(str, numbers), f"--page {page}"])))
+        again = shell_line("claims", *numbers, options={"seed": seed or None, "page": page})
+        write_text(page, _page(record, again))
     if interrupted:
         sys.stderr.write("Finished measurements are stored: run the same command to continue.\n")
         return 130

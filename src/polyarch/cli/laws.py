@@ -12,6 +12,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from polyarch.cli import options, output
+from polyarch.core.suggestions import shell_line
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import save
@@ -120,8 +121,9 @@ def _document(record: LawsRecord) -> Document:
     ]
     wrong: list[Row] = [[law.id, line] for law in laws for line in law.wrong]
     notes = [f"{law.id} ({law.source}): {law.note}" for law in laws if law.note]
+    seed = {"seed": record.seed or None}
     more = [
-        f"{counted(len(law.skipped), 'more setting')} with polyarch laws {law.id}"
+        f"{counted(len(law.skipped), 'more setting')} with {shell_line('laws', law.id, options=seed)}"
         for law in laws
         if law.skipped
     ]

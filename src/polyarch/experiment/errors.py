@@ -14,8 +14,9 @@ class BadUse(ValueError):
         """As on the command line: ``--per-process takes an integer of at least 1, not 0``."""
 
     def __str__(self) -> str:
-        """The same with Python's keywords: ``per_process takes …``"""
-        return _OPTION.sub(_keyword, self.line)
+        """The same with Python's keywords: ``per_process takes …``  A suggested command stays as it is."""
+        sentence, *command = re.split(r"(?=[:;] (?:see )?polyarch [a-z])", self.line, maxsplit=1)
+        return _OPTION.sub(_keyword, sentence) + "".join(command)
 
     def __repr__(self) -> str:
         return f"BadUse({str(self)!r})"

@@ -18,6 +18,7 @@ from polyarch.components.base import ComponentError
 from polyarch.core import Architecture, Env, Http, Job, Node, System, Verdict, parameter
 from polyarch.core.messages import schema_of
 from polyarch.core.redaction import redacted
+from polyarch.core.suggestions import suggested
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
@@ -101,9 +102,7 @@ class OwnSystem(Architecture):
 
     def modelled(self, job: Job, profile: Profile | None) -> tuple[Architecture, Job]:
         if profile is None:
-            raise ValueError(
-                f"{self.name} can be simulated only after it was measured: polyarch calibrate {self.file}"
-            )
+            raise ValueError(f"{self.name} can be simulated only after it was measured: {_calibration(self)}")
         return modelled(self, cast("Requests", job), profile.requests, profile.parameters)
 
 
@@ -131,7 +130,7 @@ def modelled(
     """The simulated system and its users.  ``parameters``: those of the measurement.  ``ValueError`` names
     what was not measured."""
     if not learned:
-        raise ValueError(f"--profile: this is not a profile of {own.name}: polyarch calibrate {own.file}")
+        raise ValueError(f"--profile: this is not a profile of {own.name}: {_calibration(own)}")
     if own.setup != parameters.get("setup"):
         raise ValueError(f"--profile knows the setup {parameters.get('setup')}, not {own.setup}")
     known, wanted = {redacted(one.request): one for one in learned}, list(learned)
@@ -141,9 +140,7 @@ def modelled(
             name = redacted(name_of(template))
             asked[name] = asked.get(name, 0.0) + template.weight
         if unknown := next((name for name in asked if name not in known), None):
-            raise ValueError(
-                f"--profile: {unknown!r} was not measured: polyarch calibrate {own.file} --ask {unknown!r}"
-            )
+            raise ValueError(f"--profile: {unknown!r} was not measured: {_calibration(own, ask=job.ask)}")
         wanted = [
             Learned(request=name, weight=weight, span=known[name].span) for name, weight in asked.items()
         ]
@@ -153,6 +150,13 @@ def modelled(
             raise ValueError(f"--profile: {own.name} has no service {name}, which was measured")
     ask = "\n".join(f"{one.weight:g} {one.request}" for one in wanted)
     return Modelled(own, wanted), ModelledRequests(file=job.file, ask=ask)
+
+
+def _calibration(own: OwnSystem, **options: str) -> str:
+    """The command that measures a system as the user wants to simulate it."""
+    kept = ("seed", *OwnSystem.parameters, *Requests.parameters)
+    setup = {} if own.setup == "as-is" else {"setup": own.setup}
+    return suggested("calibrate", own.file, options={**setup, **options}, only=kept)
 
 
 def setups_of(file: str, engine: bool = False) -> tuple[list[str], dict[str, str]]:

@@ -15,6 +15,7 @@ from polyarch.report.document import Cell, Document, Grid
 
 _STYLES = {"": "", "best": "bold green", "good": "green", "bad": "bold red", "quiet": "dim", "bar": ""}
 _PROSE = 22
+_PLACEHOLDER = "\ufffc"  # stands for a command while a table is laid out
 _MARK = " *"  # not by colour alone: log files have none, and not all readers can see it
 
 
@@ -26,6 +27,29 @@ class Command:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
         yield Segment(f"{self.line}\n")
+
+
+class _WithCommands:
+    """A table whose commands are not wrapped, but run past its edge."""
+
+    def __init__(self, table: Table, commands: Sequence[str]) -> None:
+        self.table, self.commands = table, commands
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
+        commands = iter(self.commands)
+        for line in console.render_lines(self.table, options, pad=False):
+            for text, style, _ in line:
+                if _PLACEHOLDER in text:
+                    yield Segment(next(commands, ""), style)
+                    break
+                yield Segment(text, style)
+            yield Segment.line()
+
+
+def _is_command(row: Sequence[str | Cell]) -> bool:
+    """Whether a row holds nothing but a command, in its last cell."""
+    *before, last = (cell if isinstance(cell, str) else cell.text for cell in row)
+    return last.startswith("polyarch ") and not any(before)
 
 
 def shown(document: Document, width: int, *, full: bool = False) -> Iterator[RenderableType]:
@@ -79,7 +103,9 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
         yield Text(grid.title, style="bold")
     for i, group in enumerate(groups):
         yield from [""] * (i > 0)
-        yield _table(grid, group, marked, tight)
+        table = _table(grid, group, marked, tight)
+        commands = [row[-1] for row in texts if _is_command(row)]
+        yield _WithCommands(table, commands) if commands else table
     if grid.note:
         yield Text(grid.note, style="dim")
 
@@ -99,7 +125,8 @@ def _table(grid: Grid, columns: Sequence[int], marked: Sequence[bool], tight: bo
     for row in grid.rows:
         if grouped and row[0]:
             table.add_section()  # related rows share one name
-        table.add_row(*(_cell(row[at], marked[at], at >= grid.texts and not grid.words) for at in columns))
+        cells = [*row[:-1], Cell(_PLACEHOLDER, "quiet")] if _is_command(row) else row
+        table.add_row(*(_cell(cells[at], marked[at], at >= grid.texts and not grid.words) for at in columns))
     return table
 
 

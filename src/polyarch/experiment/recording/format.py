@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 import gzip
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ import msgspec
 
 from polyarch.core import Done, Failure, Record, Request, Response, Verdict
 from polyarch.core.redaction import redacted, without_secrets
+from polyarch.core.suggestions import shell_line
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.results.stored import RECORDING
@@ -271,17 +271,9 @@ def _short(text: str, most: int = _WIDEST) -> str:
 
 def command_line(verb: str, *words: str, options: Any = None, parameters: Mapping[str, Any] = {}) -> str:
     """The equivalent command line.  ``options``: a dataclass, whose defaults are omitted."""
-    line = ["polyarch", verb, *words]
     fields = dataclasses.fields(options) if options is not None else ()
-    given = {field.name: getattr(options, field.name) for field in fields}
-    usual = {field.name: field.default for field in fields}
-    for name, value in [*given.items(), *parameters.items()]:
-        if value is None or (name in usual and value == usual[name]):
-            continue
-        option = "--" + {"faults": "fault"}.get(name, name).rstrip("_").replace("_", "-")
-        for one in value if isinstance(value, tuple | list) else (value,):
-            line += [option, f"{one:g}" if isinstance(one, float) else str(one)]
-    return shlex.join(line)
+    given = {f.name: value for f in fields if (value := getattr(options, f.name)) != f.default}
+    return shell_line(verb, *words, options={**given, **parameters})
 
 
 # -- what a recorder has noted ------------------------------------------------------------------------------

@@ -128,7 +128,7 @@ def as_text(record: object) -> str:
     from polyarch.experiment.results.console import SafeConsole
 
     console = SafeConsole(file=io.StringIO(), force_jupyter=False, record=True, width=100)
-    console.print(*parts(record, 100), sep="\n")
+    console.print(*parts(record, 100), sep="\n", crop=False)
     return console.export_html(inline_styles=True, code_format="<pre>{code}</pre>")
 
 
