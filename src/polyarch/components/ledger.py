@@ -52,11 +52,13 @@ class Exchange(Record, frozen=True, array_like=True):
     protocol: str = ""
     """A protocol that multiplexes requests on a connection (``HTTP/2``) or is encrypted (``TLS``), so that
     round trips do not correspond to requests.  Otherwise empty."""
+    abandoned: float = 0.0
+    """When the connection was closed without an answer, as by a client that gives up; otherwise 0."""
 
 
 def told(exchange: Sequence[Any]) -> Exchange:
     """Parse a recorded exchange."""
-    source, target, port, head, start, end, sent, received, answer, number = exchange
+    source, target, port, head, start, end, sent, received, answer, number, *abandoned = exchange
     what = trace = parent = protocol = ""
     if http := _HTTP.match(head):
         what = f"{http[1].decode()} {http[2].decode(errors='replace')}"
@@ -76,5 +78,6 @@ def told(exchange: Sequence[Any]) -> Exchange:
             what += f" {key[:40].decode(errors='replace')}"
     status = int(answer[9:12]) if answer.startswith(b"HTTP/1.") and answer[9:12].isdigit() else 0
     return Exchange(
-        source, target, port, what, start, end, sent, received, status, trace, parent, number, protocol
-    )
+        source, target, port, what, start, end, sent, received, status, trace, parent, number, protocol,
+        *abandoned,
+    )  # fmt: skip

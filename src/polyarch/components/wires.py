@@ -19,6 +19,10 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
+import msgspec
+
+from polyarch.components.call_faults import Conversation, Orders, Seen, Watch
+from polyarch.components.call_names import SESSION, Namer
 from polyarch.components.pairs import AGAIN, BUFFER, READ, WRITE, End, Pairs
 from polyarch.core.records import Record
 
@@ -89,13 +93,15 @@ class Link:
 class Side(End):
     """One end of a forwarded connection."""
 
-    __slots__ = ("came", "exchange", "late", "late_bytes", "link", "number", "port", "wire")
+    __slots__ = ("came", "exchange", "late", "late_bytes", "link", "number", "port", "talk", "wire")
 
     wire: Wire
     """Of a client."""
     port: int
     number: int
     """Number of the connection."""
+    talk: Conversation
+    """Of a client that has sent something."""
     link: Link | None
     """The link for data that arrives here."""
 
@@ -144,6 +150,7 @@ class Wires(Pairs[Side]):
         self.listeners: dict[int, tuple[socket.socket, Wire, Callable[[Any], str | None]]] = {}
         self.random = random.Random(0)
         self.connections = 0
+        self.watching: Watch | None = None
         self.held: list[Side] = []
         """Clients that wait for a disconnected link, or for a process that has not started yet."""
         self.agenda: list[tuple[float, int, Callable[[Side], None], Side]] = []
@@ -384,6 +391,10 @@ class Wires(Pairs[Side]):
             exchange = end.exchange
             if exchange is None or exchange[7]:  # a request after an answer: a new exchange
                 head = data if len(data) <= HEAD else data[:HEAD]
+                if exchange is None:
+                    end.talk = Conversation(Namer(head))
+                elif head.startswith(b"P\0"):
+                    end.talk.namer.prepare(head)
                 end.exchange = [
                     link.source,
                     link.target,
@@ -395,6 +406,7 @@ class Wires(Pairs[Side]):
                     0,
                     b"",
                     end.number,
+                    0.0,
                 ]
                 end.came = 0.0
                 self.ledger.append(end.exchange)
@@ -412,6 +424,8 @@ class Wires(Pairs[Side]):
                     exchange[8] = data[:12]
                 exchange[7] += len(data)
                 exchange[5] = now
+        if self.watching is not None and self.intercepts(self.watching, end, data):
+            return
         if link.calm and not end.late:
             self.pass_on(end, data)
         else:
@@ -425,7 +439,13 @@ class Wires(Pairs[Side]):
         if exchange is not None and not exchange[7] and self.now >= exchange[4] + client.wire.patience:
             self.reset(client)
 
+    def closed(self, end: Side) -> None:
+        """Note when a client stopped waiting for an answer."""
+        if (exchange := end.exchange) is not None and not exchange[7] and not exchange[10]:
+            exchange[10] = self.now
+
     def finished(self, end: Side) -> None:
+        self.closed(end)
         if end.late or not (end.link is None or end.link.calm):
             self.watch(end, end.mask & ~READ | select.EPOLLONESHOT)
             self.travel(end, None)
@@ -476,6 +496,47 @@ class Wires(Pairs[Side]):
     def read_again(self, end: Side) -> None:
         if end.late_bytes <= WINDOW and not (end.peer is not None and end.peer.unsent):
             super().read_again(end)
+
+    # -- single calls -------------------------------------------------------------------------------------
+
+    def calls(self, do: Literal["begin", "look", "release", "end"], orders: Any = None) -> Seen:
+        """Report what was seen.  Except for a ``look``, deliver the messages that were kept back, unless
+        their caller was killed.  ``begin`` also replaces the ``Orders``."""
+        clients = {end.number: end for end in self.ends.values() if end.client and end.exchange}
+        seen, watch = Seen([], []), self.watching
+        if watch is None:  # a blocking read may be waiting already
+            for end in clients.values():
+                assert end.exchange is not None
+                end.talk.name = end.talk.namer.request(end.exchange[3], new_turn=True) or SESSION
+                end.talk.answered = bool(end.exchange[7])
+        else:
+            seen, watch.messages = Seen(watch.messages, watch.hits), []
+            for hit in watch.hits:
+                client = clients.get(hit.connection)
+                hit.waiting &= do == "look" and client is not None and not client.closed_read
+            if do != "look" and watch.hits:
+                for end in list(self.ends.values()):
+                    if end.late and end.link and {end.link.source, end.link.target} & watch.silenced:
+                        self.reset(end)
+                watch.silenced.clear()
+                self.disturb(self.rules)
+        if do in ("begin", "end"):
+            self.watching = Watch(msgspec.convert(orders, Orders)) if do == "begin" else None
+        return seen
+
+    def intercepts(self, watch: Watch, end: Side, data: bytes) -> bool:
+        """Whether a fault at a single call takes these bytes."""
+        client = end if end.client else end.peer
+        if client.exchange is None:  # the server's greeting
+            return False
+        ends = client.exchange[0], client.exchange[1]
+        action = watch.passing(client.talk, end.number, ends, data, not end.client, self.now)
+        if action == "drop":
+            self.reset(end)
+        elif action is not None:
+            end.late.append((_NEVER, data))
+            end.late_bytes += len(data)
+        return action is not None
 
     # -- the ledger ---------------------------------------------------------------------------------------
 

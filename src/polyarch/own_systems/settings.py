@@ -23,6 +23,8 @@ KEYS = {
     "members",
     "machines",
     "promises",
+    "ignore",
+    "invariants",
 }
 """Its fields, besides those of a Compose file."""
 

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from polyarch.components.base import ComponentError
+from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange, told
 from polyarch.own_systems.sandbox.messages import Rule
 
@@ -58,6 +59,10 @@ class Commander:
     async def disturb(self, rules: Sequence[Rule]) -> None:
         """Replace all rules in force."""
         await self.ask("disturb", rules=msgspec.to_builtins(rules))
+
+    async def calls(self, step: str, orders: Orders | None = None) -> Seen:
+        """Watch single calls, and strike them (``Wires.calls``)."""
+        return msgspec.convert(await self.ask("calls", step=step, orders=orders), Seen)
 
     async def exchanges(self) -> list[Exchange]:
         """The exchanges on the wires since the last call."""

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
@@ -47,6 +48,9 @@ class Sandbox(Protocol):
     async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
         """The path of a Unix socket that leads to a port of a service (None: the first published one); or,
         with ``tcp``, a port of this machine's loopback address (0: any free one)."""
+
+    async def calls(self, step: str, orders: Orders | None = None) -> Seen:
+        """Watch single calls, and strike them (``Wires.calls``)."""
 
     async def exchanges(self) -> list[Exchange]:
         """The round trips between processes since the last call, timed by this machine's monotonic clock."""

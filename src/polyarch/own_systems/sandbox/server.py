@@ -560,6 +560,9 @@ class Laboratory:
         self.wires.disturb(msgspec.convert(rules, list[Rule]))
         self.ignore_the_cut_off()
 
+    async def do_calls(self, step: Any, orders: Any) -> object:
+        return self.wires.calls(step, orders)
+
     async def do_exchanges(self) -> list[Any]:
         self.read_wires()
         told, self.told = self.told, []

@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from polyarch.components.base import ComponentError
+from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.client import Lab
@@ -156,6 +157,9 @@ class Labs(Lab):
     async def disturb(self, rules: Sequence[Rule]) -> None:
         await self._each(lambda lab: lab.disturb(rules))
 
+    async def calls(self, step: str, orders: Orders | None = None) -> Seen:
+        raise ValueError("single calls cannot be broken on a cluster: use --on local or --on docker")
+
     async def exchanges(self) -> list[Exchange]:
         """Their times are converted to the session's clock, and their connections get distinct numbers."""
         found = []
@@ -163,6 +167,7 @@ class Labs(Lab):
             ahead, number = machine.clock * 1e-9, list(self._labs).index(machine)
             for one in those:
                 start, end = one.start - ahead, one.end and one.end - ahead
+                one = msgspec.structs.replace(one, abandoned=one.abandoned and one.abandoned - ahead)
                 connection = one.connection * len(self._labs) + number
                 found.append(msgspec.structs.replace(one, start=start, end=end, connection=connection))
         return sorted(found, key=lambda one: one.start)

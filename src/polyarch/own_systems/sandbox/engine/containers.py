@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from polyarch.components.base import ComponentError
+from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Description, unpublished
@@ -354,6 +355,10 @@ class Containers:
         return await self.hub.door(
             networks, port, f"{list(self.containers).index(those[0].process)}.{port}", tcp
         )
+
+    async def calls(self, step: str, orders: Orders | None = None) -> Seen:
+        """Watch single calls, and strike them (``Wires.calls``)."""
+        return await self.hub.calls(step, orders)
 
     async def exchanges(self) -> list[Exchange]:
         """The round trips between processes since the last call."""

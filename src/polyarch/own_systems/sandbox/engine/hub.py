@@ -247,6 +247,9 @@ class Hub:
     async def do_used(self, containers: dict[str, str]) -> dict[str, Usage]:
         return {process: usage for process, one in containers.items() if (usage := usage_of(one))}
 
+    async def do_calls(self, step: Any, orders: Any) -> object:
+        return self.wires.calls(step, orders)
+
     async def do_exchanges(self) -> list[Any]:
         return self.wires.exchanges()
 

@@ -160,7 +160,12 @@ class HubClient(Commander):
 
     async def exchanges(self) -> list[Exchange]:
         return [
-            msgspec.structs.replace(one, start=one.start - self.ahead, end=one.end and one.end - self.ahead)
+            msgspec.structs.replace(
+                one,
+                start=one.start - self.ahead,
+                end=one.end and one.end - self.ahead,
+                abandoned=one.abandoned and one.abandoned - self.ahead,
+            )
             for one in await super().exchanges()
         ]
 
