@@ -56,6 +56,8 @@ class Stores:
             return None
         product = STORES[service.what]
         assert product.read is not None
+        if service.what == "RabbitMQ":  # it cannot list its queues
+            names = {*names, *self.subject.sandbox.queues}
         if name not in self._logins:
             started = await as_started(self.subject.sandbox, service)
             self._logins[name] = logins(product.accounts, started, self.subject.description.services)

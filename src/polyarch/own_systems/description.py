@@ -103,6 +103,10 @@ class Service(Record, frozen=True, kw_only=True):
     """Timeout of requests to it, in seconds; 0: none."""
     start_seconds: float = 60.0
     """Maximum number of seconds until it listens."""
+    stop_signal: str = ""
+    """Without an engine: the name of the signal that stops it, if its file names one."""
+    stop_seconds: float = 10.0
+    """The grace period after that signal."""
     places: dict[str, str] = {}
     """``compose.yaml:12`` for each of its fields, and under ``""`` for the service itself."""
     declared_as: str = ""

@@ -17,7 +17,13 @@ from polyarch.core.listing import items_of, listed
 from polyarch.own_systems.description import Description, Health, Service, Volume
 from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.readers.commands import Start, search_path, split
-from polyarch.own_systems.readers.compose_fields import aliases_of, check_name, restart_policy, unknown_fields
+from polyarch.own_systems.readers.compose_fields import (
+    aliases_of,
+    check_name,
+    restart_policy,
+    stop_signal,
+    unknown_fields,
+)
 from polyarch.own_systems.readers.compose_merge import OURS, Resolved, Sources
 from polyarch.own_systems.readers.compose_mounts import Mounts, with_own_folders
 from polyarch.own_systems.readers.compose_values import (
@@ -239,6 +245,8 @@ class _Project:
             completes=name in self.completing,
             volumes=with_own_folders(mounts, program, self.notes, told),
             start_seconds=max(60.0, as_seconds(health.get("start_period"), 0.0, health) + 30),
+            stop_signal=stop_signal(told),
+            stop_seconds=as_seconds(told.get("stop_grace_period"), 10.0, told),
         )
 
     def _words(self, told: Map, key: str) -> tuple[str, ...] | None:

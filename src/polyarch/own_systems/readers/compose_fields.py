@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 from collections.abc import Collection, Iterable, Iterator
 
 from polyarch.own_systems.readers.compose_values import as_number, as_text, as_texts, is_true, like
@@ -14,12 +15,13 @@ _READ = {
     "build", "command", "configs", "container_name", "depends_on", "deploy", "entrypoint", "env_file",
     "environment", "expose", "extends", "healthcheck", "hostname", "image", "links", "network_mode",
     "networks", "ports", "profiles", "restart", "scale", "secrets", "tmpfs", "volumes", "working_dir",
+    "stop_grace_period", "stop_signal",
 }  # fmt: skip
 _SAME = {
     "annotations", "attach", "blkio_config", "cap_drop", "cgroup", "cgroup_parent", "develop",
     "domainname", "init", "ipc", "isolation", "label_file", "labels", "logging", "oom_kill_disable",
     "oom_score_adj", "pid", "platform", "pre_stop", "pull_policy", "pull_refresh_after",
-    "runtime", "security_opt", "stdin_open", "stop_grace_period", "stop_signal",
+    "runtime", "security_opt", "stdin_open",
     "storage_opt", "tty", "userns_mode", "uts",
 }  # fmt: skip
 """Fields that do not change what the service does, or not in a way that matters for an experiment."""
@@ -82,6 +84,12 @@ def aliases_of(name: str, told: Map, services: Iterable[Map]) -> tuple[str, ...]
         links = (str(link).partition(":") for link in other.get("links") or ())
         found += [alias for service, _, alias in links if service == name]
     return tuple(check_name(alias, told.place) for alias in dict.fromkeys(found) if alias and alias != name)
+
+
+def stop_signal(told: Map) -> str:
+    """The name of a service's stop signal; empty if it has none that this machine knows."""
+    given = as_text(told.get("stop_signal")).upper()
+    return next((one.name for one in signal.Signals if given in (one.name, one.name[3:], str(one.value))), "")
 
 
 def restart_policy(told: Map) -> tuple[bool, int | None]:

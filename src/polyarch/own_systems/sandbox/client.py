@@ -23,6 +23,7 @@ from polyarch.own_systems.masking import redact_logs
 from polyarch.own_systems.sandbox.commands import Commander, receive
 from polyarch.own_systems.sandbox.interface import require_local_sandbox
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor, Process
@@ -115,6 +116,22 @@ class Lab(Commander):
         """Send a signal to all processes of an instance.  After SIGKILL, connections to it are refused;
         SIGSTOP and SIGCONT pause and resume it."""
         await self.ask("kill", process=process, signum=int(signum))
+
+    async def stop(self, process: str, seconds: float) -> bool:
+        """Stop a process, and kill it after this time.  Returns whether it has ended by itself."""
+        return bool(await self.ask("stop", process=process, seconds=seconds))
+
+    async def launch(self, process: str) -> None:
+        """Start a process again, without waiting until it is ready."""
+        await self.ask("launch", process=process)
+
+    async def withdraw(self, process: str) -> None:
+        """Take a service of a Compose file off the network until its next start."""
+        await self.ask("withdraw", process=process)
+
+    async def connections(self) -> list[Connection]:
+        """The open connections."""
+        return msgspec.convert(await self.ask("connections"), list[Connection])
 
     async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
         """The path of a Unix socket that is forwarded to a port of a service (None: the first published one);

@@ -12,6 +12,7 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange, told
+from polyarch.own_systems.amqp import names_in
 from polyarch.own_systems.sandbox.messages import Rule
 
 __all__ = ["Commander", "obey", "receive", "send"]
@@ -46,6 +47,8 @@ class Commander:
     def __init__(self) -> None:
         self._waiting: dict[int, asyncio.Future[Any]] = {}
         self._asked = 0
+        self.queues: set[str] = set()
+        """The virtual hosts and queues that clients of AMQP have named."""
         self._speaks: dict[int, str] = {}
         """By connection: its protocol, if that is not plain HTTP."""
 
@@ -67,7 +70,9 @@ class Commander:
     async def exchanges(self) -> list[Exchange]:
         """The exchanges on the wires since the last call."""
         found = []
-        for exchange in map(told, await self.ask("exchanges")):
+        for recorded in await self.ask("exchanges"):
+            exchange = told(recorded)
+            self.queues |= names_in(recorded[3])
             if exchange.protocol or exchange.status == 101:
                 self._speaks[exchange.connection] = exchange.protocol or "WebSocket"
             elif speaks := self._speaks.get(

@@ -35,6 +35,10 @@ class Sandbox(Protocol):
     limits: tuple[str, ...]
     """What this sandbox does differently from the user's deployment, as sentences for the user."""
 
+    @property
+    def queues(self) -> set[str]:
+        """The virtual hosts and queues that clients of AMQP have named in the exchanges so far."""
+
     async def start(self, process: str) -> Started:
         """Start or restart a process after its dependencies, and return when it is ready.
         ``ComponentError`` says why it is not."""

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 import msgspec
+import psutil
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
@@ -43,6 +44,8 @@ QUIET, ALONE = 2.0, 12.0
 connection to another service, and without."""
 CRASHES = 5
 """Ends in a row after which a service that was never ready is given up, although it is restarted."""
+_STOP_SIGNALS = {"PostgreSQL": "SIGINT", "nginx": "SIGQUIT"}
+"""Those that the products' images set."""
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -58,6 +61,16 @@ class Place(Protocol):
     def is_connected(self) -> bool: ...
 
     def socket(self, family: int = ...) -> socket.socket: ...
+
+
+def _programs_below(parent: psutil.Process) -> list[psutil.Process]:
+    """Its children; in place of a shell that only runs a command line, the programs of that line."""
+    found = []
+    for child in parent.children():
+        words = child.cmdline()
+        is_wrapper = words[1:2] == ["-c"] and words[0].endswith("sh") and "trap " not in " ".join(words)
+        found += (is_wrapper and _programs_below(child)) or [child]
+    return found
 
 
 class Instance:
@@ -354,6 +367,20 @@ class Instance:
             await self.process.kill(signum, whole=True)
             if signum == signal.SIGKILL:
                 await self.process.wait()
+
+    async def stop(self, seconds: float) -> bool:
+        """Signal its main program, and kill it after this time.  Returns whether it has ended by itself."""
+        self.killed = True
+        signum = signal.Signals[self.service.stop_signal or _STOP_SIGNALS.get(self.service.what, "SIGTERM")]
+        if self.process is not None and self.running:
+            with contextlib.suppress(psutil.Error):
+                for program in _programs_below(psutil.Process(self.process.pid)):
+                    program.send_signal(signum)
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self.process.wait(), seconds)
+        ended = not self.running
+        await self.kill(signal.SIGKILL)
+        return ended
 
     def _ended(self, status: int) -> None:
         self.status = status if status <= 128 else 128 - status

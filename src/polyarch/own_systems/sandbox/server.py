@@ -21,12 +21,14 @@ from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description, unpublished
 from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.sandbox.commands import obey, receive, send
-from polyarch.own_systems.sandbox.dns import SERVER, answer
+from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes, tmpfs_of
 from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
 from polyarch.own_systems.sandbox.metering import Meter
+from polyarch.own_systems.sandbox.names import Names
 from polyarch.own_systems.sandbox.networks import Network, ignore, listen, prepare
 from polyarch.own_systems.sandbox.obstacles import Blocked, Obstacles
+from polyarch.own_systems.sandbox.operations import Connection, connections_of
 from polyarch.own_systems.sandbox.processes import BINDS, Instance
 from polyarch.supervise import kernel
 from polyarch.supervise.binds import hear_binds
@@ -74,12 +76,7 @@ class Laboratory:
         """The addresses of services, including reachable external ones."""
         for instance in self.instances.values():
             instance.others = self.addresses
-        self.all_names = {
-            name: there
-            for first, there in self.addresses.items()
-            for name in (first, *(self.services[first].aliases if first in self.services else ()))
-        }
-        """The same addresses, including aliases."""
+        self.names = Names(self.addresses, self.services)
         self.by_address: dict[str, str] = {}
         self.open: dict[tuple[str, int, str], socket.socket] = {}
         """By service, port and address of the service: the listener."""
@@ -127,8 +124,10 @@ class Laboratory:
             server.bind((SERVER, 53))
             service = instance.service
             if files < 0 or not together:
-                hosts = self.hosts("" if together else service.name, address)
+                hosts = self.names.hosts("" if together else service.name, address)
                 files, writes = make_view(instance.folder, self.description, service, volumes, hosts)
+            if not together:
+                self.names.files.append((writes[-1] / "etc/hosts", service.name, address))
             instance.writes, instance.tmpfs = writes, list(tmpfs_of(service, instance.folder).values())
             us = os.readlink("/proc/self")
             instance.spaces = {
@@ -140,13 +139,6 @@ class Laboratory:
                 "binds": str(self.folder / BINDS),
                 "name": instance.name,
             }
-
-    def hosts(self, own: str, address: str) -> str:
-        """``/etc/hosts`` of a service.  Its own name is mapped to its own address, because some programs bind
-        to it."""
-        lines = ["127.0.0.1 localhost", *([f"{address} {own}"] if own else [])]
-        lines += [f"{there} {name}" for name, there in self.all_names.items() if name != own]
-        return "\n".join([*lines, ""])
 
     # -- processes ----------------------------------------------------------------------------------------
 
@@ -313,12 +305,6 @@ class Laboratory:
 
         asyncio.get_running_loop().add_reader(descriptor, called)
 
-    def resolve(self, server: socket.socket) -> None:
-        """Answer a DNS query for a service."""
-        with contextlib.suppress(OSError, ValueError):
-            query, client = server.recvfrom(512)
-            server.sendto(answer(query, self.all_names), client)
-
     # -- wires --------------------------------------------------------------------------------------------
 
     def rewire(self) -> None:
@@ -329,7 +315,7 @@ class Laboratory:
             for instance in self.instances.values()
             for port in (*instance.ports, *instance.asleep)
         }
-        for key in [key for key in self.open if key[:2] not in wanted]:
+        for key in [key for key in self.open if key[:2] not in wanted and key[0] not in self.names.withdrawn]:
             self.wires.unlisten(self.open.pop(key))
         for place, (service, _) in list(self.on_localhost.items()):
             if (service, place[1]) not in wanted:
@@ -358,7 +344,7 @@ class Laboratory:
             }
             for (name, _, _), listener in self.open.items():
                 if name == service:
-                    ignore(listener, list(cut))
+                    ignore(listener, None if service in self.names.withdrawn else list(cut))
             for (source, _), (name, listener) in self.on_localhost.items():
                 if name == service:
                     ignore(listener, None if source in cut.values() else [])
@@ -526,7 +512,7 @@ class Laboratory:
         reports.bind(str(self.folder / BINDS))
         asyncio.get_running_loop().add_reader(reports.fileno(), self.hear, reports)
         for server in self.name_servers.values():
-            asyncio.get_running_loop().add_reader(server.fileno(), self.resolve, server)
+            asyncio.get_running_loop().add_reader(server.fileno(), self.names.resolve, server)
         async with await Janitor.start() as janitor:
             for instance in self.instances.values():
                 instance.janitor, instance.changed, instance.on_end = janitor, self.rewire, self.on_end
@@ -540,6 +526,8 @@ class Laboratory:
     do_door = door
 
     async def do_start(self, process: str) -> Started:
+        await self.do_withdraw(process, False)
+        self.restarts[process] = 0
         async with self.obstacles.of(self.instances[process].service.name):
             return await self.start(process)
 
@@ -555,6 +543,20 @@ class Laboratory:
 
     async def do_kill(self, process: str, signum: int) -> None:
         await self.instances[process].kill(signum)
+
+    async def do_stop(self, process: str, seconds: float) -> bool:
+        return await self.instances[process].stop(seconds)
+
+    async def do_launch(self, process: str) -> None:
+        self.restarts[process] = 0
+        await self.instances[process].start()
+
+    async def do_withdraw(self, process: str, withdrawn: bool = True) -> None:
+        if self.names.withdraw(self.instances[process].service, withdrawn):
+            self.rewire()
+
+    async def do_connections(self) -> list[Connection]:
+        return connections_of(self.wires)
 
     async def do_disturb(self, rules: list[Any]) -> None:
         self.wires.disturb(msgspec.convert(rules, list[Rule]))

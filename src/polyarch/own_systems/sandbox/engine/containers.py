@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import secrets
 import signal
 import socket
@@ -36,6 +37,7 @@ from polyarch.own_systems.sandbox.engine.libraries import Libraries
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, make_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor
 
@@ -73,6 +75,8 @@ class Containers:
         """By network: its processes start and end one at a time."""
         self._open: set[str] = set()
         """The networks whose holders run."""
+        self._stopped: set[str] = set()
+        """The processes whose networks stay, like those of containers that do not listen yet."""
         self._threads = ThreadPoolExecutor(_THREADS)
         self._sweeper = sweeper.start_sweeper(self.engine.host, self.engine.version, self.run, self.logs)
 
@@ -272,7 +276,7 @@ class Containers:
                     returns = service.returns_after(status)
                 sharers = [one for one in self.containers.values() if one.member.network == network]
                 alone = all(one is container or one.down.is_set() for one in sharers)
-                if network and alone and self._up and not returns:
+                if network and alone and self._up and not returns and container.process not in self._stopped:
                     self._open.discard(network)
                     await container.close_network()
                 elif network and alone:
@@ -297,8 +301,44 @@ class Containers:
         except OSError as error:
             raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
 
+    async def launch(self, process: str) -> None:
+        """Start a process again, without waiting until it is ready."""
+        try:
+            await asyncio.shield(self._keep(self._launch(self.containers[process])))
+        except OSError as error:
+            raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
+
+    async def stop(self, process: str, seconds: float) -> bool:
+        """As ``docker stop``.  Returns whether the process has ended by itself."""
+        container = self.containers[process]
+        self._stopped.add(process)
+        if container.down.is_set() or (await container.inspect())["State"].get("Restarting"):
+            await self.kill(process)
+            return True
+        container.killed = True
+        with contextlib.suppress(OSError):  # it has just ended, or its end is not reported in time
+            await asyncio.to_thread(self.client.stop, container.id, math.ceil(seconds))
+            await asyncio.wait_for(container.down.wait(), _PATIENCE)
+        return bool((await container.inspect())["State"]["ExitCode"] != 128 + signal.SIGKILL)
+
+    async def withdraw(self, process: str) -> None:
+        """Let its network answer no new connection.  That network outlives a killed container for a moment,
+        and a single refusal would tell a balancer to avoid it."""
+        if [one.process for one in self.containers.values() if one.member.network == process] == [process]:
+            await self.hub.ask("withdraw", process=process)
+
+    async def connections(self) -> list[Connection]:
+        """The open connections."""
+        return msgspec.convert(await self.hub.ask("connections"), list[Connection])
+
+    @property
+    def queues(self) -> set[str]:
+        """The names that clients of AMQP have used."""
+        return self.hub.queues
+
     async def _launch(self, container: Container) -> None:
         async with self._turns[container.member.network]:
+            self._stopped.discard(container.process)
             state = (await container.inspect())["State"]
             if not state["Running"] and not state.get("Restarting"):
                 await self._open_network(container)

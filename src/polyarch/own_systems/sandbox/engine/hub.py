@@ -30,6 +30,7 @@ from polyarch.own_systems.sandbox.engine.held import Activity, Attachment, HeldN
 from polyarch.own_systems.sandbox.engine.holder import HUB
 from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
 from polyarch.own_systems.sandbox.messages import CLIENT, Rule, Usage
+from polyarch.own_systems.sandbox.operations import Connection, connections_of
 
 __all__ = ["DOORS", "PROBE", "Hub", "main"]
 
@@ -70,6 +71,8 @@ class Hub:
         self.networks: dict[str, HeldNetwork] = {}
         self.patience: dict[str, float] = {}
         self.by_address: dict[str, str] = {}
+        self.withdrawn: set[str] = set()
+        """The networks that are about to end, and answer no new connection."""
         self.outside: dict[tuple[str, int], tuple[str, str]] = {}
         """By the address and port that stand for an external service: its host, and Polyarch's socket."""
         self.listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -157,8 +160,11 @@ class Hub:
     def drop_packets(self) -> None:
         """Bring the firewalls into line with the faults."""
         for target, network in self.networks.items():
+            silent = target in self.withdrawn
             cuts = [
-                Cut(address, self.wires.is_cut(source, target), self.wires.link(source, target).loss)
+                Cut(
+                    address, silent or self.wires.is_cut(source, target), self.wires.link(source, target).loss
+                )
                 for address, source in self.by_address.items()
                 if source != target
             ]
@@ -205,6 +211,7 @@ class Hub:
 
     async def do_release(self, process: str) -> None:
         """End the connections of a process that has died, and let go of its network.  Its holder ends."""
+        self.withdrawn.discard(process)
         if (network := self.networks.pop(process, None)) is not None:
             await self.do_hang_up(process)
             for listener in network.listeners:
@@ -212,6 +219,13 @@ class Hub:
             asyncio.get_running_loop().remove_reader(network.resolver)
             network.close()
             self.by_address = {address: name for address, name in self.by_address.items() if name != process}
+
+    async def do_withdraw(self, process: str) -> None:
+        self.withdrawn |= {process} & self.networks.keys()
+        self.drop_packets()
+
+    async def do_connections(self) -> list[Connection]:
+        return connections_of(self.wires)
 
     async def do_hang_up(self, process: str) -> None:
         await asyncio.sleep(0.01)  # first, what it has sent is forwarded

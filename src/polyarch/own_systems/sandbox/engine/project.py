@@ -14,7 +14,8 @@ from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
-from polyarch.own_systems.readers.located_yaml import Map, load
+from polyarch.own_systems.readers.compose_values import as_seconds
+from polyarch.own_systems.readers.located_yaml import Map, Place, load
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
 from polyarch.own_systems.settings import FILE, read_settings, texts
@@ -159,6 +160,7 @@ def _service(
         )
         + tuple(_given_files(container, model)),
         places=places,
+        stop_seconds=as_seconds(container.get("stop_grace_period"), 10.0, Map(Place(name, 1))),
         declared_as=name,
         container=container,
     )

@@ -1,0 +1,53 @@
+"""What a sandbox on a single machine can do in addition: the steps of an operator, and a list of its open
+connections."""
+
+from __future__ import annotations
+
+import time
+from typing import Protocol
+
+from polyarch.components.ledger import told
+from polyarch.components.wires import Wires
+from polyarch.core.records import Record
+
+
+class Connection(Record, frozen=True, array_like=True):
+    """A connection between two processes that its client has not closed."""
+
+    number: int
+    source: str
+    target: str
+    what: str
+    """The latest request, as in an ``Exchange``."""
+    waits: float | None
+    """Seconds for which the client has waited for an answer or a greeting; None if it has got one."""
+
+
+class Operations(Protocol):
+    """``Sandbox.start`` undoes each of these steps."""
+
+    async def stop(self, process: str, seconds: float) -> bool:
+        """Send a process its stop signal, and kill it after this time.  Returns whether it ended by itself.
+        Connections to it are then refused."""
+
+    async def launch(self, process: str) -> None:
+        """Start a process again, without waiting until it is ready."""
+
+    async def withdraw(self, process: str) -> None:
+        """Prepare a kill that looks like ``docker kill``: the name of the process will be unknown, and
+        connections to its address will get no answer."""
+
+    async def connections(self) -> list[Connection]:
+        """The open connections."""
+
+
+def connections_of(wires: Wires) -> list[Connection]:
+    """The open connections on these wires."""
+    found, now = [], time.monotonic()
+    for end in wires.ends.values():
+        if end.client and end.link is not None and not end.closed_read:
+            latest = told(end.exchange) if end.exchange else None
+            waits = now - end.moved if latest is None else None if latest.received else now - latest.start
+            what = latest.what if latest else ""
+            found.append(Connection(end.number, end.link.source, end.link.target, what, waits))
+    return found
