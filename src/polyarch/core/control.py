@@ -52,8 +52,8 @@ class Control(abc.ABC):
     @abc.abstractmethod
     async def crash(self, process: str, *, power: bool = False) -> None:
         """SIGKILL: a node's unsynced writes are lost, and its connections are reset.  ``power``: its machine
-        loses power (simulations only), so the kernel's page cache is lost too, and connections are not
-        reset."""
+        loses power (simulations and own systems only), so the kernel's page cache is lost too, and
+        connections are not reset."""
 
     @abc.abstractmethod
     async def restart(self, process: str) -> None:

@@ -130,7 +130,13 @@ _KINDS = (
         ),
     ),
     Kind("torn", "crash that keeps a part of the unsynced writes"),
-    Kind("power", "power failure", "broker@2-4", random=False, process="kill"),
+    Kind(
+        "power", "power failure", "broker@2-4", ("sim", "programs"), random=False, process="kill",
+        words=Words(
+            "power cut", "cutting the power of", "has no power", "lost power",
+            "{who} lose{s} power", "{who} start{s} again",
+        ),
+    ),
     Kind(
         "pause", "pause", "leader@1-2", _ANYWHERE, process="stop",
         words=Words("paused", "pausing", "hangs", "hung", "{who} {are} paused", "{who} continue{s}"),

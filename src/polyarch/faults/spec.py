@@ -96,10 +96,14 @@ def doable(fault: Fault, system: System, runtime: str, duration: float) -> Fault
         reason = f"it starts at {fault.start:g} s, but the load ends after {duration:g} s"
     elif fault.best and not all(_telling(p.nodes) for p in _sources(fault, system)):
         reason = "best: needs nodes that report how many others they know (standing, links)"
-    elif runtime != "sim" and fault.kind == "power":
+    elif (
+        fault.kind == "power"
+        and runtime != "sim"
+        and (runtime == "cluster" or any(role.component is None for role in system.roles.values()))
+    ):
         reason = (
             f"a program that is killed on {runtime} loses nothing that it has written, because the kernel "
-            "keeps its pages; only a simulation can cut the power: use --on sim"
+            "keeps its pages; except for your own system on local or docker, use --on sim"
         )
     elif ("sim" if runtime == "sim" else "nodes") not in kind.places and (
         runtime == "sim" or any(role.component is None for role in system.roles.values())

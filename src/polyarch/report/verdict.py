@@ -523,6 +523,8 @@ def run_answer(run: RunRecord) -> tuple[str, ...]:
         all_ = "its only operation" if done.attempted == 1 else f"all {number(done.attempted)} operations"
         parts.append(f"{name} answered {all_}{within}.")
     parts += unsustained([run])
+    if (dropped := run.metrics.get("unsynced_bytes_dropped")) is not None:
+        parts.append(f"Cutting the power dropped {counted(dropped, 'unsynced byte')}.")
     if told := "; ".join(in_own_words(run, run.measures)):
         parts.append(f"Measured: {told}.")
     if run.outage_s is not None and done.lost < done.attempted:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import errno
 import fcntl
 import os
 import socket
@@ -56,6 +57,22 @@ def swap_root(new: str) -> None:
 
 
 _PIVOT_ROOT = {"x86_64": 155, "aarch64": 41, "riscv64": 41, "ppc64le": 203, "s390x": 217}
+
+
+NO_MOUNTS, NO_LINKS, IN_ROOT = 1, 4, 16
+"""How openat2(2) resolves a name."""
+
+
+def open_below(folder: str, name: str, how: int) -> int:
+    """An ``O_PATH`` descriptor.  ``FileNotFoundError`` also if ``how`` forbids the way to the file."""
+    start = os.open(folder, os.O_PATH)
+    options = struct.pack("=QQQ", os.O_PATH | os.O_CLOEXEC, 0, how)
+    result: int = _libc.syscall(437, start, os.fsencode(name), options, ctypes.c_size_t(len(options)))
+    os.close(start)
+    if result < 0 and ctypes.get_errno() in (errno.EXDEV, errno.ELOOP, errno.ENOTDIR):
+        ctypes.set_errno(errno.ENOENT)
+    _call(result, "openat2")
+    return result
 
 
 def set_host_name(name: str) -> None:

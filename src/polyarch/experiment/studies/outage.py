@@ -34,7 +34,7 @@ async def break_process(control: Control, process: str, way: str) -> Repair:
     """Give a process, or all its links, a kind of fault.  Returns the function that repairs it."""
     kind = FAULTS[way]
     if kind.process == "kill":
-        await control.crash(process)
+        await control.crash(process, power=way == "power")
         return lambda: control.restart(process)
     if kind.process == "stop":
         await control.pause(process)

@@ -29,6 +29,7 @@ from polyarch.experiment.results.run import RunRecord, by_kind, environment, ope
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate, waiting
 from polyarch.experiment.trial.judge import Findings, examine, heal, judge, run_audit, wait_until_ready
+from polyarch.experiment.trial.power import prepare_power_cuts, results_of_power_cuts
 from polyarch.experiment.trial.rules import ask_progress, ask_rules, deadlines_of
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.faults.spec import Fault, inject, lasts
@@ -120,6 +121,8 @@ class Trial:
         try:
             self.phase("preparing")
             self.perform(self._prepare)
+            if q.runtime != "sim":
+                prepare_power_cuts(self.session, self.faults)
         except BaseException:
             self.close()
             raise
@@ -532,7 +535,8 @@ def record_of(
             {},
             None,
         )
-    metrics = {**metrics, **(measured or {})}
+    untested, dropped = results_of_power_cuts(trial.session.control, trial.faults)
+    verdicts, metrics = [*verdicts, *untested], {**metrics, **dropped, **(measured or {})}
     latency, by_operation = aggregate.latency_of(results)
     if codes := aggregate.failures_of(loaded):
         metrics = {**metrics, "failures": codes}

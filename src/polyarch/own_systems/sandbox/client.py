@@ -8,6 +8,7 @@ import contextlib
 import os
 import signal
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +23,7 @@ from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.masking import redact_logs
 from polyarch.own_systems.sandbox.commands import Commander, receive
 from polyarch.own_systems.sandbox.interface import require_local_sandbox
-from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
 from polyarch.runtimes.hints import say
@@ -132,6 +133,14 @@ class Lab(Commander):
     async def connections(self) -> list[Connection]:
         """The open connections."""
         return msgspec.convert(await self.ask("connections"), list[Connection])
+
+    async def watch_disks(self, processes: Sequence[str]) -> None:
+        """Prepare power cuts of these processes only.  What they have written so far counts as durable."""
+        await self.ask("watch_disks", processes=processes)
+
+    async def drop_unsynced(self, process: str) -> PowerCut:
+        """Drop what a paused process has not synced.  It must then be killed, and never resumed."""
+        return msgspec.convert(await self.ask("drop_unsynced", process=process), PowerCut)
 
     async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
         """The path of a Unix socket that is forwarded to a port of a service (None: the first published one);

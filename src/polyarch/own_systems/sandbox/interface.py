@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
 from polyarch.runtimes.base import SessionError
 
 if TYPE_CHECKING:
@@ -45,6 +45,12 @@ class Sandbox(Protocol):
 
     async def kill(self, process: str, signum: int = signal.SIGKILL) -> None:
         """Kill a process; SIGSTOP and SIGCONT pause and resume it."""
+
+    async def watch_disks(self, processes: Sequence[str]) -> None:
+        """Prepare power cuts of these processes only.  What they have written so far counts as durable."""
+
+    async def drop_unsynced(self, process: str) -> PowerCut:
+        """Drop what a paused process has not synced.  It must then be killed, and never resumed."""
 
     async def disturb(self, rules: Sequence[Rule]) -> None:
         """Replace all faults on the links between processes."""

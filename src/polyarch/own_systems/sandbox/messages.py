@@ -48,6 +48,16 @@ class Ended(Record, frozen=True, kw_only=True):
     """The line of its log that explains why."""
 
 
+class PowerCut(Record, frozen=True, kw_only=True):
+    """What a power cut did to the files of a process."""
+
+    process: str
+    dropped: int = 0
+    """Bytes that had not been synced."""
+    untested: str = ""
+    """Why unsynced data may have survived."""
+
+
 class Usage(Record, frozen=True, kw_only=True):
     """The resources that a process and its children have used since its start."""
 

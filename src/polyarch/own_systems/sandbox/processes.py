@@ -212,6 +212,8 @@ class Instance:
                 **self.told,
             },
             "folder": self.service.folder,
+            "binds": str(self.lab / BINDS),
+            "name": self.name,
             **self.spaces,
             **more,
         }

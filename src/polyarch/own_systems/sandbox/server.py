@@ -23,15 +23,16 @@ from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes, tmpfs_of
-from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
+from polyarch.own_systems.sandbox.interception import hear
+from polyarch.own_systems.sandbox.messages import CLIENT, Ended, PowerCut, Rule, Started, State
 from polyarch.own_systems.sandbox.metering import Meter
 from polyarch.own_systems.sandbox.names import Names
 from polyarch.own_systems.sandbox.networks import Network, ignore, listen, prepare
 from polyarch.own_systems.sandbox.obstacles import Blocked, Obstacles
 from polyarch.own_systems.sandbox.operations import Connection, connections_of
+from polyarch.own_systems.sandbox.power.disks import Disks
 from polyarch.own_systems.sandbox.processes import BINDS, Instance
 from polyarch.supervise import kernel
-from polyarch.supervise.binds import hear_binds
 from polyarch.supervise.guardian import Janitor
 
 __all__ = ["DESCRIPTION", "DOOR", "PUBLIC"]
@@ -69,6 +70,7 @@ class Laboratory:
                 for index in range(service.replicas)
             )
         }
+        self.disks = Disks(self.instances)
         external = dict.fromkeys(address.rpartition(":")[0] for address in description.outside)
         self.addresses = {
             name: _address(NAMES, number) for number, name in enumerate([*self.services, *external])
@@ -136,8 +138,6 @@ class Laboratory:
                 "files": f"/proc/{us}/fd/{files}",
                 "user": 0 if service.root else USER,
                 "own": [volume.target for volume in service.volumes if not volume.source],
-                "binds": str(self.folder / BINDS),
-                "name": instance.name,
             }
 
     # -- processes ----------------------------------------------------------------------------------------
@@ -292,18 +292,6 @@ class Laboratory:
         new = self.wires.exchanges()
         self.meter.learn(new)
         self.told = [*self.told, *new][-REMEMBERED:]
-
-    def hear(self, reports: socket.socket) -> None:
-        """A process starts, which will report the ports that it binds."""
-        name, descriptors, _, _ = socket.recv_fds(reports, 256, 1)
-        instance, descriptor = self.instances[name.decode()], descriptors[0]
-
-        def called() -> None:
-            if not hear_binds(descriptor, lambda port: self.give_up(instance, port)):
-                asyncio.get_running_loop().remove_reader(descriptor)
-                os.close(descriptor)
-
-        asyncio.get_running_loop().add_reader(descriptor, called)
 
     # -- wires --------------------------------------------------------------------------------------------
 
@@ -510,7 +498,7 @@ class Laboratory:
             self.lead_out(address, number)
         reports = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         reports.bind(str(self.folder / BINDS))
-        asyncio.get_running_loop().add_reader(reports.fileno(), self.hear, reports)
+        asyncio.get_running_loop().add_reader(reports.fileno(), hear, reports, self.disks, self.give_up)
         for server in self.name_servers.values():
             asyncio.get_running_loop().add_reader(server.fileno(), self.names.resolve, server)
         async with await Janitor.start() as janitor:
@@ -557,6 +545,12 @@ class Laboratory:
 
     async def do_connections(self) -> list[Connection]:
         return connections_of(self.wires)
+
+    async def do_watch_disks(self, processes: list[str]) -> None:
+        await asyncio.to_thread(self.disks.watch, processes)
+
+    async def do_drop_unsynced(self, process: str) -> PowerCut:
+        return await asyncio.to_thread(self.disks.drop_unsynced, process)
 
     async def do_disturb(self, rules: list[Any]) -> None:
         self.wires.disturb(msgspec.convert(rules, list[Rule]))

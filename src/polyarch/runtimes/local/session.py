@@ -405,6 +405,9 @@ class LocalControl(Control):
         self._rules: dict[int, Rule] = {}
         self._skews: dict[str, tuple[float, float]] = {}
         self._numbers = 0
+        self._without_power: dict[str, list[Rule]] = {}
+        self.power_cuts: list[Any] = []
+        """The sandbox's ``PowerCut`` for each so far."""
         self._starting: dict[str, asyncio.Future[None]] = {}
         """Restarted processes whose nodes do not run yet: after Ctrl-C, the next restart completes them."""
 
@@ -422,14 +425,32 @@ class LocalControl(Control):
 
     async def crash(self, process: str, *, power: bool = False) -> None:
         if power:
-            raise ValueError("the power of this machine cannot be cut: only a simulation can do that")
+            await self._cut_power(process)
+            return
         self._session._children.expected.add(process)
         if process in self._session._children.pooled.processes:
             self._session._children.pooled.held.add(process)
         await self._signal(process, signal.SIGKILL)
 
+    async def _cut_power(self, process: str) -> None:
+        """The process is killed only when the power returns, because its end would reset its connections."""
+        self._known(process)
+        program: Any = self._session.components.get(process)
+        if not hasattr(getattr(program, "wires", None), "drop_unsynced"):
+            raise ValueError("the power can be cut only in a simulation or in an own system")
+        if process not in self._without_power:
+            silence = Rule(None, frozenset([process]), loss=1.0)
+            self._without_power[process] = [silence] if program.started.wired else []
+            await self._signal(process, signal.SIGSTOP)
+            await self._spread()
+            self.power_cuts.append(await _await(program.wires.drop_unsynced(process)))
+
     async def restart(self, process: str) -> None:
         machine, session = self._known(process), self._session
+        if process in self._without_power:
+            await self._signal(process, signal.SIGKILL)
+            self._without_power.pop(process, None)
+            await self._spread()
         if process in session._children.pooled.processes:
             session._children.pooled.held.discard(process)
         elif process in session._parts:
@@ -467,7 +488,8 @@ class LocalControl(Control):
         await self._signal(process, signal.SIGSTOP)
 
     async def resume(self, process: str) -> None:
-        await self._signal(process, signal.SIGCONT)
+        if process not in self._without_power:
+            await self._signal(process, signal.SIGCONT)
 
     async def disturb(
         self, sources: Sequence[str] | None, targets: Sequence[str] | None, **disturbance: float
@@ -495,7 +517,8 @@ class LocalControl(Control):
         await self._spread()
 
     def _in_force(self) -> list[Rule]:
-        return [*self._session._distances.rules, *self._rules.values()]
+        silence = (rule for rules in self._without_power.values() for rule in rules)
+        return [*self._session._distances.rules, *self._rules.values(), *silence]
 
     async def _spread(self) -> None:
         x = self._session.process.envs[EXPERIMENTER].node

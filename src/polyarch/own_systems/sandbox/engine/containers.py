@@ -36,7 +36,8 @@ from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
 from polyarch.own_systems.sandbox.engine.libraries import Libraries
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, make_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
-from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, Usage
+from polyarch.own_systems.sandbox.engine.volumes import Volumes
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor
@@ -49,6 +50,7 @@ _PATIENCE = 30.0
 """Seconds within which the engine must report the end of a killed container."""
 _THREADS = 32
 _UDP = "UDP between services can be cut and lost, but it is neither delayed nor counted."
+_APPENDS = "On an engine, a power cut drops only appended data in volumes; --on local drops more."
 _TUNNELLED = "The engine is on another machine, so users' requests pass through its API, which adds latency."
 
 
@@ -67,6 +69,7 @@ class Containers:
         self.containers: dict[str, Container] = {}
         self.compose: Compose | None = None
         self._ended: list[Ended] = []
+        self._without_power: set[str] = set()
         self._up = False
         """Whether all services have started."""
         self._events: Any = None
@@ -115,6 +118,9 @@ class Containers:
         ours = Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers, fields=self.engine.own_platform)
         derived = derive(description, ours)
         self.containers = {name: Container(one, client, self.hub) for name, one in derived.members.items()}
+        self._volumes = {
+            n: Volumes(one, self.containers.values(), ours) for n, one in self.containers.items()
+        }
         self._turns = {one.network: asyncio.Lock() for one in derived.members.values()}
         self.compose = Compose(self.janitor, self.engine, description, derived, self.logs)
         project, root = description.project, description.root
@@ -351,6 +357,9 @@ class Containers:
         async with self._turns[container.member.network]:
             pass  # a restart that has begun comes first
         with contextlib.suppress(OSError):  # it is not running
+            if container.paused and signum == signal.SIGKILL and process in self._without_power:
+                container.paused = False  # it must not run again, even for a moment
+                self._without_power.discard(process)
             if container.paused and signum != signal.SIGSTOP:
                 container.paused = False
                 await asyncio.to_thread(self.client.unpause, container.id)
@@ -368,6 +377,33 @@ class Containers:
             self._on_death(container, 0)
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(container.down.wait(), _PATIENCE if signum == signal.SIGKILL else 0.0)
+
+    async def watch_disks(self, processes: Sequence[str]) -> None:
+        """Prepare power cuts of these processes, which are paused meanwhile."""
+
+        async def watch(process: str) -> None:
+            await self.kill(process, signal.SIGSTOP)
+            if self.containers[process].paused:
+                await asyncio.to_thread(self._volumes[process].watch)
+                await self.kill(process, signal.SIGCONT)
+            else:
+                self._volumes[process].obstacle = "the engine could not pause it"
+
+        try:
+            await asyncio.gather(*(asyncio.to_thread(self._volumes[name].prepare) for name in processes))
+        except OSError as error:
+            for name in processes:
+                self._volumes[name].obstacle = f"its volumes cannot be mounted ({reason_of(error)})"
+        else:
+            await asyncio.gather(*map(watch, processes))
+
+    async def drop_unsynced(self, process: str) -> PowerCut:
+        """Drop what a paused process has appended to files in its volumes, and not synced."""
+        if not self.containers[process].paused:
+            return PowerCut(process=process, untested="the engine could not pause it")
+        self._without_power.add(process)
+        self.limits = tuple(dict.fromkeys((*self.limits, _APPENDS)))
+        return await asyncio.to_thread(self._volumes[process].drop_unsynced)
 
     async def disturb(self, rules: Sequence[Rule]) -> None:
         """Replace all faults on the links between processes."""
