@@ -72,9 +72,11 @@ def test_a_recording_without_its_schedule_blames_no_fault():
 
 def test_a_fault_that_followed_the_wrong_read_is_not_blamed(monkeypatch):
     example, made = quorum()
-    run, result = headlined(example, made), search.replay(example, made)
+    run, result, replay = headlined(example, made), search.replay(example, made), search.replay
     after = max(run.operations.end[i] for i in run.violated.operations) / 1e6 + 1e-5
     schedule = replace(result.schedule, faults=(*result.schedule.faults, crash("server-1", after, None)))
-    monkeypatch.setattr(search, "replay", lambda *_: dataclasses.replace(result, schedule=schedule))
+    monkeypatch.setattr(
+        search, "replay", lambda *a, **k: dataclasses.replace(replay(*a, **k), schedule=schedule)
+    )
     monkeypatch.setattr(search, "recorded", lambda *_: run)
     assert headlined(example, made).violated.headline == run.violated.headline

@@ -205,8 +205,9 @@ def test_the_audit_keeps_its_answers_and_loses_its_failed_attempts():
     fold, *shown = rows(about="read")
     assert fold.startswith("… failed attempts of the audit")
     assert fold.endswith(": 9 read")
-    assert shown == [f"read('key-{i}', 3)" for i in range(3)] + [
-        f"read('key-{i}', 3) = None" for i in range(3)
+    assert shown[:2] == ["read('key-0', 3)", "read('key-0', 3) = None"]
+    assert [(line.split(" since")[0], line.split(": ")[1]) for line in shown[2:]] == [
+        ("… other calls during the audit", "2 read")
     ]
     assert rows(about="the final") == ["the final get('key-0') = None"]
 

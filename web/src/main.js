@@ -38,7 +38,7 @@ class View {
 
   /** Whether a message is to be seen. */
   shows(i) {
-    return this.retries || !this.model.retry[i] || this.model.operation[i] === this.operation;
+    return this.retries || !this.model.retry[i] || (this.operation >= 0 && this.model.operation[i] === this.operation);
   }
 }
 

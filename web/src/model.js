@@ -53,6 +53,7 @@ export class Model {
   /** Tries that were refused, of operations that succeeded in the end: they hide what matters. */
   #findRetries() {
     this.retry = new Uint8Array(this.count);
+    for (const i of this.run.violated?.folded ?? []) this.retry[i] = 1; // so does most of the final audit
     for (let i = 0; i < this.count; i++) {
       const of = this.operation[i];
       if (this.kind[i] !== FAILURE || of < 0 || this.operations.outcome[of] !== 0) continue;

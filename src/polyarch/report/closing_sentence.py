@@ -7,6 +7,7 @@ takes them from the schedule, because a recording has neither slow disks nor the
 from __future__ import annotations
 
 import dataclasses
+import math
 from collections import Counter
 from collections.abc import Sequence
 
@@ -15,12 +16,14 @@ import msgspec
 from polyarch.core import Architecture, Job
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.shrinking.gaps import long_gaps
+from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.moments import LASTING, is_of_one_message
 from polyarch.experiment.recording.format import ANSWER, Run, in_words
 from polyarch.faults.kinds import FAULTS
 from polyarch.faults.spec import Fault
 from polyarch.report.fault_sentences import FaultSentences, sentences_for, slows_one_flush
 from polyarch.report.figures import counted, several
+from polyarch.report.story_watcher import Watcher
 from polyarch.report.view.misreads import claim
 from polyarch.report.view.telling import process_names
 
@@ -32,24 +35,38 @@ _MESSAGES = {"loss": "lost message", "reorder": "late message", "duplicate": "du
 def headlined(example: search.Example, made: tuple[Architecture, Job]) -> Run:
     """The recording of a schedule.  If its error can be named, the headline also gives the faults."""
     run = search.recorded(example, made)
-    if run.violated is None or not run.violated.operations:
+    if run.violated is None:
         return run
-    result = search.replay(example, made)
+    result = search.replay(example, made, watch=(watcher := Watcher()))
+    sentences = sentences_for(result.schedule, made[0])
+    sentences = dataclasses.replace(sentences, names={**sentences.names, **process_names(run)})
+    violated = msgspec.structs.replace(run.violated, causes=_causes(watcher, result, sentences))
+    run = msgspec.structs.replace(run, violated=violated)
+    if not violated.operations:
+        return run
     audit, schedule = result.audit if isinstance(result.audit, dict) else {}, result.schedule
     final = {in_words(ANSWER, key): in_words(ANSWER, value) for key, value in audit.items()}
     if not (error := claim(run, final)):
         return run
-    seen = max(run.operations.end[i] for i in run.violated.operations)
+    seen = max(run.operations.end[i] for i in violated.operations)
     faults = sorted((f for f in schedule.faults if int(f.start * 1e6) <= seen), key=lambda f: f.start)
-    sentences = sentences_for(schedule, made[0])
-    sentences = dataclasses.replace(sentences, names={**sentences.names, **process_names(run)})
     headline = error.told(history(faults, sentences) if faults else "")
     if surged := sum(surge.operations for surge in result.surges):
         headline += f" The schedule has {counted(surged, 'operation')} in bursts."
     for since, until in long_gaps(schedule)[: not surged]:
         if until - since > LASTING and 0 < since < seen * 1e-6:
             headline += f" Before that, {until - since:,.0f} s passed without a new operation."
-    return msgspec.structs.replace(run, violated=msgspec.structs.replace(run.violated, headline=headline))
+    return msgspec.structs.replace(run, violated=msgspec.structs.replace(violated, headline=headline))
+
+
+def _causes(watcher: Watcher, result: Result, sentences: FaultSentences) -> tuple[tuple[int, str], ...]:
+    """The lines of the terminal's diagram that a recording lacks, with their times in microseconds."""
+    lines = [(e.time, e.text) for e in (*watcher.losses(result.begin), *watcher.exceptions(result.begin))]
+    for fault in result.schedule.faults:
+        if is_of_one_message(fault) or fault.kind in ("slow_disk", "slow_core", "operate"):
+            lines.append((fault.start, sentences.begins(fault)))
+    end = min((violation.at for violation in result.violations), default=math.inf)
+    return tuple(sorted((math.ceil(at * 1e6), text) for at, text in lines if 0 <= at <= end))
 
 
 def history(faults: Sequence[Fault], sentences: FaultSentences) -> str:

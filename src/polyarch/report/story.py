@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Architecture, Done, Job
+from polyarch.experiment.check.loop.examples import spare_messages
 from polyarch.experiment.check.loop.search import Example, replay
 from polyarch.experiment.check.shrinking.gaps import long_gaps
 from polyarch.experiment.check.simulated.execute import Result
@@ -88,12 +89,11 @@ def _events(
         if begun and loss.time - faults[begun[-1]].time <= 2e-9:
             loss.time = faults[begun[-1]].time
         faults.insert(max(begun, default=-1) + 1, loss)
-    events = in_order(
-        *operations,
-        *faults,
-        *watcher.exceptions(result.begin),
-        *story_messages.lines(messages, audit, bearings(messages, result, conflict, job, audit)),
-    )
+    said = story_messages.lines(messages, audit, bearings(messages, result, conflict, job, audit))
+    spare = spare_messages(watcher.recorder.taken(), result, conflict)
+    for message, event in zip(messages, said):
+        event.spare = (message.request or message).number in spare and not event.futile
+    events = in_order(*operations, *faults, *watcher.exceptions(result.begin), *said)
     verdict = [Event(end, "violation", f"{violation.kind}: violated") for violation in result.violations[:1]]
     events = [event for event in folded([*events, *verdict]) if event.kind != "violation"]
     story_messages.note_races(events)

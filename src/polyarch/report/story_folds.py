@@ -21,6 +21,7 @@ def folded(events: Sequence[Event]) -> Iterator[Event]:
     takes the place of the last of them, so it is below everything that they repeat."""
     moments = [e.moment or folding.Moment(e.time, "" if e.kind == "operation" else e.source) for e in events]
     hidden = _hidden(events, moments) if len(events) > _SHORT else set()
+    hidden.update(place for place, event in enumerate(events) if event.spare)
     shown: dict[Hashable, set[str]] = {}
     for _, stretch in itertools.groupby(range(len(events)), lambda place: bool(moments[place].name)):
         rows: dict[int, Event] = {}
@@ -34,6 +35,8 @@ def folded(events: Sequence[Event]) -> Iterator[Event]:
                 originals.add(text)
             elif event.futile:
                 folds.setdefault("failed attempts of the audit", []).append(place)
+            elif event.spare:
+                folds.setdefault("other calls during the audit", []).append(place)
             elif originals:
                 folds.setdefault("repeats" + " with higher numbers" * (text not in originals), []).append(
                     place
@@ -53,7 +56,7 @@ def folded(events: Sequence[Event]) -> Iterator[Event]:
 def _hidden(events: Sequence[Event], moments: Sequence[folding.Moment]) -> set[int]:
     raised = {(event.source, event.time) for event in events if event.kind == "exception"}
     moments = [dataclasses.replace(m, pinned=True) if (m.target, m.at) in raised else m for m in moments]
-    hidden = {place for place, event in enumerate(events) if event.futile}
+    hidden = {place for place, event in enumerate(events) if event.futile or event.spare}
     if opening := folding.prelude(moments, folding.repeats(moments), _SHORT):
         hidden.update(range(max(opening) + 1))
     rest = [place for place in range(len(events)) if place not in hidden]

@@ -5,11 +5,12 @@ from __future__ import annotations
 import dataclasses
 import math
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, cast
 
 from polyarch.core.errors import in_words
 from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.moments import OF_ONE_MESSAGE, moment_of
+from polyarch.experiment.recording.sim import Recorder
 from polyarch.report.fault_sentences import outages
 from polyarch.report.story_lines import Event
 from polyarch.report.story_losses import lost_writes
@@ -40,6 +41,8 @@ class Message:
     """Whether it is a failure that stands in for the answer of a crashed process."""
     held: dict[float, float] = dataclasses.field(default_factory=dict)
     """For each arrival at a paused process: when the process continues; infinite if it never does."""
+    number: int = 0
+    """Its number in the watcher's recording; 0 if it is not there."""
 
     @property
     def asks(self) -> bool:
@@ -63,6 +66,9 @@ class Watcher:
 
     def __call__(self, session: Any) -> None:
         kernel = self._kernel = session.kernel
+        self.recorder = Recorder(session, led=False)
+        """It knows which message has caused which."""
+        self._record, self._wrap = kernel.observer, kernel.wrap
         kernel.observer, kernel.wrap = self._sent, self._scheduled
         self._bugs, self._unconnected = kernel.bugs, kernel.unconnected
         self._homes = {address: env.process.name for address, env in kernel.directory.items()}
@@ -97,6 +103,8 @@ class Watcher:
         self, kind: str, time: int, sender: str, target: str, method: Any, value: Any, arrivals: Any
     ) -> None:
         message = Message(time / 1e9, sender, target, kind, method.name, value, [at / 1e9 for at in arrivals])
+        self._record(kind, time, sender, target, method, value, arrivals)
+        message.number = next((m.number for m in self.recorder.messages[-1:] if m.value is value), 0)
         if kind == "failure" and not self._kernel.directory[sender].up:
             message.note = f"{self._home(sender)} is down, so its host answers"
             message.from_host = True
@@ -112,7 +120,7 @@ class Watcher:
             message.deadline = event[6] / 1e9 if len(event) > 6 else math.inf
         elif message is not None:
             message.request = self._calls.get(event[1:3])
-        return event
+        return cast("tuple[Any, ...]", self._wrap(event))
 
     def _home(self, address: str) -> str:
         return self._homes.get(address, address)
@@ -170,7 +178,7 @@ class Watcher:
             aimed = tuple(kind for kind in OF_ONE_MESSAGE if (kind, key, time) in aims)
             found[m] = Message(
                 time, source, goal, m.kind, m.method, m.value, times, found.get(m.request),
-                since(m.deadline), m.note, aimed, "" if times else loss, m.from_host, held,
+                since(m.deadline), m.note, aimed, "" if times else loss, m.from_host, held, m.number,
             )  # fmt: skip
         _note_ignored(found.values())
         return list(found.values())

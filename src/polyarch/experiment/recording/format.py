@@ -117,6 +117,10 @@ class Violated(Record):
     """What went wrong, if the recording alone does not tell."""
     limits: str = ""
     """What the check cannot see."""
+    causes: tuple[tuple[int, str], ...] = ()
+    """The times and descriptions of what the disturbances do not show, such as lost writes."""
+    folded: tuple[int, ...] = ()
+    """The messages of the final audit that are shown only on request."""
 
 
 class LeftOut(Record):
@@ -326,6 +330,11 @@ class Taken:
     begin: int
     end: int
 
+    def between_processes(self) -> list[Sent]:
+        """The messages that a recording has, in its order."""
+        during = (m for m in self.messages if self.begin <= m.time <= self.end)
+        return [m for m in during if self.homes[m.sender] != self.homes[m.target]]
+
 
 class _Numbered(dict[str, int]):
     """Numbers texts in the order of their first use."""
@@ -407,9 +416,7 @@ def _columns(taken: Taken, operations: Mapping[int, int], names: _Numbered, text
     homes, begin = taken.homes, taken.begin
     made = Messages([], [], [], [], [], [], [], [], [], [])
     places: dict[int, int] = {}
-    for m in taken.messages:
-        if not begin <= m.time <= taken.end or homes[m.sender] == homes[m.target]:
-            continue
+    for m in taken.between_processes():
         places[m.number] = len(made.sent)
         made.sent.append((m.time - begin) // 1000)
         made.took.append(-1 if m.arrival is None else (m.arrival - m.time) // 1000)

@@ -111,6 +111,7 @@ def _article(number: int, run: Run, told: Told) -> str:
         still=_latencies(run, told),
         happened="".join(map(_line, told.happened)),
         missing=missing,
+        audit=" and the whole audit" * bool(run.violated and run.violated.folded),
         command=escape(run.command),
         faults="" if replayed else 'data-takes-faults="1"',
         hint="" if replayed else "Click a process or a connection above to add a fault.",

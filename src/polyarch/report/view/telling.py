@@ -265,7 +265,7 @@ class _Teller:
             headline = self._calm()
         begin, end, at, operation = self._look_at(incident)
         self._tell_happened()
-        lines = self.happened[:_LINES]
+        lines = self.happened[: _LINES + len(run.violated.causes[-_NEEDED:] if run.violated else ())]
         if run.violated is not None:  # the violation is the last line, however many there are
             lines[-1] = self.happened[-1]
         return Told(headline, self._note(), lines, self.incidents, begin, end, at, operation)
@@ -374,6 +374,8 @@ class _Teller:
             self._add(more.start, f"{len(self.incidents) - 6:,} more faults follow")
         violated = run.violated
         if violated is not None:
+            for at, cause in violated.causes[-_NEEDED:]:
+                self._add(min(at, violated.at), cause, "bad")
             # The few operations of a shrunk schedule are all needed for the violation.
             for i in violated.operations or range(len(o.begin))[-_NEEDED:]:
                 got = run.texts[o.got[i]]

@@ -10,13 +10,15 @@ from typing import Any
 
 import msgspec
 
-from polyarch.core import Architecture, Job
+from polyarch.core import Architecture, Done, Job
+from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop import saved
 from polyarch.experiment.check.loop.records import Example, hash_of
 from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
 from polyarch.experiment.check.simulated.schedule import Schedule, typed
-from polyarch.experiment.recording.format import Run, Violated, assembled
+from polyarch.experiment.recording.audit import unrelated_audit
+from polyarch.experiment.recording.format import Run, Taken, Violated, assembled
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.files import write_file
 from polyarch.runtimes.loading import ImportPath
@@ -143,6 +145,15 @@ def replay(
     return perform(typed(example.schedule, *made), made=made, watch=watch, simulator=example.simulator)
 
 
+def spare_messages(taken: Taken, result: Result, conflict: Sequence[Done]) -> set[int]:
+    """The numbers of the audit's messages that do not explain the violation.  Any of them may have led to an
+    exception."""
+    if not result.violations or result.violations[0].kind == NO_EXCEPTION:
+        return set()
+    audit = max([result.schedule.duration, *(done.end for done in result.history)])
+    return unrelated_audit(taken, ns(result.begin + audit), conflict, result.violations[0].detail)
+
+
 def recorded(example: Example, made: tuple[Architecture, Job]) -> Run:
     """A recording of a schedule saved by ``check``, performed again; ``made`` as for ``replay``."""
     watching: list[Recorder] = []
@@ -153,13 +164,18 @@ def recorded(example: Example, made: tuple[Architecture, Job]) -> Run:
     begin = ns(result.begin)
     last = max([v.at for v in broken], default=schedule.duration)
     conflict = result.conflict(made[1])
+    taken, violated = recorder.taken(begin, begin + ns(last)), None
+    if broken:
+        spare = spare_messages(taken, result, conflict)
+        folded = tuple(at for at, m in enumerate(taken.between_processes()) if m.number in spare)
+        violated = Violated(broken[0].kind, broken[0].detail, round(broken[0].at * 1e6), folded=folded)
     return assembled(
-        recorder.taken(begin, begin + ns(last)),
+        taken,
         list(zip(result.numbered, result.history)),
         since=0.0,
         answers=made[1].expected_refusals,
         conflict=conflict,
-        violated=Violated(broken[0].kind, broken[0].detail, round(broken[0].at * 1e6)) if broken else None,
+        violated=violated,
         architecture=example.architecture,
         job=example.job,
         runtime="sim",
