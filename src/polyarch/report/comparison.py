@@ -8,8 +8,9 @@ from collections.abc import Mapping, Sequence
 
 from polyarch.core.job import Measure
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.report import silence
+from polyarch.report import contestants, silence
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
+from polyarch.report.complexity import complexity
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import (
     CLIENTS,
@@ -72,7 +73,7 @@ def run_document(run: RunRecord) -> Document:
         warnings=warnings([run]),
         brief=[
             Grid(
-                "",
+                "Operations and their latencies",
                 ["operation", "asked", "failed", "unknown", "p50 ms", "p99 ms", "max ms"],
                 rows,
                 folds=True,
@@ -111,7 +112,10 @@ def comparison_document(c: Comparison) -> Document:
     # The kind of loss matters most where the answer says that a system survives it.
     weak = {card.architecture for card in c.blast_radius if card.single_point_of_failure}
     silent, survivor = silence.note(c), any(run.architecture not in weak for run in runs)
-    limits = Grid("", ["architecture", "limits"], [*each, *missing], words=True, note=silent * survivor)
+    limits = Grid("Weaknesses", ["", ""], [*each, *missing], words=True, note=silent * survivor)
+    gallery, charts = contestants.drawings(c), pictures(c)
+    undrawn = dataclasses.replace(limits, rows=missing) if gallery else limits
+    wide = [*_columns(c, wide=True), undrawn, *_checks(runs, all_=False)]
     assumed = c.runtime == "sim" and not any(run.predicted for run in runs)
     return Document(
         title=f"{c.job} on {c.runtime}: {counted(len(runs), 'architecture')} compared",
@@ -124,7 +128,11 @@ def comparison_document(c: Comparison) -> Document:
             *silence.differences(c),
             *_checks(runs, all_=False),
         ],
-        pictures=pictures(c),
+        gallery=gallery,
+        gallery_key=f"{contestants.key(gallery)} {limits.note * (not missing)}".strip(),
+        wide_brief=[grid for grid in wide if grid.rows],
+        pictures=charts[:_CHARTS],
+        more_pictures=charts[_CHARTS:],
         details=[
             Grid(
                 "All figures", ["", *(run.architecture for run in runs)], _figures(c),
@@ -140,15 +148,17 @@ def comparison_document(c: Comparison) -> Document:
 
 
 _BEST = "* best, or not distinguishable from the best"
+_CHARTS = 3
+"""Charts that are not folded: ``pictures`` begins with the figures by which the answer ranks."""
 _MACHINES = Figure("machines", "", None, lambda run: run.machine_count)
 _CORES = Figure("cores", "", None, lambda run: run.cores)
 
 
-def _columns(c: Comparison) -> list[Grid]:
+def _columns(c: Comparison, *, wide: bool = False) -> list[Grid]:
     """A row for each architecture: what it has and what it handles, then how fast it answers."""
     runs, named = c.runs, {figure.name: figure for figure in FIGURES}
 
-    def grid(columns: Mapping[str, Figure], note: str) -> Grid:
+    def grid(title: str, columns: Mapping[str, Figure], note: str) -> Grid:
         known = {name: f for name, f in columns.items() if any(f.value(run) is not None for run in runs)}
         rows: list[Row] = [
             [
@@ -157,28 +167,28 @@ def _columns(c: Comparison) -> list[Grid]:
             ]
             for at, run in enumerate(runs)
         ]
-        return Grid("", ["architecture", *known], rows if known else [], note=note, folds=True)
+        return Grid(title, ["architecture", *known], rows if known else [], note=note, folds=True)
 
     size = {"machines": _MACHINES, "cores": _CORES}
     if c.runtime != "sim":  # if they share a machine, the conditions say so
         size = {} if _shared(runs) else size
-        size |= {"processes": named["processes"], "MB": named["memory"]}
-    load = {"handles /s": SATURATION, "per core": PER_CORE, "carried /s": CLIENTS}
+        size |= {"processes": named["processes"], "memory (MB)": named["memory"]}
+    load = {"most operations/s": SATURATION, "per core": PER_CORE, "operations/s": CLIENTS}
     tail = next((f for f in PERCENTILES[:2] if all(f.value(run) is not None for run in runs)), None)
-    speed = {f"{kind} ms": latency_of_kind(kind) for kind in main_kinds(runs)}
-    note = "Mean latency by kind of operation." if speed else ""
-    speed |= {f"{tail.name.removeprefix('latency ')} ms": tail} if tail else {}
+    speed = {f"{kind} latency (ms)": latency_of_kind(kind) for kind in main_kinds(runs)}
+    speed |= {f"{tail.name.removeprefix('latency ')} (ms)": tail} if tail else {}
     own = [f for f in map(measured, c.measures) if any(f.value(run) for run in runs)]
     speed |= {f"{plain_name(f)} {f.unit}".rstrip(): f for f in own}
-    if not any(SATURATION.value(run) for run in runs):
-        grids = [grid(size | load | speed, note)]
+    means = "Latencies by kind are means." * bool(main_kinds(runs))
+    saturated = any(SATURATION.value(run) for run in runs)
+    busy = "Only busy cores are counted." * (c.runtime != "sim" and any(map(PER_CORE.value, runs)))
+    if wide or not saturated:
+        grids = [grid("Size and speed", size | load | speed, f"{busy} {means}".strip())]
     else:
-        busy = "" if c.runtime == "sim" else " that it kept busy"
-        grids = [
-            grid(size | load, f"Operations/s at saturation, in all and per core{busy}."),
-            grid(speed, note),
-        ]
+        grids = [grid("Size and capacity", size | load, busy), grid("At the stated load", speed, means)]
     grids = [grid for grid in grids if grid.rows]
+    if not any(isinstance(cell, Cell) and cell.tone for grid in grids for row in grid.rows for cell in row):
+        return grids
     starred = [dataclasses.replace(last, note=f"{last.note} {_BEST}.".strip()) for last in grids[-1:]]
     return [*grids[:-1], *starred]
 
@@ -222,7 +232,7 @@ def _figures(c: Comparison) -> list[Row]:
     rows: list[Row] = []
     kinds = dict.fromkeys(kind for run in c.runs for kind in run.latency_by_operation_ms or {})
     by_kind = [latency_of_kind(kind) for kind in kinds] if len(kinds) > 1 else []
-    for figure in (*figures_of(c), _MACHINES, _CORES, PER_CORE, *by_kind):
+    for figure in (*figures_of(c), _MACHINES, _CORES, PER_CORE, *by_kind, *complexity(c)):
         cells, winners = [write(figure, run) for run in c.runs], best(figure, c.runs)
         if any(cells):
             name = f"{figure.name} ({figure.unit})" if figure.unit else figure.name
@@ -249,7 +259,7 @@ def _failures(c: Comparison) -> Grid:
             recovery(card),
         ])  # fmt: skip
         previous = card.architecture
-    names = ["architecture", "without", "stops", "lost", "back after"]
+    names = ["architecture", "failed part", "operations that fail", "lost", "back after"]
     return Grid("What stops when one process fails", names, rows, texts=3)
 
 

@@ -57,8 +57,15 @@ class Document:
     """Reasons why the figures may be unreliable."""
     opening: Picture | None = None
     """The picture that a page begins with."""
+    gallery: Sequence[Picture] = ()
+    """Drawings that a page shows side by side below the answer."""
+    gallery_key: str = ""
     brief: Sequence[Grid] = ()
+    wide_brief: Sequence[Grid] = ()
+    """What a page shows instead of ``brief``, because it has room for more columns."""
     pictures: Sequence[Picture] = ()
+    more_pictures: Sequence[Picture] = ()
+    """Charts that are folded."""
     details: Sequence[Grid] = ()
     """Details, which are folded on a page, and shown in a terminal only on demand."""
     notes: Sequence[str] = ()

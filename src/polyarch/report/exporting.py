@@ -16,7 +16,7 @@ def exported_document(made: Exported) -> Document:
         title=f"{made.folder}: {made.architecture} for {made.to.capitalize()}",
         about=f"processors and memory were measured {made.measured}",
         answer=[f"Start it with: {' && '.join(made.start)}"],
-        brief=[Grid("", ["role", "cpu", "memory", "works without one process"], rows)],
+        brief=[Grid("What each role is given", ["role", "cpu", "memory", "works without one process"], rows)],
         warnings=made.notes,
     )
 

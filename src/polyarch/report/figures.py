@@ -436,5 +436,7 @@ def stops(card: BlastRadius) -> str:
 
 
 def affected(card: BlastRadius) -> str:
-    """As ``stops``, with the kinds that fail only in part: ``checkout; some of get and put``"""
-    return "; ".join(filter(None, [stops(card), f"some of {several(card.partly)}" if card.partly else ""]))
+    """As ``stops``, with the kinds that fail only in part: ``checkout; some get and put requests``"""
+    return "; ".join(
+        filter(None, [stops(card), f"some {several(card.partly)} requests" if card.partly else ""])
+    )

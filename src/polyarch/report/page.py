@@ -15,6 +15,9 @@ from polyarch.experiment.results.base import dumps
 from polyarch.experiment.results.files import write_file
 from polyarch.report.document import Cell, Document, Grid, Picture
 
+_HEADLINE = 300
+"""The most characters of an answer that is set in large type."""
+
 
 def write_page(document: Document, record: Record, folder: str | Path, foot: str = "") -> Path:
     """Write the page into ``folder``, which is created if necessary, and return its path.  It contains the
@@ -54,12 +57,18 @@ def elements(document: Document) -> str:
     parts += [f'<p class="bad">Warning: {escape(text)}.</p>' for text in d.warnings]
     if d.opening is not None:
         parts.append(f'<section class="opening">{_picture(d.opening)}</section>')
-    if d.answer:
-        parts.append(f'<p class="answer">{escape(" ".join(d.answer))}</p>')
-    parts += [grid_element(grid) for grid in d.brief]
+    if said := " ".join(d.answer):
+        parts.append(f'<p class="answer"{" data-long" * (len(said) > _HEADLINE)}>{escape(said)}</p>')
+    if d.gallery:
+        parts.append(f'<section class="gallery">{"".join(map(_picture, d.gallery))}</section>')
+        parts.append(f"<p><small>{escape(d.gallery_key)}</small></p>")
+    parts += [grid_element(grid) for grid in d.wide_brief or d.brief]
     parts += [f"<pre><code>{escape(line)}</code></pre>" for line in d.commands]
     if d.pictures:
         parts.append(f'<section class="pictures">{"".join(map(_picture, d.pictures))}</section>')
+    if d.more_pictures:
+        charts = f'<section class="pictures">{"".join(map(_picture, d.more_pictures))}</section>'
+        parts.append(f"<details><summary>More charts</summary>{charts}</details>")
     for grid in filter(lambda grid: grid.rows, d.details):
         parts.append(f"<details><summary>{escape(grid.title)}</summary>{_table(grid)}</details>")
     return "\n".join([*parts, *(f"<p><small>{escape(note)}</small></p>" for note in d.notes)])
@@ -92,7 +101,7 @@ def _table(grid: Grid) -> str:
     best = any(isinstance(cell, Cell) and cell.tone == "best" for row in grid.rows for cell in row)
     note = grid.note
     if best:  # a note about the terminal's asterisk does not apply
-        note = "" if note.startswith("*") else note
+        note = note.partition("* best")[0].strip() if not note.startswith("*") else ""
         note = f"{note} Green and bold: the best, or not distinguishable from it.".lstrip()
     note = f"<p><small>{escape(note).replace(chr(10), '<br>')}</small></p>" if note else ""
     return f'<div class="scroll"><table>{head}<tbody>\n{body}\n</tbody></table></div>{note}'

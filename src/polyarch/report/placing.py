@@ -20,5 +20,11 @@ def placed_document(found: Placed) -> Document:
         title=f"{found.architecture}: where to place it for {found.job}",
         about=f"users equally in all regions; {found.tried} placements simulated, seed {found.seed}",
         answer=answer,
-        brief=[Grid("", ["--place", "mean latency, ms"], [*rows, ("as usual", number(found.usual))])],
+        brief=[
+            Grid(
+                "The best placements",
+                ["--place", "mean latency, ms"],
+                [*rows, ("as usual", number(found.usual))],
+            )
+        ],
     )

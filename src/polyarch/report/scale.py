@@ -163,7 +163,7 @@ def scale_document(scale: Scale) -> Document:
             scale.sentence or scale_sentence(scale),
             *errors_of(scale.predicted, (one.target for p in scale.points for one in p.targets)),
         ],
-        brief=[Grid("", names, rows, texts=0)],
+        brief=[Grid("Throughput by size", names, rows, texts=0)],
         pictures=scale_pictures(scale),
         details=[_coefficients(law)] if law else [],
     )

@@ -83,7 +83,15 @@ def differences(c: Comparison) -> list[Grid]:
     ]
     names = ["architecture", "without", "process dies", "machine is lost"]
     return (
-        [Grid("", names, rows, words=True, note=f"{_KINDS}.  Unlisted parts fare about the same either way.")]
+        [
+            Grid(
+                "Where a lost machine differs from a dead process",
+                names,
+                rows,
+                words=True,
+                note=f"{_KINDS}.  Unlisted parts fare about the same either way.",
+            )
+        ]
         if rows
         else []
     )

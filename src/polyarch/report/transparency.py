@@ -42,7 +42,7 @@ def transparency_document(found: Transparency) -> Document:
         answer=[*wrong[:3], f"Hidden from clients: {'; '.join(answer)}."],
         brief=[
             Grid(
-                "", ["architecture", *KINDS], rows, words=True,
+                "What is hidden from clients", ["architecture", *KINDS], rows, words=True,
                 note="failed operations, and how many times as long the others take, or for how long it was "
                 "noticed",
             )

@@ -533,7 +533,9 @@ def run_answer(run: RunRecord) -> tuple[str, ...]:
         parts.append(f"No operation succeeded for {number(run.outage_s)} s {when}{still}.")
     promised = [verdict for verdict in run.verdicts if verdict.promised]
     unknown = [f"{v.name}{f' ({v.detail})' * bool(v.detail)}" for v in promised if v.holds is None]
-    if unknown:
+    if unknown and run.exit_code == 0 and not why_inconclusive(promised, run.operations_by_kind):
+        parts += [f"This load did not test: {several(unknown)}.", "Every other promise is kept."]
+    elif unknown:
         parts.append(f"Not decided: {several(unknown)}.")
     lax = [verdict.name for verdict in run.verdicts if verdict.holds is False and not verdict.promised]
     if promised and not unknown and all(verdict.holds for verdict in promised):

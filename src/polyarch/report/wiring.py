@@ -3,50 +3,12 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Mapping
 
-from polyarch.core.node import Attachable, Node, config_of
-from polyarch.core.pool import Pool
-from polyarch.core.system import Component, System
-
-Wiring = dict[str, dict[str, None]]
-"""For each role the roles that it sends messages to, the clients first."""
-CLIENTS = "clients"
-
-
-def wiring(system: System) -> Wiring:
-    """The connections between roles, from the wires and addresses that their nodes are given."""
-    assert system.client is not None
-    roles = {id(node): role.name for role in system.roles.values() for node in role.nodes}
-
-    def leads(value: Any) -> Iterator[str]:
-        if isinstance(value, str):
-            role, _ = system.role_of(value)
-            if role is not None:
-                yield role.name
-        elif isinstance(value, Pool | Component):
-            yield value.role
-        elif isinstance(value, Node) and id(value) in roles:
-            yield roles[id(value)]
-        elif isinstance(value, Mapping):
-            yield from known(value.values())
-        elif isinstance(value, tuple | list):
-            yield from known(value)
-        elif isinstance(value, Attachable):
-            yield from known(config_of(value) if isinstance(value, Node) else vars(value).values())
-
-    def known(values: Iterable[Any]) -> Iterator[str]:
-        for value in values:
-            yield from leads(value)
-
-    found = {CLIENTS: dict.fromkeys(known(config_of(system.client)))}
-    for role in system.roles.values():
-        targets = dict.fromkeys(name for node in role.nodes for name in known(config_of(node)))
-        if len(role.nodes) > 1 or role.count == 1:
-            targets.pop(role.name, None)  # nodes of one process
-        found[role.name] = targets
-    return found
+from polyarch.core.system import System
+from polyarch.experiment.results.structure import CLIENTS as CLIENTS
+from polyarch.experiment.results.structure import Wiring as Wiring
+from polyarch.experiment.results.structure import wiring as wiring
 
 
 def _label(name: str, system: System) -> str:
@@ -103,6 +65,10 @@ def mermaid(system: System) -> str:
 BOX, ACROSS, DOWN = 150, 206, 56
 """The width of a box, and the distances between columns and between rows, in pixels."""
 _HEIGHT = 34
+ARROWHEAD = (
+    '<defs><marker id="end" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" '
+    'orient="auto"><path d="M0 0 8 4 0 8z" fill="currentColor"/></marker></defs>'
+)
 Place = str | tuple[str, str, int]
 """The position of a role, or of a wire that crosses a layer."""
 
@@ -132,17 +98,14 @@ def boxes(wires: Wiring, labels: Mapping[str, str], title: str) -> str:
 def laid_out(wires: Wiring, high: int) -> tuple[dict[Place, tuple[float, float]], list[str], float, float]:
     """For boxes of this height: the middle of each one's left edge, the arrows as SVG, and the drawing's
     width and height."""
-    layers, chains = _layers(_pulled_right(wires))
+    layers, chains = layers_of(wires)
     height, half = max(map(len, layers)) * DOWN, high // 2
     at = {
         place: (column * ACROSS + 6.0, (height - len(layer) * DOWN) / 2 + row * DOWN + DOWN / 2 + 4)
         for column, layer in enumerate(layers)
         for row, place in enumerate(layer)
     }
-    marks = [
-        '<defs><marker id="end" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" '
-        'orient="auto"><path d="M0 0 8 4 0 8z" fill="currentColor"/></marker></defs>'
-    ]
+    marks = [ARROWHEAD]
     for (name, target), chain in chains.items():
         if target not in wires[name]:
             continue
@@ -162,6 +125,11 @@ def laid_out(wires: Wiring, high: int) -> tuple[dict[Place, tuple[float, float]]
             f'<path d="{path}" fill="none" stroke="currentColor" opacity=".6" marker-end="url(#end)"/>'
         )
     return at, marks, len(layers) * ACROSS - 44, height + 18
+
+
+def layers_of(wires: Wiring) -> tuple[list[list[Place]], dict[tuple[str, str], list[Place]]]:
+    """The places in each layer, and those that each wire passes.  Some wires exist only for the layout."""
+    return _layers(_pulled_right(wires))
 
 
 def _pulled_right(wires: Wiring) -> Wiring:

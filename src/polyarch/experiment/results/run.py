@@ -284,6 +284,10 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """The parameters of the architecture and the workload, including defaults: JSON values by name."""
     nodes: dict[str, int]
     """Number of nodes of each role."""
+    wires: dict[str, tuple[str, ...]] = {}
+    """In comparisons: for ``clients`` and for each role, the roles that it calls."""
+    modules: dict[str, tuple[str, ...]] = {}
+    """In comparisons: the classes of the nodes that share each role's processes."""
     machine_count: int | None = None
     """In comparisons: the number of machines that its processes had."""
     cores: int | None = None

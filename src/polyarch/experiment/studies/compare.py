@@ -25,6 +25,7 @@ import msgspec
 
 from polyarch.experiment.interrupts import InEvent, Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
+from polyarch.experiment.results import structure
 from polyarch.experiment.results.run import (
     BlastRadius,
     Comparison,
@@ -465,6 +466,8 @@ def _record(entry: _Entry, record: RunRecord) -> RunRecord:
     return msgspec.structs.replace(
         record,
         measures=type(trial.question.job).measures,
+        wires={role: tuple(targets) for role, targets in structure.wiring(trial.system).items()},
+        modules=structure.modules(trial.system),
         machine_count=machines,
         cores=cores,
         latency_rounds_ms={
