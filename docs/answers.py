@@ -14,34 +14,56 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from polyarch.cli.answer import Seen, answered
+from polyarch.cli.topics import grid_of
 from polyarch.evidence.answers import answers_of
 from polyarch.evidence.measure import compared
+from polyarch.evidence.subjects import SUBJECTS
 from polyarch.evidence.tables import answer_grid
+from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 from polyarch.report.document import Grid
 
 FOLDER = Path(__file__).parent / "answers"
+KINDS = "none,container,vm"
 
 
 def main() -> None:
-    """Write a file for each architecture."""
-    known = catalogue.architectures()
-    for name in sys.argv[1:] or [name for name in known if not (FOLDER / f"{name}.md").exists()]:
+    """Write a file for each architecture and topic."""
+    files = {name: FOLDER / f"{name}.md" for name in catalogue.architectures()}
+    files |= {name: FOLDER / "topics" / f"{name}.md" for name in (*SUBJECTS, "isolation")}
+    for name in sys.argv[1:] or [name for name, file in files.items() if not file.exists()]:
         print(name, flush=True)
-        (FOLDER / f"{name}.md").write_text("\n".join(answer(name)))
+        files[name].parent.mkdir(exist_ok=True)
+        files[name].write_text("\n".join(about_machines(name) if name in topics() else answer(name)))
+
+
+def about_machines(name: str) -> Iterator[str]:
+    """The answer to a question about machines, as measured on this one."""
+    parts = list(topics()[name](kinds=KINDS).measure(lambda *_: None))
+    yield f"**{parts[0].sentences[0]}**\n"
+    for part in parts:
+        yield f"### {part.asks}\n"
+        yield from table(grid_of(part))
+        yield f"{' '.join(part.sentences)}\n"
+    yield origin("Measured", f"{name} --kinds {KINDS}")
+
+
+def origin(how: str, name: str) -> str:
+    """The last line of an answer."""
+    machine = f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}"
+    return f"*{how} on {datetime.now(UTC).date()} by `polyarch answer {name}` ({machine}).*\n"
 
 
 def answer(name: str) -> Iterator[str]:
-    """The answer to the question of an architecture, in Markdown."""
-    kind = catalogue.architecture(name)
-    results = [(one, compared(one, seed=0)) for one in answers_of(kind)]
+    """The answer to the question of an architecture or a subject, in Markdown."""
+    shown = SUBJECTS[name].shown if name in SUBJECTS else answers_of(catalogue.architecture(name))
+    results = [(one, compared(one, seed=0)) for one in shown]
     seen = [answered(*result) for result in results]
     yield f"**{seen[0].sentences[0]}**\n"
     for one, result in zip(seen, results):
         yield from section(one, answer_grid(*result))
-    machine = f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}"
     how = "Simulated" if all("--on sim" in one.command for one in seen) else "Measured"
-    yield f"*{how} with seed 0 on {datetime.now(UTC).date()} by `polyarch answer {name}` ({machine}).*\n"
+    yield origin(f"{how} with seed 0", name)
 
 
 def section(seen: Seen, grid: Grid) -> Iterator[str]:

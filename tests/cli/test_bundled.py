@@ -78,5 +78,5 @@ def test_only_the_catalogue_has_stored_answers(polyarch, store):
     namesake = store.with_name("raft.py")
     namesake.write_text(store.read_text().replace("OneStore", "Raft"))
     assert "has no stored answer" in polyarch.complaint("answer", namesake, "--stored")
-    assert "has no stored answer" in polyarch.complaint("answer", "isolation", "--stored")
+    assert "has no stored answer" in polyarch.complaint("answer", "live_migration", "--stored")
     assert "cannot be used with --json" in polyarch.complaint("answer", "raft", "--stored", "--json", "-")

@@ -13,13 +13,15 @@ from rich.markup import escape
 
 from polyarch import api
 from polyarch.cli import options, output
-from polyarch.cli.stored_answers import print_grid, print_stored, stored_answer
+from polyarch.cli.stored_answers import print_grid, print_stored, stored_answer, stored_topic
 from polyarch.cli.topics import answer_topic
+from polyarch.cli.topics import question_of as question_of_topic
 from polyarch.core import Architecture
 from polyarch.core.records import Record
 from polyarch.evidence.answers import QUESTIONS, answers_of
 from polyarch.evidence.answers.spec import Shown
 from polyarch.evidence.sentences import filled, table_of
+from polyarch.evidence.subjects import SUBJECTS, Subject
 from polyarch.evidence.tables import answer_grid
 from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
@@ -75,38 +77,43 @@ def answer_(
 
     The stored answer, which comes with Polyarch, appears at once.  Then its comparisons run again, most of
     them on the simulator.  Their commands are printed, so that you can try other values.
+    Words of a course lead to their topics: p2p, replication, caching, security, complexity.
     Questions about machines (isolation, live_migration) are answered by measuring on this one.
     """
     if stored and (json or seed):
         raise BadUse(f"--stored measures nothing, so it cannot be used with {'--json' if json else '--seed'}")
-    if (topic := catalogue.TOPIC_WORDS.get(catalogue.as_word(architecture), architecture)) in topics():
-        if stored:
-            raise BadUse(f"{topic} has no stored answer, because it depends on the machine; omit --stored")
-        return answer_topic(topic, parameters, json)
-    asked, architecture = architecture, catalogue.WORDS.get(catalogue.as_word(architecture), architecture)
-    if architecture not in catalogue.architectures() and (meant := catalogue.near(architecture, topics())):
-        raise BadUse(f"unknown architecture {architecture!r}; did you mean {meant!r}?")
-    kind = catalogue.architecture(architecture)
+    word = catalogue.as_word(architecture)
+    name, example = catalogue.TOPIC_WORDS.get(word, word), ""
+    if name in topics() and not stored:
+        return answer_topic(name, parameters, json)
+    if name in topics():
+        subject, text = Subject(question_of_topic(topics()[name]), ()), stored_topic(name)
+    elif name in SUBJECTS:
+        subject, text = SUBJECTS[name], stored_topic(name)
+    else:
+        example = catalogue.example_of(architecture) if word in catalogue.WORDS else ""
+        kind = _architecture(called := catalogue.WORDS.get(word, architecture))
+        name, text = kind.name, stored_answer(kind)
+        subject = Subject(question_of(kind), answers_of(kind, called))
     if parameters:
         raise BadUse(f"unknown option --{next(iter(parameters))}; add it to a command that the answer prints")
     check_file("--json", json)
-    text = stored_answer(kind)
     if stored and not text:
         raise BadUse(f"{architecture} has no stored answer; omit --stored to measure one")
     quiet = json == "-"
     out = output.console()
-    question = question_of(kind)
-    if not quiet and asked != architecture:
-        out.print(escape(catalogue.example_of(asked)), "", sep="\n")
+    question = subject.question
+    if not quiet and example:
+        out.print(escape(example), "", sep="\n")
     if not quiet:
-        out.print(f"[bold cyan]{kind.name}[/]  {escape(question)}\n")
+        out.print(f"[bold cyan]{name}[/]  {escape(question)}\n")
     if text and not quiet:
         print_stored(text, out)
         if stored:
             return 0
         out.print("\n[bold cyan]Measured now[/]  Ctrl-C stops this; --stored skips it.\n")
     seen, codes = [], []
-    for shown in answers_of(kind, architecture):
+    for shown in subject.shown:
         with output.progress(quiet=quiet) as tell:
             result = api.compare(shown.job, shown.who, seed=seed, progress=tell, **shown.keywords)
         codes.append(result.exit_code)
@@ -117,8 +124,16 @@ def answer_(
     if not quiet:
         out.print(f"[bold]In short[/]  {escape(' '.join(sentences))}")
     if json:
-        save(Answer(architecture=kind.name, question=question, sentences=sentences, seen=tuple(seen)), json)
+        save(Answer(architecture=name, question=question, sentences=sentences, seen=tuple(seen)), json)
     return worst(codes)
+
+
+def _architecture(name: str) -> type[Architecture]:
+    if name not in (known := catalogue.architectures()):
+        words = [*topics(), *SUBJECTS, *catalogue.WORDS, *catalogue.TOPIC_WORDS]
+        if (meant := catalogue.near(name, [*known, *words])) in words:
+            raise BadUse(f"unknown architecture {name!r}; did you mean {meant!r}?")
+    return catalogue.architecture(name)
 
 
 def question_of(kind: type[Architecture]) -> str:

@@ -19,6 +19,7 @@ from cyclopts import Parameter as Option
 from markdown_it import MarkdownIt
 from rich.markdown import Markdown
 from rich.markup import escape
+from rich.syntax import Syntax
 
 from polyarch.cli import output
 from polyarch.cli.app import performed
@@ -112,7 +113,8 @@ def lesson_(
     out.print(f"[bold cyan]Lesson {number}[/]  [bold]{escape(lesson.title)}[/]\n")
     out.print(_shown(lesson.question), "", _shown(lesson.parts["Prediction"]), "")
     for program in lesson.programs:
-        out.print(f"To read it: {program}\n", style="dim", soft_wrap=True)
+        out.print(Syntax(_nodes(program), "python", theme="ansi_dark", word_wrap=True), "")
+        out.print(f"The whole file: {program}\n", style="dim", soft_wrap=True)
     predicted = _asked()
     shown, explained = _told(lesson.parts["Run"])
     found = re.search(lesson.measured, " ".join(shown.split()))
@@ -122,6 +124,16 @@ def lesson_(
     out.print(_shown(_told(lesson.parts["Picture"])[1]))
     out.print("\n[bold]Exercise[/]\n", _shown(lesson.parts["Exercise"]), sep="\n")
     return 0
+
+
+def _nodes(program: Path) -> str:
+    """The code of a program's nodes, without its job and its wiring; all of it if it has no such classes."""
+    text = program.read_text(encoding="utf-8")
+    nodes = {"pa.Node": ""}
+    for one in ast.parse(text).body:
+        if isinstance(one, ast.ClassDef) and any(ast.unparse(base) in nodes for base in one.bases):
+            nodes[one.name] = ast.get_source_segment(text, one) or ""
+    return "\n\n".join(nodes.values()).strip() or text
 
 
 def _told(text: str) -> tuple[str, str]:

@@ -43,13 +43,19 @@ from polyarch.runtimes.loading import our_line, users_line
 
 
 @app.command(name="list", group=EXPLORE)
-def list_(*, json: options.AsJson = False) -> int:
+def list_(
+    *,
+    full: Annotated[bool, Option(help="Also describe each job and each architecture.", negative=())] = False,
+    json: options.AsJson = False,
+) -> int:
     """List the jobs and their architectures."""
     asked = remembered("questions", _questions)
     if json:
         output.print_json({**output.catalogue_document(), "questions": asked})
-    else:
+    elif full:
         output.print_catalogue(asked)
+    else:
+        output.print_names()
     return 0
 
 

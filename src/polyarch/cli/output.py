@@ -111,6 +111,24 @@ def answer(
 # -- the catalogue --------------------------------------------------------------------------------------
 
 
+def print_names() -> None:
+    """Print the names of the jobs and of their architectures, which fit two screens."""
+    out, listed = console(), remembered("list", _listed)
+    jobs = _list(max(map(len, listed["matrix"])) + 1)
+    for name, row in listed["matrix"].items():
+        jobs.add_row(name, ", ".join(kind for kind, reason in row.items() if not reason) or "none")
+    out.print("[bold]Jobs and their architectures[/]\n", jobs, sep="\n")
+    out.print(
+        f"\nFurther topics for polyarch answer: {', '.join(sorted({*catalogue.TOPIC_WORDS.values()}))}."
+    )
+    out.print(
+        f"\n{len(listed['matrix'])} jobs, {sum(map(len, listed['families'].values()))} architectures. "
+        "polyarch list --full describes them all, show NAME explains one, run NAME tries it, and compare JOB "
+        "tells which does a job best.",
+        style="bold",
+    )
+
+
 def print_catalogue(asked: Mapping[str, str]) -> None:
     """Print each job with the architectures that offer it, and their summaries; ``asked``: other questions,
     by name."""

@@ -24,6 +24,12 @@ def stored_answer(kind: type[Architecture]) -> str:
     return file.read_text(encoding="utf-8")
 
 
+def stored_topic(name: str) -> str:
+    """The stored answer for a topic that is not an architecture; empty if there is none."""
+    file = bundled("docs/answers") / "topics" / f"{name}.md"
+    return file.read_text(encoding="utf-8") if file.is_file() else ""
+
+
 def print_stored(text: str, out: Console) -> None:
     """Print an answer as ``docs/answers.py`` wrote it: the gist, the questions, and how it was measured."""
     gist, *blocks, origin = text.strip().split("\n\n")

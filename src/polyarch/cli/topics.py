@@ -64,11 +64,16 @@ def answer_topic(name: str, parameters: Mapping[str, Any], json: str | None) -> 
     return 0
 
 
-def _print(part: Found, out: Console) -> None:
+def grid_of(part: Found) -> Grid:
+    """The table of a part of the answer."""
     names = tuple(part.rows[0])
     words = next((at for at, name in enumerate(names) if not isinstance(part.rows[0][name], str)), len(names))
     rows = [[_written(row[name]) for name in names] for row in part.rows]
-    out.print(*grid_lines(Grid(part.asks, names, rows, texts=words), out.width), sep="\n")
+    return Grid(part.asks, names, rows, texts=words)
+
+
+def _print(part: Found, out: Console) -> None:
+    out.print(*grid_lines(grid_of(part), out.width), sep="\n")
     out.print(escape(" ".join(part.sentences)), "\n")
 
 

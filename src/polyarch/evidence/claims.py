@@ -240,7 +240,8 @@ _CLAIMS = (
         "microservices", "A failure of one does not stop the whole system.", _NEWMAN,
         _services(), survives(partly=True),
     ),
-    Claim("microservices", "There is more to manage.", _NEWMAN, _services("processes"), more("processes")),
+    Claim("microservices", "There is more to manage.", _NEWMAN,
+          _services("links between roles", "ways to fail"), more("links between roles")),
     Claim("microservices", "Calls over the network make them slower.", _NEWMAN, _services("latency p50"),
           more("latency p50")),
     Claim("microservices", "They handle less load for each core.", _NEWMAN, _services("throughput per core"),
@@ -275,7 +276,9 @@ _CLAIMS = (
     ),
     Claim(
         "distribution", "The resources of many machines are used well (80 % at least) if requests are "
-        "independent.", f"{_BOOK} 1", _SCALED, in_step("saturation throughput", 0.8),
+        "independent.", f"{_BOOK} 1",
+        _sweep("compute", "application_switch", "servers=2,4,8", "saturation throughput", work="0.02"),
+        in_step("saturation throughput", 0.8),
     ),
     Claim(
         "distribution", "A replicated system recovers from the failure of a node within a second.",
@@ -371,7 +374,8 @@ _CLAIMS = (
     Claim("mapping", "Caching handles more.", f"{_BOOK} 7", _mapped("cache"), more("saturation throughput")),
     Claim(
         "mapping", "With replicas, operations go on while one server is down.", f"{_BOOK} 7",
-        _FAILOVER,
+        _sweep("kv", "quorum", "fault=crash:server-0@1-5,power:server-0@1-5", "failed", "unknown",
+               "latency max", case="a {} failure of a server", duration="5", rate="50"),
         never("failed", "unknown"),
     ),
     # -- functions and mobile code

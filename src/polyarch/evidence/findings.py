@@ -48,7 +48,8 @@ FINDINGS = {
         "Only the loss of {vital} stops every operation. Without any other part, some or all kinds of "
         "operation keep working."
     ,
-    24: "The same shop has {processes} processes as microservices and {1.processes} on one server.",
+    24: "As microservices, the shop has {links between roles} links between its parts instead of "
+        "{1.links between roles}, and the loss of a process has {ways to fail} different effects.",
     25: "The median request takes {latency p50} with microservices and {1.latency p50} on one server.",
     26: "Each core handles {throughput per core} with microservices and {1.throughput per core} on one "
         "server. On all their machines, microservices handle {saturation throughput:times} the server's "
@@ -63,7 +64,8 @@ FINDINGS = {
         "is {latency p90}. `polyarch answer chord` shows the cost of crashes.",
     31: "Every replica must apply the 10 % of writes: one server handles {saturation throughput@0}, two "
         "handle {saturation throughput@1}, and eight {saturation throughput}.",
-    32: "From one to four servers, throughput {saturation throughput:rises}.",
+    32: "From two to eight servers behind a switch that reads each request, throughput "
+        "{saturation throughput:rises}.",
     33: 
         "With Raft, the slowest operation takes {latency max@0} if the leader's process crashes, and "
         "{latency max} if its machine falls silent. These are medians of three rounds; the claim must hold "
@@ -97,8 +99,8 @@ FINDINGS = {
         "write, and {saturation throughput:times} if 99 % read.",
     49: "With caches, a server handles {saturation throughput@0:times} the load if all operations write, "
         "and {saturation throughput:times} if 99 % read. The caches are further machines.",
-    50: "This needs failover, which Raft has: {failed} operations fail, and the slowest takes "
-        "{latency max@0} if the leader crashes and {latency max} if its machine falls silent.",
+    50: "With majority quorums, {unknown@0} operations time out if a server crashes, and {unknown} if its "
+        "machine falls silent; the slowest of the others then takes {latency max}.",
     52: "At their higher price per second, functions cost {cost_ratio@0} times as much as a server at one "
         "request a second, {cost_ratio@2} times at 100, and {cost_ratio} times at 300.",
     53: "At 90 % load, p90 latency is {latency p90} if busy computers send work away, and {1.latency p90} "

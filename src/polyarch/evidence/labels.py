@@ -49,6 +49,7 @@ _LABELS = {
     "side_1_answered put": "writes answered, minority side",
     "side_2_answered get": "reads answered, majority side",
     "side_2_answered put": "writes answered, majority side",
+    "limit": "limited by",
     "spare": "keeps working without",
     "staleness_s": "greatest age of an outdated answer",
     "stampede": "simultaneous fetches of one object",

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from polyarch.experiment.results.run import Comparison, Spread
 from polyarch.experiment.studies.sweep import Sweep
+from polyarch.report.complexity import complexity
 from polyarch.report.effects import case_of, distinct, effects, failures, plain, weighed, written
 from polyarch.report.figures import PER_CORE, number, several
 
@@ -72,7 +73,7 @@ def ruled(rule: Rule, found: Sweep | Comparison, words: str = "") -> Ruling:
 def _table(found: Sweep | Comparison, figure: str) -> list[tuple[str, list[Spread | None]]]:
     """For each value, the figure of each architecture."""
     if isinstance(found, Comparison):
-        known = next((f for f in (*weighed(found), PER_CORE) if f.name == figure), None)
+        known = next((f for f in (*weighed(found), PER_CORE, *complexity(found)) if f.name == figure), None)
         values = [known.value(run) if known else None for run in found.runs]
         return [("", [None if value is None else Spread.of([value] * 2) for value in values])]
     rows = [found.of(name) for name in found.architectures]

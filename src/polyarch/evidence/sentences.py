@@ -7,6 +7,7 @@
     {1.hops:times}       ``3.5 times``: the ratio to the first architecture, or of the first to the second;
                          of one architecture, the ratio to its first value
     {spare}, {vital}     the parts whose loss stops nothing, and those whose loss stops everything
+    {limit}              what is saturated at the maximum throughput
 
 A sentence has at most three measured numbers.
 """
@@ -19,8 +20,10 @@ from typing import NamedTuple
 
 from polyarch.evidence.answers.spec import Shown
 from polyarch.evidence.labels import SHARES
-from polyarch.experiment.results.run import Comparison, Spread
+from polyarch.experiment.results.run import Comparison, RunRecord, Spread
+from polyarch.experiment.results.utilisation import FULL, fullest, in_words
 from polyarch.experiment.studies.sweep import Sweep
+from polyarch.report.complexity import complexity
 from polyarch.report.effects import distinct, unit_of, weighed
 from polyarch.report.figures import PER_CORE, Figure, figures_of, latency_of_kind, number, several
 from polyarch.report.sweep import figures_of_sweep, labels_of
@@ -76,13 +79,22 @@ def table_of(result: Sweep | Comparison, shown: Shown | None = None) -> Table:
     kinds = [latency_of_kind(kind) for kind in runs[0].latency_by_operation_ms or {}]
     rows = {
         figure.name: row(figure, [[None if v is None else Spread.of([v])] for v in map(figure.value, runs)])
-        for figure in (*figures_of(result), *weighed(result), *kinds, _CORES, PER_CORE)
+        for figure in (*figures_of(result), *weighed(result), *kinds, _CORES, PER_CORE, *complexity(result))
     }
     phrases = {name: [_parts(result, at, name) for at in range(len(runs))] for name in ("spare", "vital")}
+    if any(run.saturation_utilisation for run in runs):
+        phrases["limit"] = [_limit(run) for run in runs]
     return Table(names or [run.architecture for run in runs], [""], rows, phrases)
 
 
 _CORES = Figure("cores", "", "low", lambda run: run.cores)
+
+
+def _limit(run: RunRecord) -> str:
+    full = fullest(run.saturation_utilisation)
+    if full is None or full.share < FULL:
+        return "waiting, not a busy processor"
+    return in_words(full.role, full.part, run.nodes)
 
 
 def _parts(result: Comparison, at: int, which: str) -> str:

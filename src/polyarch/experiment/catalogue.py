@@ -47,20 +47,38 @@ WORDS = {
     "leader_election": "bully", "mutual_exclusion": "central_mutex", "vector_clocks": "logical_clocks",
     "lamport_clocks": "logical_clocks", "epidemic": "gossip", "failure_detector": "swim",
     "erasure_coding": "peer_storage", "mobile_agents": "mobile_code", "code_migration": "mobile_code",
+    "p2p": "chord", "peer_to_peer": "chord", "overlay": "chord", "structured_p2p": "chord", "naming": "chord",
+    "unstructured_p2p": "flooding", "hybrid": "superpeers", "replication": "primary_backup",
+    "failover": "primary_backup", "caching": "edges", "cache": "edges", "edge_computing": "edges",
+    "load_balancing": "application_switch", "clusters": "transport_switch", "partitioning": "sharded",
+    "consistent_hashing": "sharded", "scalability": "replicated", "scaling": "replicated",
+    "horizontal_scaling": "replicated", "vertical_scaling": "single_server", "consistency": "quorum",
+    "fault_tolerance": "highly_available", "availability": "highly_available", "multi_tier": "three_tier",
+    "n_tier": "three_tier", "tiers": "three_tier", "layers": "three_tier", "thin_client": "two_tier",
+    "fat_client": "two_tier", "transactions": "two_phase_commit", "rpc": "two_computers",
+    "threads": "thread_pool", "stateless": "signed_cookies", "stateful": "stateful_servers",
+    "publish_subscribe": "message_broker", "messaging": "message_broker", "middleware": "message_broker",
+    "clocks": "logical_clocks", "synchronization": "logical_clocks", "synchronisation": "logical_clocks",
+    "dns": "dns_round_robin", "cloud": "functions", "grid": "volunteers", "resource_sharing": "shared_pool",
+    "service_discovery": "service_oriented", "code_mobility": "mobile_code", "encryption": "encrypted_chord",
 }  # fmt: skip
 """Words of textbooks, and the architectures that they lead to."""
 _SPELLED = {
     "dht": "a distributed hash table (DHT)", "cdn": "a content delivery network (CDN)",
     "faas": "functions as a service (FaaS)", "soa": "a service-oriented architecture (SOA)",
     "cap": "the CAP theorem", "2pc": "two-phase commit (2PC)", "gfs": "the Google File System (GFS)",
+    "p2p": "a peer-to-peer system (P2P)", "rpc": "remote procedure calls (RPC)",
 }  # fmt: skip
 """The abbreviations among them, in full."""
 TOPIC_WORDS = {
     "containers": "isolation", "container": "isolation", "docker": "isolation", "virtualization": "isolation",
     "virtualisation": "isolation", "virtual_machines": "isolation", "vm": "isolation",
-    "vm_migration": "live_migration",
+    "vm_migration": "live_migration", "trust": "security", "attacks": "security",
+    "concurrency": "concurrency_control", "locking": "concurrency_control", "locks": "concurrency_control",
+    "maintainability": "complexity", "heterogeneity": "technology_diversity",
+    "polyglot": "technology_diversity", "interoperability": "technology_diversity",
 }  # fmt: skip
-"""Words of textbooks, and the questions about machines that they lead to."""
+"""Words of textbooks, and the topics of ``polyarch answer`` that they lead to."""
 
 
 def as_word(name: str) -> str:
@@ -308,7 +326,7 @@ def _find(name: str, what: str, base: type[T], all_: Callable[[], dict[str, type
     if what == "architecture" and (word := as_word(name)) in WORDS:
         return known[WORDS[word]]
     if what == "architecture" and (topic := TOPIC_WORDS.get(word, word)) in TOPIC_WORDS.values():
-        raise UnknownName(f"{name} is a question about machines; run: polyarch answer {topic}")
+        raise UnknownName(f"{name} is a topic, not an architecture; run: polyarch answer {topic}")
     meant = near(name, known)
     hint = f"did you mean {meant!r}?" if meant else f"there are: {', '.join(known) or 'none'}"
     raise UnknownName(f"no such {what}: {name!r}; {hint}")

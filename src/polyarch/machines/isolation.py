@@ -272,5 +272,6 @@ def _beside(kind: str, its: Mapping[str, list[float]], first: str, others: Mappi
         apart = min(its[name]) > max(others[name]) or max(its[name]) < min(others[name])
         medians = median(its[name]), median(others[name])
         told, beside = (f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in medians)
-        found.append(f"{what.format(told)} ({first}: {beside}{'' if apart else ', no clear difference'})")
-    return f"{kind}: {', '.join(found[:-1])} and {found[-1]}."
+        found.append(f"{what.format(told)} (against {beside}{'' if apart else ', no clear difference'})")
+    compared = f"Compared with a server {_WHERE[first].lower()}, one {_WHERE[kind].lower()}"
+    return f"{compared} {', '.join(found[:-1])} and {found[-1]}."

@@ -11,8 +11,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         beside("shop", "three_tier", "client_server").saying(
             "Each tier costs a round trip and gives the work another machine: the median request takes "
             "{latency p50:times} as long as on one server. The three machines answer "
-            "{saturation throughput:times} its load, at which {backlog growth at saturation} of the orders "
-            "pile up unshipped."
+            "{saturation throughput:times} its load, and are then limited by {limit}."
         ),
     ),
     "two_tier": (

@@ -1,0 +1,51 @@
+"""What students ask for, and what they see first."""
+
+import pytest
+
+from polyarch.cli import lesson
+from polyarch.cli.stored_answers import stored_topic
+from polyarch.evidence.subjects import SUBJECTS
+from polyarch.experiment import catalogue
+
+
+@pytest.mark.parametrize(
+    ("word", "topic"),
+    [
+        ("P2P", "chord"),
+        ("replication", "primary_backup"),
+        ("caching", "edges"),
+        ("load balancing", "application_switch"),
+        ("multi-tier", "three_tier"),
+        ("security", "security"),
+        ("concurrency control", "concurrency_control"),
+        ("containers", "isolation"),
+        ("heterogeneity", "technology_diversity"),
+    ],
+)
+def test_a_word_of_a_textbook_leads_to_a_stored_answer(polyarch, word, topic):
+    code, out, _ = polyarch("answer", word, "--stored")
+    assert code == 0
+    assert f"by polyarch answer {topic} " in " ".join(out.split())
+
+
+def test_a_misspelled_word_gets_that_word_suggested(polyarch):
+    assert "did you mean 'security'?" in polyarch.complaint("answer", "securty")
+
+
+@pytest.mark.parametrize("name", SUBJECTS)
+def test_a_stored_answer_has_the_commands_of_its_subject(name):
+    assert all(shown.command in stored_topic(name) for shown in SUBJECTS[name].shown)
+
+
+def test_the_list_names_every_architecture_within_two_screens(polyarch, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+    _, out, _ = polyarch("list")
+    assert len(out.splitlines()) <= 48
+    assert {*catalogue.architectures(), *SUBJECTS} <= {word.strip(",.") for word in out.split()}
+
+
+def test_a_lesson_shows_the_code_of_its_nodes_before_it_asks(polyarch, monkeypatch):
+    monkeypatch.setattr(lesson, "_asked", lambda: print("ASKED") or "")
+    before = polyarch("lesson", 1)[1].partition("ASKED")[0]
+    assert "self.texts.append(text)" in before
+    assert "def visits" not in before
