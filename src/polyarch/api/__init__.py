@@ -133,9 +133,10 @@ def _offered(name: str) -> Any:
 
         found = awaitable(_offered(name.removeprefix("a")))
     elif name in _WITH_PARAMETERS:
+        from polyarch.api.failed_runs import with_errors_in_junit
         from polyarch.experiment.settings.own_parameters import own_parameters_first
 
-        found = own_parameters_first(remembering_options(_defined(name)))
+        found = own_parameters_first(remembering_options(with_errors_in_junit(_defined(name))))
     else:
         found = _defined(name)
         found = remembering_options(found) if name == "replay" else found

@@ -13,6 +13,7 @@ from typing import cast
 import msgspec
 
 from polyarch.api.diagnosis_options import DiagnosisOptions
+from polyarch.api.own_system import FALLBACK
 from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.core.durations import parse_duration
 from polyarch.core.suggestions import suggested
@@ -119,6 +120,7 @@ class Examination(DiagnosisOptions):
         def completed(found: Diagnosis) -> Diagnosis:
             expected = judged(of_findings, found.findings or (), unmeasured(found))
             found = msgspec.structs.replace(found, expected=expected, baseline=str(self.baseline or ""))
+            found = msgspec.structs.replace(found, fallback=FALLBACK.get())
             found = diagnosed(held_against(targets, found))
             if self.junit:
                 write_file(self.junit, junit_xml(shown(found)))
@@ -133,7 +135,13 @@ class Examination(DiagnosisOptions):
     def _with_fix(self, found: Diagnosis, question: Question, scope: Scope) -> Diagnosis:
         """Repeat the experiments whose findings have a remedy, with an override file."""
         system, findings = cast("OwnSystem", question.architecture), found.findings or ()
-        files_at = functools.partial(remedies, findings, system.description, system.overrides.splitlines())
+        files_at = functools.partial(
+            remedies,
+            findings,
+            system.description,
+            system.overrides.splitlines(),
+            inspections=system.inspections,
+        )
         place = Path(self.save_fix or Path(system.description.root, "fix.yaml"))
         files, remedied = files_at(place)
         if not files:

@@ -5,8 +5,11 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
+
+import msgspec
 
 from polyarch.core.listing import items_of, listed
 from polyarch.experiment.errors import BadUse
@@ -20,9 +23,13 @@ from polyarch.own_systems.sandbox.interface import require_local_sandbox
 from polyarch.own_systems.settings import FILE, read_settings
 from polyarch.own_systems.setups import LOCAL_ONLY
 from polyarch.own_systems.system import OwnSystem, is_system, settled
+from polyarch.report.junit import NOT_IN_CONTAINERS
 from polyarch.runtimes.hints import say
 
 T = TypeVar("T")
+
+FALLBACK = ContextVar("fallback", default="")
+"""While local programs stand in for containers that an engine did not start: the sentence that says so."""
 
 
 def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[str, str]], T]) -> T:
@@ -54,8 +61,17 @@ def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[s
     except NotStarted as error:
         if chosen:
             raise
-        _fall_back(values, error, has_engine)
-    return work({"on": "local"})
+        reason = _fall_back(values, error, has_engine)
+    if not has_engine:
+        return work({"on": "local"})
+    token = FALLBACK.set(said := f"{NOT_IN_CONTAINERS} ({reason.rstrip('.')}).")
+    try:
+        found: Any = work({"on": "local"})
+    finally:
+        FALLBACK.reset(token)
+    if hasattr(found, "warnings"):  # a check
+        found = msgspec.structs.replace(found, warnings=(*found.warnings, said))
+    return cast("T", found)
 
 
 def _check(values: Mapping[str, Any], *, chosen: bool) -> None:
@@ -78,12 +94,13 @@ def _local_obstacles(values: Mapping[str, Any]) -> ValueError | None:
     return None
 
 
-def _fall_back(values: Mapping[str, Any], error: NotStarted, has_engine: bool) -> None:
-    """Say why the system runs on ``local``.  If it cannot run there either, the error is that of the sandbox
-    which was meant for it."""
+def _fall_back(values: Mapping[str, Any], error: NotStarted, has_engine: bool) -> str:
+    """Say why the system runs on ``local``, and return that reason.  If it cannot run there either, the error
+    is that of the sandbox which was meant for it."""
+    first, *others = items_of(error.obstacles)
     if _local_obstacles(values) is None:
-        first, *others = items_of(error.obstacles)
         more = f" (and {len(others)} more: --on docker lists them)" if others else ""
         say(f"running on local programs, not in containers: {first}{more}")
     elif has_engine and not error.obstacles.startswith((FILE, "the setup")):
         raise error
+    return first

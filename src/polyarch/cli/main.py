@@ -162,6 +162,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     except Exception as error:
         if os.environ.get("POLYARCH_DEBUG"):
             traceback.print_exc()
+        if isinstance(error, MemoryError):
+            traceback.clear_frames(error.__traceback__)  # their variables hold the memory
         line, code = _explained(error, tokens)
         say(line)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # there is nothing left to interrupt
@@ -241,6 +243,9 @@ def _explained(error: Exception, tokens: list[str]) -> tuple[str, int]:
     line = compact(error.line if isinstance(error, BadUse) else str(error))
     if isinstance(error, cyclopts.CycloptsError):
         return _misread(error, line, tokens), 2
+    if isinstance(error, MemoryError) or isinstance(error.__cause__, MemoryError):
+        where = f"{os.path.basename(place)}: " if (place := users_line(error)) else ""
+        return f"{where}out of memory; use a smaller input, fewer --workers or a machine with more memory", 2
     if not isinstance(error, BadUse | UnknownName | SessionError) and (place := users_line(error)):
         raised = error.__cause__ if isinstance(error, Broken) and error.__cause__ else error
         return f"{os.path.basename(place)}: {compact(in_words(raised))}", 2

@@ -5,11 +5,10 @@ from __future__ import annotations
 import statistics
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from pathlib import Path
 
 from polyarch.diagnosis.breaking import Observed
 from polyarch.diagnosis.record import Finding, Kind
-from polyarch.diagnosis.stores import counted, held, is_in_a_volume
+from polyarch.diagnosis.stores import counted, held
 from polyarch.diagnosis.subject import Subject
 from polyarch.faults.kinds import FAULTS, OF_PROGRAMS
 from polyarch.own_systems.products.known import REMEDIES
@@ -207,18 +206,12 @@ class Findings:
 
     def of_store(self, part: str, contents: Contents) -> Iterator[Finding]:
         """The risk of data that is in no volume."""
-        service, folder = self.subject.services[part], (contents.folder or "").rstrip("/")
-        composed = Path(self.subject.description.file).suffix in (".yaml", ".yml")
-        if (
-            composed
-            and folder
-            and contents.sizes
-            and contents.primary
-            and not is_in_a_volume(service, folder)
-        ):
+        inspection, folder = self.subject.system.inspections.get(part), (contents.folder or "").rstrip("/")
+        target = inspection.missing_volume(folder) if inspection and folder else ""
+        if target and contents.sizes and contents.primary:
             yield Finding(
                 kind="risk", part=part, fault=REPLACE, repeat=self.repeat(part, "crash"), cause="no-volume",
                 evidence=f"{self.name(part)} keeps {held(contents)} in {folder}, which is in no named volume:"
                 " removing its container loses that data.",
-                advice=_ADVICE["no-volume"].format(service=part, folder=folder) + NOT_TRIED, service=part,
+                advice=_ADVICE["no-volume"].format(service=part, folder=target) + NOT_TRIED, service=part,
             )  # fmt: skip

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import re
-from collections.abc import Sequence
+import shlex
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +17,7 @@ import yaml
 from polyarch.diagnosis.findings import NOT_TRIED
 from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.upstreams import eager_files
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description import Description, Inspection
 from polyarch.own_systems.products.known import REMEDIES, STORES
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.located_yaml import Map, load
@@ -28,7 +30,11 @@ _PROGRAMS = "|".join(name for product in STORES.values() for name in product.pro
 
 
 def remedies(
-    findings: Sequence[Finding], description: Description, overrides: Sequence[str], override: Path
+    findings: Sequence[Finding],
+    description: Description,
+    overrides: Sequence[str],
+    override: Path,
+    inspections: Mapping[str, Inspection | None] = {},
 ) -> tuple[dict[Path, str], list[Finding]]:
     """The texts of an override file and of the files beside it that it mounts, and the findings that it
     should remove."""
@@ -39,6 +45,7 @@ def remedies(
     changes: dict[str, dict[str, Any]] = {}
     volumes: dict[str, Any] = {}
     mounted: dict[Path, str] = {}
+    causes: dict[str, dict[str, None]] = {}
     remedied = []
     for finding in findings:
         service = services[finding.service or finding.part]
@@ -46,9 +53,13 @@ def remedies(
         if finding.cause == "no-restart-policy":
             change = {"restart": "unless-stopped"}
         elif finding.cause in _ARGUMENTS:
-            change = _with_arguments(_definitions(name, files), *_ARGUMENTS[finding.cause])
+            causes.setdefault(name, {})[finding.cause] = None
+            more = [word for cause in causes[name] for word in _ARGUMENTS[cause][1:]]
+            inspection = inspections.get(service.name) or service.inspection
+            change = _with_arguments(_definitions(name, files), inspection, more)
         elif finding.cause == "no-volume" and (folder := re.search(r" at (/.*) of ", finding.advice)):
-            change, volumes[f"{name}-data"] = {"volumes": [f"{name}-data:{folder[1]}"]}, {}
+            volume = _unused(f"{name}-data", description)
+            change, volumes[volume] = {"volumes": [f"{volume}:{folder[1].replace('$', '$$')}"]}, {}
         elif finding.cause == "fail-timeout":
             for target, text in eager_files(_definitions(name, files), root).items():
                 copy = override.with_name(
@@ -75,21 +86,29 @@ def _definitions(name: str, files: Sequence[Path]) -> list[Map]:
     return found
 
 
-def _with_arguments(definitions: Sequence[Map], program: str, *more: str) -> dict[str, Any]:
-    """A command with further arguments.  Empty if it is a script, to which arguments cannot be added."""
-    if any("entrypoint" in fields or "extends" in fields for fields in definitions):
+def _unused(name: str, description: Description) -> str:
+    """A name for a new volume.  One that is in use would give the store other files."""
+    taken = {volume.name for service in description.services for volume in service.volumes}
+    names = (f"{name}-{number}" if number > 1 else name for number in itertools.count(1))
+    return next(one for one in names if one not in taken)
+
+
+def _with_arguments(
+    definitions: Sequence[Map], inspection: Inspection | None, more: Sequence[str]
+) -> dict[str, Any]:
+    """The container's whole command with further arguments, because an override replaces it.  Empty if it is
+    unknown, or a script, to which arguments cannot be added."""
+    if inspection is None or not any(
+        re.fullmatch(rf"-.*|(\S*/)?({_PROGRAMS})", word)
+        for word in (*inspection.entrypoint[:1], *inspection.command[:1])
+    ):
         return {}
+    if inspection.inherits_command:
+        return {"command": shlex.join([*inspection.command, *more]).replace("$", "$$")}
     written = next((fields["command"] for fields in reversed(definitions) if "command" in fields), None)
-    if not written:
-        return {"command": " ".join([program, *more]).strip()}
-    words = written.split() if isinstance(written, str) else written
-    if not isinstance(words, list) or not re.fullmatch(f"-.*|(.*/)?({_PROGRAMS})", words[0]):
-        return {}
-    return {
-        "command": " ".join([written.strip(), *more])
-        if isinstance(written, str)
-        else [*map(str, words), *more]
-    }
+    if isinstance(written, str):
+        return {"command": f"{written.strip()} {shlex.join(more)}"}
+    return {"command": [*map(str, written), *more]} if isinstance(written, list) else {}
 
 
 def with_results(

@@ -157,6 +157,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """Differences from the user's file, and what could not be observed."""
     runtime: str = ""
     """``local``, ``docker`` or ``cluster``."""
+    fallback: str = ""
+    """Says so, with the reason, if local programs ran because an engine did not start the containers."""
     logs: str = ""
     """The folder with the services' logs."""
     interrupted: bool = False

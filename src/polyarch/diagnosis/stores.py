@@ -8,10 +8,11 @@ import re
 import time
 from collections import defaultdict
 from collections.abc import Collection
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
+from polyarch.diagnosis.key_names import key_prefix, queue_name
 from polyarch.diagnosis.subject import Subject
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description import Inspection, Service
 from polyarch.own_systems.products.configuration import Login, logins
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.products.product import Contents
@@ -60,6 +61,7 @@ class Stores:
             names = {*names, *self.subject.sandbox.queues}
         if name not in self._logins:
             started = await as_started(self.subject.sandbox, service)
+            self.subject.system.inspections[name] = started.inspection
             self._logins[name] = logins(product.accounts, started, self.subject.description.services)
         until = time.monotonic() + patience
         while True:
@@ -101,7 +103,7 @@ class Stores:
             for name in self.names
             if STORES[self.subject.services[name].what].has_queues
         ]
-        return {_shown(key): one.sizes[key] for one in found if one for key in sorted(one.queues)}
+        return {queue_name(_shown(key)): one.sizes[key] for one in found if one for key in sorted(one.queues)}
 
     async def _socket(self, name: str) -> str:
         if name not in self._sockets:
@@ -147,15 +149,19 @@ def _told(names: list[str], before: Contents, after: Contents) -> str:
     queues = [name for name in names if name in before.queues]
     gone = [name for name in names if name not in after.sizes and name not in queues]
     said = [
-        f"the list {_shown(n)} has {after.sizes.get(n, 0)} of {before.sizes[n]} entries" for n in queues[:2]
+        f"the list {queue_name(_shown(n))} has {after.sizes.get(n, 0)} of {before.sizes[n]} entries"
+        for n in queues[:2]
     ]
     if gone:
-        families = ", ".join(list(dict.fromkeys(map(_shown, gone)))[:3])
+        families = ", ".join(list(dict.fromkeys(key_prefix(_shown(name)) for name in gone))[:3])
         expiring = "; all were to expire, as in a cache" if all(n in before.expires for n in gone) else ""
         verb = "is" if len(gone) == 1 else "are"
         said.append(f"{len(gone)} of {counted(len(before.sizes), 'key')} {verb} gone ({families}{expiring})")
     fell = [name for name in names if name in after.sizes and name not in queues]
-    said += [f"{_shown(name)} fell from {before.sizes[name]} to {after.sizes[name]}" for name in fell[:2]]
+    said += [
+        f"{key_prefix(_shown(name))} fell from {before.sizes[name]} to {after.sizes[name]}"
+        for name in fell[:2]
+    ]
     return ", and ".join(said)
 
 
@@ -183,10 +189,11 @@ def _masked(found: re.Match[str]) -> str:
 
 
 def _shown(name: str) -> str:
-    return "".join(c if c.isprintable() else "?" for c in _family(name).partition(" ")[2][:40])
+    return "".join(c if c.isprintable() else "?" for c in _family(name).partition(" ")[2][:400])
 
 
 def is_in_a_volume(service: Service, folder: str) -> bool:
     """Whether a store's folder outlives its container."""
-    kept = [volume.target for volume in service.volumes if volume.name or volume.source]
-    return any(PurePosixPath(folder).is_relative_to(path) or path.startswith("/bitnami") for path in kept)
+    mounts = {volume.target: bool(volume.name or volume.source) for volume in service.volumes}
+    declared = Inspection(entrypoint=(), command=(), inherits_command=True, mounts=mounts)
+    return not (service.inspection or declared).missing_volume(folder)

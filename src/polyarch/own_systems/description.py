@@ -58,6 +58,26 @@ class Volume(Record, frozen=True, kw_only=True):
     """Whether each process has its own, which is empty at every start."""
 
 
+class Inspection(Record, frozen=True, kw_only=True):
+    """A service's container, with what its image adds: as an engine reports it, or ``local`` expects it."""
+
+    entrypoint: tuple[str, ...]
+    command: tuple[str, ...]
+    inherits_command: bool
+    """Whether the command is the image's."""
+    mounts: dict[str, bool]
+    """By path, whether it outlives the container.  The volumes that an image declares do not."""
+
+    def missing_volume(self, folder: str) -> str:
+        """Where a named volume must be for a folder to outlive the container; empty if it does already."""
+        around = [path for path in self.mounts if Path(folder).is_relative_to(path)]
+        if innermost := max(around, key=len, default=""):
+            return "" if self.mounts[innermost] else innermost
+        # A store may not tell its folder, and Bitnami's images do not use the usual one.
+        elsewhere = any(kept and path.startswith("/bitnami") for path, kept in self.mounts.items())
+        return "" if elsewhere else folder
+
+
 class Service(Record, frozen=True, kw_only=True):
     """A service: a program and its requirements."""
 
@@ -113,6 +133,8 @@ class Service(Record, frozen=True, kw_only=True):
     """On an engine: its name in the Compose file."""
     container: dict[str, Any] = {}
     """On an engine: its definition in Compose's model.  ``command`` and ``folder`` then only describe it."""
+    inspection: Inspection | None = None
+    """None without a Compose file, and on an engine until its container has been inspected."""
 
     @property
     def declares_ports(self) -> bool:

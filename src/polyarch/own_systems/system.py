@@ -22,7 +22,14 @@ from polyarch.core.suggestions import suggested
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
-from polyarch.own_systems.description import WEB_SERVERS, Description, Service, front_of, members_with
+from polyarch.own_systems.description import (
+    WEB_SERVERS,
+    Description,
+    Inspection,
+    Service,
+    front_of,
+    members_with,
+)
 from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system
@@ -64,6 +71,8 @@ class OwnSystem(Architecture):
     def __init__(self, **values: Any) -> None:
         super().__init__(**values)
         self.name = Path(self.file).name  # type: ignore[misc]
+        self.inspections: dict[str, Inspection | None] = {}
+        """By service: the containers of the stores that a run has looked into."""
 
     @property
     def description(self) -> Description:

@@ -34,6 +34,8 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
     """The worst finding, and the limits of the experiment."""
     if found.interrupted:
         yield "The run was interrupted, so some experiments are missing."
+    if found.fallback:
+        yield found.fallback
     if found.findings is None:
         yield from found.sentences[:3]
         return

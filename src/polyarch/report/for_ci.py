@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.report.diagnosis import conclusion, failures_grid, outcome
 from polyarch.report.document import Cell
-from polyarch.report.junit import Case, printable, suite_xml, whole_run
+from polyarch.report.junit import Case, printable, suite_xml, untested_images, whole_run
 
 __all__ = ["junit_xml", "markdown"]
 
@@ -26,6 +26,7 @@ def junit_xml(found: Diagnosis) -> str:
         state = "failure" if failing else "skipped" if cell.tone == "quiet" else ""
         text = "\n".join(f"{one.kind}: {one.evidence}\n{one.advice}\n{one.repeat}" for one in own)
         cases.append(Case(*place, state, " ".join(failing) or cell.text, text or cell.text))
+    cases += untested_images(found.system, [found.fallback])
     said = " ".join(conclusion(found))
     cases.append(whole_run(found.system, found.exit_code, said, said))
     return suite_xml(found.system, cases, found.run.wall_s or 0.0)

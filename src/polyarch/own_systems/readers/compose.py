@@ -14,7 +14,7 @@ from typing import Literal
 
 from polyarch.core.limits import DOCKERFILE
 from polyarch.core.listing import items_of, listed
-from polyarch.own_systems.description import Description, Health, Service, Volume
+from polyarch.own_systems.description import Description, Health, Inspection, Service, Volume
 from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.readers.commands import Start, search_path, split
 from polyarch.own_systems.readers.compose_fields import (
@@ -38,6 +38,7 @@ from polyarch.own_systems.readers.compose_values import (
 )
 from polyarch.own_systems.readers.container_paths import MACHINE
 from polyarch.own_systems.readers.dockerfile import Image, ignored, read_dockerfile
+from polyarch.own_systems.readers.image_defaults import Defaults, defaults_of
 from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
 from polyarch.own_systems.readers.variables import read_variables
@@ -207,6 +208,15 @@ class _Project:
             words = image.entrypoint + (command or image.command)
         else:
             words = entrypoint + (command or ())
+        defaults = self._defaults(name, image, told, words, environment)
+        environment = {**defaults.environment, **environment}
+        inherited = image.command or (() if image.entrypoint else defaults.command)
+        inspection = Inspection(
+            entrypoint=image.entrypoint if entrypoint is None else entrypoint,
+            command=command or (inherited if entrypoint is None else ()),
+            inherits_command=not command,
+            mounts=dict.fromkeys((*defaults.volumes, *image.volumes), False) | _lasting(mounts, told),
+        )
         folder = self._folder(told, image, mounts)
         here = image.files.find(folder) or Path(folder)
         search = search_path((here, self.root), self.environment)
@@ -247,7 +257,28 @@ class _Project:
             start_seconds=max(60.0, as_seconds(health.get("start_period"), 0.0, health) + 30),
             stop_signal=stop_signal(told),
             stop_seconds=as_seconds(told.get("stop_grace_period"), 10.0, told),
+            inspection=inspection,
         )
+
+    def _defaults(
+        self, name: str, image: Image, told: Map, words: Sequence[str], environment: Mapping[str, str]
+    ) -> Defaults:
+        """What a product's image brings with it; ``ValueError`` if that is not known."""
+        if find_product(image.base) is None:
+            return Defaults()
+        place = told.at("build" if "build" in told else "image")
+        try:
+            found = defaults_of(image.base, told.map("volumes"), words, environment)
+        except ValueError as error:
+            raise ValueError(f"{told.at('volumes')}: {name}: {error}") from None
+        if found is None and not ("command" in told and Path(told.at("command").file).name == OURS):
+            raise ValueError(
+                f"{place}: {name}: no local program can replace {image.base}, whose default settings are not "
+                f"known: {_instead(name)}"
+            )
+        if found is not None and found.note:
+            self.notes.add(place, found.note)
+        return found or Defaults()
 
     def _words(self, told: Map, key: str) -> tuple[str, ...] | None:
         """A command or an entry point; None if the file gives none."""
@@ -466,6 +497,15 @@ class _Project:
             ),  # the usual 30 s would be long for a test
             timeout=as_seconds(told.get("timeout"), 30.0, told),
         )
+
+
+def _lasting(mounts: Mapping[str, Volume], told: Map) -> dict[str, bool]:
+    """For each mount of the Compose file, whether it outlives the container."""
+    return {
+        target: bool(volume.name or volume.source) and not volume.tmpfs
+        for target, volume in mounts.items()
+        if volume.name or volume.tmpfs or target in told.map("volumes")
+    }
 
 
 def _replicas(told: Map) -> int:

@@ -24,7 +24,7 @@ from polyarch.own_systems.readers.located_yaml import Notes, Place
 __all__ = ["Image", "ignored", "read_dockerfile"]
 
 SHELL = ("/bin/sh", "-c")
-_NO_EFFECT = ("LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "USER", "VOLUME")
+_NO_EFFECT = ("LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "USER")
 _MOST = 5000
 """Instructions in a file."""
 _OPTION = re.compile(r"--([\w-]+)(?:=(\S*))?(?:\s+|$)")
@@ -57,6 +57,7 @@ class Image:
         """The working directory in the container."""
         self.environment: dict[str, str] = {}
         self.ports: tuple[int, ...] = ()
+        self.volumes: tuple[str, ...] = ()
         self.health: list[str] | None = None
         """In the format of a Compose file: ``["CMD-SHELL", "curl ..."]``."""
         self.health_options: dict[str, str] = {}
@@ -150,7 +151,7 @@ class _Reader:
             options[option[1].replace("-", "_")], rest = option[2] or "", rest[option.end() :]
         if "\0" in rest:
             raise ValueError("this is not text")
-        if not rest and word not in ("CMD", "ENTRYPOINT", "RUN", *_NO_EFFECT):
+        if not rest and word not in ("CMD", "ENTRYPOINT", "RUN", "VOLUME", *_NO_EFFECT):
             raise ValueError(f"{word} needs an argument")
         if word == "FROM":
             self.begin(words.all(rest))
@@ -170,6 +171,10 @@ class _Reader:
         elif word == "EXPOSE":
             ports = (re.fullmatch(r"(?i)([0-9]{1,5})(?:/tcp)?", port) for port in words.one(rest).split())
             image.ports += tuple(int(port[1]) for port in ports if port and 0 < int(port[1]) < 65536)
+        elif word == "VOLUME":
+            image.volumes += tuple(
+                os.path.normpath(f"/{path.lstrip('/')}") for path in words.all(rest) if path
+            )
         elif word == "SHELL":
             if not (shell := listed(rest)):
                 raise ValueError('SHELL takes a list, as in ["/bin/bash", "-c"]')

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import hashlib
 import json
 import os
 import re
@@ -100,7 +101,8 @@ def _hosts() -> Iterator[str]:
 
 
 def _context() -> str:
-    """The address of the user's Docker context; empty for the default one."""
+    """The address of the user's Docker context; empty for the default one.  An unknown one is an error that
+    no other engine or sandbox makes up for."""
     folder = Path(os.environ.get("DOCKER_CONFIG") or os.path.expanduser("~/.docker"))
     try:
         name = (
@@ -109,10 +111,17 @@ def _context() -> str:
         )
     except (OSError, ValueError, KeyError, TypeError):
         return ""
-    from docker.context import ContextAPI
-
-    context = ContextAPI.get_context(name) if name != "default" else None
-    return str(context.Host) if context is not None else ""
+    if not name or name == "default":
+        return ""
+    # Docker's library for Python finds no context unless there is a config.json too.
+    file = folder / "contexts/meta" / hashlib.sha256(os.fsencode(str(name))).hexdigest() / "meta.json"
+    try:
+        return str(json.loads(file.read_bytes())["Endpoints"]["docker"]["Host"])
+    except (OSError, ValueError, KeyError, TypeError):
+        where = "DOCKER_CONTEXT" if os.environ.get("DOCKER_CONTEXT") else folder / "config.json"
+        raise SessionError(
+            f"{where}: unknown Docker context {name!r}; choose from those of docker context ls"
+        ) from None
 
 
 def compose_program() -> tuple[str, ...]:

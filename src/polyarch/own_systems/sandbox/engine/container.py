@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from polyarch.components.base import ComponentError
-from polyarch.own_systems.description import Service, Volume
+from polyarch.own_systems.description import Inspection, Service, Volume
 from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.products.configuration import files_named_by
 from polyarch.own_systems.sandbox.engine.derive import Member
@@ -30,6 +30,19 @@ _MOST_FILES, _MOST_BYTES, _MOST_LINES = 20, 1 << 20, 20_000
 
 def _words(given: list[str] | str | None) -> list[str]:
     return [given] if isinstance(given, str) else given or []
+
+
+def _inspection(found: dict[str, Any], service: Service) -> Inspection:
+    mounts = dict.fromkeys(found["HostConfig"].get("Tmpfs") or (), False)
+    for mount in found.get("Mounts") or ():
+        is_anonymous = re.fullmatch("[0-9a-f]{64}", mount.get("Name") or "")
+        mounts[mount["Destination"]] = mount["Type"] != "tmpfs" and not is_anonymous
+    return Inspection(
+        entrypoint=tuple(_words(found["Config"].get("Entrypoint"))),
+        command=tuple(_words(found["Config"].get("Cmd"))),
+        inherits_command=not service.container.get("command"),
+        mounts=mounts,
+    )
 
 
 class Container:
@@ -69,12 +82,13 @@ class Container:
 
     async def as_started(self) -> Service:
         """Its service with the command and variables of its image, and the files in it that those name."""
-        config = (await self.inspect())["Config"]
+        config = (found := await self.inspect())["Config"]
         service = msgspec.structs.replace(
             self.service,
             command=(*_words(config.get("Entrypoint")), *_words(config.get("Cmd"))),
             environment=dict(line.partition("=")[::2] for line in config.get("Env") or ()),
             folder=config.get("WorkingDir") or "/",
+            inspection=_inspection(found, self.service),
         )
         tried: list[str] = []
         while len(tried) < _MOST_FILES and (new := [p for p in files_named_by(service) if p not in tried]):

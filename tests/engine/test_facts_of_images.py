@@ -1,0 +1,62 @@
+"""What a run takes from the engine's inspection, and what it says when the images did not run."""
+
+import json
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+from running import polyarch, project
+
+pytestmark = pytest.mark.docker
+
+WEB = """
+import http.server, socket
+
+class Web(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        with socket.create_connection(("db", 6379), 1) as db:
+            db.sendall(b"AUTH plum-7-orchard\\r\\nINCR sold\\r\\nQUIT\\r\\n")
+            self.send_response(200 if b":" in db.makefile("rb").read() else 500)
+        self.end_headers()
+
+http.server.ThreadingHTTPServer(("", 8000), Web).serve_forever()
+"""
+COMPOSE = """
+services:
+  web: {image: python:3-slim, command: python3 /app/web.py, volumes: ['.:/app:ro'], ports: ['8000']}
+  db: {build: ., volumes: ['kept:/srv']}
+volumes: {kept: }
+"""
+REDIS = """FROM redis:7
+COPY redis.conf /etc/own/redis.conf
+VOLUME /srv/redis
+CMD ["redis-server", "/etc/own/redis.conf"]
+"""
+BRIEFLY = ("--fault-kinds", "crash", "--parts", "db", "--ask", "GET /", "--json", "-")
+
+
+def test_the_remedies_keep_the_images_command_and_name_its_volume(tmp_path):
+    settings = "requirepass plum-7-orchard\ndir /srv/redis\n"
+    file = project(tmp_path, COMPOSE, web_py=WEB, Dockerfile=REDIS, redis_conf=settings)
+    code, out, err = polyarch("run", file, "--on", "docker", "--fix", *BRIEFLY)
+    assert code == 0, err
+    fix = json.loads(out)["fix"]
+    assert yaml.safe_load(fix["override"])["services"]["db"] == {
+        "command": "redis-server /etc/own/redis.conf --appendonly yes",
+        "volumes": ["db-data:/srv/redis"],
+    }
+    assert [one["kind"] for one in fix["after"]] == ["down"]
+
+
+def test_a_failed_build_is_in_the_conclusion_the_record_and_junit(tmp_path, namespaces):
+    file, junit = (
+        project(tmp_path, COMPOSE, web_py=WEB, Dockerfile="FROM redis:7\nRUN false\n"),
+        tmp_path / "j.xml",
+    )
+    record = json.loads(polyarch("run", file, "--junit", junit, *BRIEFLY)[1])
+    assert record["runtime"] == "local"
+    assert record["sentences"][0] == record["fallback"]
+    assert record["fallback"].startswith("The images were not tested")
+    assert ElementTree.parse(junit).find(".//*[@name='the images']/skipped").text == record["fallback"]
+    assert polyarch("run", file, "--on", "docker", "--junit", junit)[0] == 2
+    assert "db" in ElementTree.parse(junit).find(".//error").text
