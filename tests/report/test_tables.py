@@ -70,7 +70,7 @@ def test_a_figure_that_nobody_measured_has_no_row_and_one_that_somebody_did_has_
 def test_an_architecture_that_was_not_measured_is_named_with_the_reason(comparison: Comparison) -> None:
     gaps = {"chord": "it offers lookup, not shop"}
     table = Comparison(job="shop", runtime="sim", runs=(), blast_radius=(), gaps=gaps)
-    assert "chord          not measured: it offers lookup, not shop" in text(table)
+    assert "chord   not measured: it offers lookup, not shop" in text(table)
 
 
 def test_four_architectures_fit_a_terminal_of_100_columns(comparison: Comparison) -> None:
