@@ -114,6 +114,8 @@ def is_users(file: str) -> bool:
     package = _installed_as(file)
     if package is None:
         return bool(file) and not file.startswith((*_OTHERS, "<frozen"))
+    if package == "msgspec":  # asked for every record, whose base class it defines
+        return False
     kinds: list[type] = [Architecture, Job, Node]
     for kind in kinds:  # which grows
         kinds += kind.__subclasses__()
