@@ -24,6 +24,7 @@ settings.load_profile("explore" if os.environ.get("POLYARCH_EXPLORE") else "same
 
 # Only make docker-test uses an engine, and only its own.
 os.environ["POLYARCH_PROGRESS"] = "0"  # otherwise standard error would depend on the machine's speed
+os.environ.setdefault("POLYARCH_LONGEST_TIMEOUT", "6s")  # a missing timeout is otherwise awaited for 30 s
 if not os.environ.get("POLYARCH_TEST_ENGINE"):
     os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
 
