@@ -185,6 +185,7 @@ docs: $(INSTALLED_DOCS)
 
 reference: $(INSTALLED)
 	$(BIN)/python docs/reference.py
+	$(BIN)/python docs/api.py
 
 answers: $(INSTALLED)
 	$(BIN)/python docs/answers.py

@@ -91,6 +91,12 @@ def test_the_reference_is_that_of_the_command_line() -> None:
     assert (ROOT / "docs/commands.md").read_text() == made, "run: make reference"
 
 
+@pytest.mark.docs
+def test_the_page_of_the_api_has_todays_docstrings() -> None:
+    made = runpy.run_path(str(ROOT / "docs/api.py"))["page"]()
+    assert (ROOT / "docs/api.md").read_text() == made, "run: make reference"
+
+
 def test_the_pictures_of_cap_show_what_each_store_gives_up() -> None:
     cap = runpy.run_path(str(ROOT / "docs" / "cap.py"))
 
