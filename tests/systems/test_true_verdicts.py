@@ -41,6 +41,10 @@ def kinds(found):
 
 
 def test_a_store_that_no_request_reaches_is_never_fine(project):
+    site = project / "web.py"  # the redirect leads to a form, instead of logging the user in
+    site.write_text(
+        site.read_text().replace('"enter":', '"enter":\n        return 200, "<input type=password>"')
+    )
     found = run(project, {"web": WEB, "store": REDIS}, ask=["GET /", "GET /shelf", "GET /api"], parts="store")
     assert {part.name: part.exercised for part in found.parts} == {"web": True, "store": False}
     assert [asked.no_verdict for asked in found.proof.asked] == [
@@ -53,17 +57,14 @@ def test_a_store_that_no_request_reaches_is_never_fine(project):
     assert "notice nothing" not in found.text()
 
 
-def test_a_guessed_request_that_is_redirected_leads_to_the_next_guess(project):
+def test_a_guessed_request_that_is_redirected_is_followed(project):
     (project / "web.py").write_text(
         "from kit import redis, serve\n"
         "away = 302, '', ('location', '/home')\n"
         "serve(lambda _, path, __: (200, redis('PING')) if path == '/home' else away)"
     )
     found = run(project, {"web": WEB, "store": REDIS}, parts="store")
-    assert [(one.request, bool(one.no_verdict)) for one in found.proof.asked] == [
-        ("GET /", True),
-        ("GET /home", False),
-    ]
+    assert [(one.request, bool(one.no_verdict)) for one in found.proof.asked] == [("GET /", False)]
     assert kinds(found) == [("down", "store", "single")]
 
 

@@ -49,13 +49,15 @@ _PLACES = (
     rf"""<{_NAME}>(?P<value>[^<]*+)""",
     rf"""name="{_NAME}"\s+(?P<value>[^\r\n]*+)""",  # a part of a form
     r"""://[^/\s:@]{0,200}+:(?P<value>[^/\s"']{1,500})@""",
+    r"""(?<!\S)(?:-u|--user) +["']{0,5}[^\s:"']{0,200}+:(?![0-9]{1,5}\b)(?P<value>[^\s"']++)""",  # of curl
+    r"""(?<!\S)-b +["']{0,5}(?P<value>[\w.-]{1,100}+=(?:; |[^\s"'])++)""",
     r"""\bbearer +(?P<value>[\w+/=~.-]{8,}+)""",
     r"""(?<![\w-])(?P<value>eyJ[\w-]{8,}+\.[\w-]*+\.?[\w-]*+)""",  # a JSON Web Token
     rf"""(?<![\w-])(?P<value>(?:{_ISSUED})[\w-]{{12,}}+)""",
     r"""(?:hooks\.slack\.com/services|discord\.com/api/webhooks)/(?P<value>[\w/-]{12,}+)""",
     r"""PRIVATE KEY-----\s*(?P<value>[\w+/=][\w\s+/=\\]{20,}+)""",
 )
-_ANY = re.compile(rf"{_HINTS}|://[^/\s@]*+@|bearer|eyj|{_ISSUED}|hooks[./]")
+_ANY = re.compile(rf"{_HINTS}|://[^/\s@]*+@|-[ub] |--user |bearer|eyj|{_ISSUED}|hooks[./]")
 _DIGITS = str.maketrans("0123456789", "5" * 10)  # %5D is a bracket
 _WORD = re.compile(r".{0,5}|[a-z]{0,10}")
 """Passwords such as ``example`` may also be words of messages, which masking would make unreadable."""

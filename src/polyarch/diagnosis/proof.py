@@ -16,8 +16,8 @@ from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
 from polyarch.diagnosis.reach import Reach
-from polyarch.diagnosis.record import Asked, Proof
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.record import Asked, Diagnosis, Proof
+from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.users import Scripted, Users
 from polyarch.experiment.load.generator import Load, LoadResult
@@ -26,6 +26,9 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description import chosen_front, members_with, possible_fronts
 from polyarch.own_systems.workload.job import is_confirmed, label, refusal
 from polyarch.own_systems.workload.routes import guessed
+from polyarch.own_systems.workload.shapes import ERROR_ANSWER
+from polyarch.own_systems.workload.statuses import NO_VERDICT, NOT_HTTP
+from polyarch.own_systems.workload.templates import TCP
 from polyarch.own_systems.workload.visits import USERS, Script
 
 __all__ = ["Prover"]
@@ -35,6 +38,8 @@ _IDLE = 1.5
 _WARM_UP, _WRONG = 30.0, 2.0
 """Seconds for which a system may return only errors at first; the second value: if they show that it is
 broken."""
+_LASTING = ("http-500", "no-capture", "unexpected-value", ERROR_ANSWER, NOT_HTTP)
+"""The failures that show it."""
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
 """Seconds in which requests are sent one at a time, for each kind of request and for all together."""
 _FEWEST, _MOST = 4, 60
@@ -75,6 +80,14 @@ class Prover:
         """The beginning of the history after the warm-up."""
         self.busy: set[str] = set()
         """The processes that work under a steady load."""
+        self.ended: dict[str, str] = {}
+        """The services that have failed by themselves, for good or again and again, with the causes."""
+        self.hindrance = ""
+        """What has kept requests of the steady load from counting."""
+        self._given = list(users.scripts) if isinstance(users, Scripted) else []
+        self.may_write = False
+        """Whether guessed writes are sent, where that is safe."""
+        self._ends = Counter[str]()
         self.reach = Reach(*self._rest(_IDLE))
 
     def _rest(self, seconds: float) -> tuple[list[Exchange], float]:
@@ -91,6 +104,25 @@ class Prover:
         self.links |= {(service_of(e.source), service_of(e.target)) for e in found}
         return found
 
+    def allow_writes(self, baseline: Diagnosis | None) -> None:
+        """Guess writes too, unless a baseline was made without any: all that they show would be new."""
+        asked = baseline.proof.asked if baseline and baseline.proof else ()
+        self.may_write = baseline is None or any(not one.request.startswith("GET ") for one in asked)
+
+    async def _look_for_ends(self, _: Experimenter) -> None:
+        """Note the services that have ended, so that no fault is blamed for that."""
+        ends = await awaited(self.subject.sandbox.ended())
+        for name, one in {service_of(one.process): one for one in ends}.items():
+            cause, returns = one.cause.rstrip("."), self.subject.services[name].returns_after(one.status)
+            self._ends[name] += 1
+            # One that is restarted may only have waited for another, unless it still ends under the load.
+            if one.status and (not returns or (self.calm and self._ends[name] > 1)):
+                self.ended[name] = cause
+            elif self._ends[name] == 1:
+                self.remarks.append(
+                    f"{name} ended without any fault{', and was restarted' * returns}: {cause}"
+                )
+
     def run(self) -> Proof:
         """Send the requests, one at a time and then steadily."""
         if isinstance(self.users, Traffic):
@@ -98,7 +130,17 @@ class Prover:
         else:
             assert isinstance(self.users, Scripted)
             exchanges, seconds = self._scripted(self.users)
+        self.trial.perform(self._look_for_ends)
         history = self.users.history[self.first :]
+        if (
+            history
+            and not self.ended
+            and all(d.code in ("broken", "timeout") and d.name[:4] != TCP for d in history)
+        ):
+            self.remarks.append(
+                f"{self.members[0]} gave no answer in HTTP; if it speaks another protocol, send it a line "
+                "with --ask 'tcp: …'"
+            )
         by_kind: dict[str, list[Done]] = {kind: [] for kind in self._kinds()}
         for done in history:
             by_kind.setdefault(done.name, []).append(done)
@@ -143,7 +185,7 @@ class Prover:
         statuses = Counter(
             str(d.value["status"]) if d.outcome == "ok" else d.code.removeprefix("http-") for d in those
         )
-        why = "" if those else "an earlier step always fails"
+        why = "" if those else self.hindrance or "an earlier step always fails"
         if kind in self.refused:
             why = f"it always gets {self.refused[kind]}"
         elif kind in self.never:
@@ -170,6 +212,11 @@ class Prover:
         single = max((cost.latency_ms for cost in self.costs), default=1.0) / 1e3
         given, seconds = trial.question.rate, time.monotonic() - begin
         steady = self._steady(given or min(subject.job.rate, max(1.0, _SHARE / max(single, 1e-4))), _CALM)
+        while self.hindrance and not given and trial.perform(users.slow_down):
+            self.exchanges()
+            steady = self._steady(users.rate, max(_CALM, _FEWEST * len(self._kinds()) / users.rate))
+            if not self.hindrance:
+                self.remarks.append(f"a rate limit refused requests (429), so the load is {users.rate:g}/s")
         if not given and users.rate > _GENTLE and (failing := self.failing(_SHAKY)):
             self.remarks.append(f"at {users.rate:.3g} requests/s, {failing}, so the load is {_GENTLE:g}/s")
             trial.perform(lambda x: self._begin_again(x, users))
@@ -184,13 +231,32 @@ class Prover:
         trial, begin = self.trial, time.monotonic()
         self.users.rate = trial.question.rate = rate
         self.load = Load(duration=duration, rate=rate, name="calm")
-        self.result = trial.load(self.load, phase="all parts in order")
-        self.calm = trial.history(self.result.first)
+        users, aside = self.users, len(self.users.set_aside)
+        if aside or (isinstance(users, Scripted) and users.scripts != self._given):
+            trial.phase("all parts in order")
+            self.calm = trial.perform(lambda x: self._evenly(x, duration))
+            self.result = users.result(self.calm, duration)
+        else:
+            self.result = trial.load(self.load, phase="all parts in order")
+            made = trial.history(self.result.first)
+            self.calm = [done for done in made if done.code not in NO_VERDICT]
+            users.set_aside += [done for done in made if done.code in NO_VERDICT]
+        self.hindrance = next((NO_VERDICT[done.code] for done in users.set_aside[aside:]), "")
         return time.monotonic() - begin
+
+    async def _evenly(self, x: Experimenter, duration: float) -> list[Done]:
+        """The load of the experiments.  The load generator has bursts, and lacks the scripts found since."""
+        users, kept = self.users, len(self.users.history)
+        await users.begin(x)
+        await x.sleep(duration)
+        await users.end(x)
+        made, users.history[kept:] = users.history[kept:], []
+        return made
 
     async def _begin_again(self, x: Experimenter, users: Scripted) -> None:
         """Undo what too much load has done to the user's own programs."""
         subject, kept = self.subject, len(users.history)
+        await self._look_for_ends(x)
         await subject.restart(x, [name for name in subject.parts if not subject.services[name].what])
         await subject.set_up_again(x)
         await self._warm_up(x, users)
@@ -210,7 +276,8 @@ class Prover:
     @property
     def unsteady(self) -> str:
         """Why no fault could be told from the failures of the steady load; empty if it could."""
-        return self.failing(_SHAKY)
+        ends = (f"{name} ended without any fault ({cause})" for name, cause in self.ended.items())
+        return " and ".join(ends) or self.hindrance or self.failing(_SHAKY)
 
     async def _warm_up(self, x: Experimenter, users: Scripted) -> bool:
         """Wait until requests succeed, since some services listen long before they are ready, and let every
@@ -219,11 +286,10 @@ class Prover:
         begin = x.now
         while True:
             made = [done for script in users.scripts for done in await users.visit(x, script, "0")]
-            codes = {done.code for done in made} - {""}
-            starting = {
-                code for code in codes if code[:6] != "http-4" and code not in ("http-500", "no-capture")
-            }
-            if not codes or x.now > begin + (_WARM_UP if starting else _WRONG):
+            codes = {done.code or (ERROR_ANSWER if done.value["error"] else "") for done in made} - {""}
+            starting = {code for code in codes if code[:6] != "http-4" and code not in _LASTING}
+            await self._look_for_ends(x)
+            if not codes or self.ended or x.now > begin + (_WARM_UP if starting else _WRONG):
                 break
             await x.sleep(0.2)
         if len(users.scripts) > 1:
@@ -349,6 +415,8 @@ class Prover:
         seconds, exchanges = time.monotonic() - begin, self.exchanges()
         self.load = Load(duration=seconds, rate=users.rate)
         self.result = users.result(self.calm, seconds)
+        if len(users.set_aside) > _SHAKY * len(self.calm):
+            self.hindrance = NO_VERDICT[users.set_aside[-1].code]
         groups = overlapping(self.calm)
         self._attribute([group[0] for group in groups if len(group) == 1], exchanges, {})
         self._attribute_groups(groups, exchanges)

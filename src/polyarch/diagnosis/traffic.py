@@ -8,21 +8,20 @@ import contextlib
 import re
 import threading
 import time
-from collections import Counter, defaultdict, deque
-from collections.abc import Sequence
+import zlib
+from collections import deque
 from pathlib import Path
 from typing import Any
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser, HttpResponseParser
 
-from polyarch.core import Done
+from polyarch.core import Done, Response
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.users import Users
-from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.trial.trial import Trial
-from polyarch.measure.histogram import Histogram
-from polyarch.own_systems.workload.statuses import Statuses, place_of, words_of
+from polyarch.own_systems.workload.shapes import ERROR_ANSWER, Shape, Shapes, shape_of
+from polyarch.own_systems.workload.statuses import EVENTS, Statuses, place_of, words_of
 from polyarch.runtimes.base import SessionError
 
 __all__ = ["Traffic"]
@@ -32,6 +31,8 @@ _FIRST = 120.0
 _CALM, _LONGEST_CALM, _ENOUGH = 6.0, 30.0, 20
 """Seconds with all parts in order: at least, and at most while there are too few requests."""
 _PATIENCE = 10.0
+_KEPT = 1 << 16
+"""Bytes of an answer in which an error is looked for."""
 _ID = re.compile(r"(?<=/)(?:\d+|[^/]*\d{4}[^/]*|(?=[^/]*\d)[0-9a-fA-F-]{8,})(?=/|$)")
 _AGAIN = 'while :; do /bin/sh -c "$0"; echo "$?" >"$1"; sleep 0.1; done'
 """Repeats a command, and writes its exit code to a file."""
@@ -43,7 +44,7 @@ class Traffic(Users):
     def __init__(self, trial: Trial, command: str) -> None:
         super().__init__()
         self.subject, self.command = Subject(trial), command
-        self.statuses = Statuses(learning=True)
+        self.statuses, self.shapes = Statuses(learning=True), Shapes(learning=True)
         self.waiting: set[_Connection] = set()
         self.log = Path(self.subject.sandbox.description.logs, "traffic.txt")
         self._loop = asyncio.new_event_loop()
@@ -70,7 +71,7 @@ class Traffic(Users):
             if status.exists() and (not self.history or x.now > begin + _LONGEST_CALM):
                 break
             await x.sleep(0.1)
-        if not self.history:
+        if not self.history and not self.set_aside:
             last = words_of("".join(self.log.read_text(errors="replace").strip().splitlines()[-1:]))
             raise SessionError(
                 f"--traffic: {self.command!r} sent no HTTP request to $POLYARCH_URL"
@@ -84,21 +85,9 @@ class Traffic(Users):
         begin = x.now
         while x.now < begin + (_CALM if len(self.history) >= _ENOUGH else _LONGEST_CALM):
             await x.sleep(0.1)
-        self.statuses.learning = False
+        self.statuses.learning = self.shapes.learning = False
         self.rate = round(len(self.history) / (x.now - begin), 2)
         return list(self.history)
-
-    def result(self, history: Sequence[Done], seconds: float) -> LoadResult:
-        """The figures of these requests."""
-        latency: dict[str, Histogram] = defaultdict(Histogram)
-        for done in (done for done in history if done.outcome == "ok"):
-            latency[done.name].record(round(1e9 * (done.end - done.start)))
-        n = Counter(done.outcome for done in history)
-        return LoadResult(
-            len(history), n["ok"], n["fail"], n["info"], seconds, n["ok"],
-            {kind: one.to_dict() for kind, one in latency.items()}, Histogram().to_dict(),
-            dict(Counter(done.code for done in history if done.code)), 0, 0, 0, 0,
-        )  # fmt: skip
 
     async def begin(self, x: Experimenter) -> None:
         """The tool never pauses."""
@@ -144,6 +133,7 @@ class _Connection:
         self.requests = _Requests(self)
         self.answers: HttpResponseParser | None = HttpResponseParser(self)
         self.status, self.location, self.delimited = 0, "", False
+        self.body, self.is_stream = b"", False
 
     async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, door: str) -> None:
         """Pass bytes on until either side ends."""
@@ -194,17 +184,29 @@ class _Connection:
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self.delimited |= name.lower() in (b"content-length", b"transfer-encoding")
+        self.is_stream |= name.lower() == b"content-type" and EVENTS.encode() in value
         if name.lower() == b"location":
             self.location = value.decode("latin-1")
 
     def on_headers_complete(self) -> None:
         assert self.answers is not None
         self.status = self.answers.get_status_code()
+        if self.is_stream:  # it may never end
+            self.on_message_complete()
+
+    def on_body(self, data: bytes) -> None:
+        self.body += data[: _KEPT - len(self.body)]
+
+    def _shape(self) -> Shape:
+        with contextlib.suppress(zlib.error):  # unless it is compressed
+            self.body = zlib.decompressobj(32 + zlib.MAX_WBITS).decompress(self.body, _KEPT) or self.body
+        return shape_of(Response(200, self.body))
 
     def on_message_complete(self) -> None:
         if self.asked and self.status not in (100, 102, 103):
             self._note(self.status)
         self.status, self.location, self.delimited = 0, "", False
+        self.body, self.is_stream = b"", False
 
     def _note(self, status: int) -> None:
         """Add the oldest request to the history; status 0: it got no answer."""
@@ -216,14 +218,22 @@ class _Connection:
         place = place_of(self.location) if 300 <= status < 400 else ""
         got, varies = target if method == "GET" else "", kind != f"{method} {target}"
         arguments: tuple[Any, ...] = (method, "{}", {}, "", {"kind": kind})  # no answers to compare
-        if not status or status >= 500 or traffic.statuses.is_unusual(kind, status, place, got, varies):
+        shape = self._shape()
+        if (
+            status in (0, 429)
+            or status >= 500
+            or traffic.statuses.is_unusual(kind, status, place, got, varies)
+        ):
             code = f"http-{status}" if status else "broken"
             refused = status == 503 or 400 <= status < 500
             done = Done(0, kind, arguments, start, start, end, "fail" if refused else "info", None, code, "")
+        elif status < 300 and (words := traffic.shapes.error(kind, shape, varies=varies)):
+            done = Done(0, kind, arguments, start, start, end, "info", None, ERROR_ANSWER, words)
         else:
             answer = {"status": status, "body": "", "digest": "", "place": place, "seconds": end - start}
+            answer["error"] = shape.trouble if status < 300 and shape.is_error else ""
             done = Done(0, kind, arguments, start, start, end, "ok", answer)
-        traffic.history.append(done)
+        traffic.note(done)
 
 
 class _Requests:

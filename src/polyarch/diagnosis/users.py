@@ -3,17 +3,26 @@
 from __future__ import annotations
 
 import abc
-from collections.abc import Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from polyarch.core import Done, Failure, Random, Task, Visit
+from polyarch.core import Done, Failure, Operation, Random, Task, Visit
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.subject import Subject
+from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.trial.trial import Trial
+from polyarch.measure.histogram import Histogram
+from polyarch.own_systems.workload.statuses import NO_VERDICT, RATE_LIMITED
 from polyarch.own_systems.workload.visits import Script
 
 __all__ = ["Scripted", "Users"]
+
+_WINDOW = 65.0
+"""Seconds for which users wait for a rate limit: enough for one that counts by the minute."""
+_SLOWEST = 0.5
+"""Requests per second below which they do not slow down."""
 
 
 class Users(abc.ABC):
@@ -24,6 +33,28 @@ class Users(abc.ABC):
         """In the order of their ends."""
         self.rate = 1.0
         """Requests per second."""
+        self.set_aside: list[Done] = []
+        """What is not in the history, because it met a rate limit or an expired login."""
+
+    def note(self, done: Done) -> None:
+        """Keep a request that has ended."""
+        (self.set_aside if done.code in NO_VERDICT else self.history).append(done)
+
+    async def slow_down(self, x: Experimenter) -> bool:
+        """Wait for a rate limit, and stay below it from now on.  Returns whether that can be done."""
+        return False
+
+    def result(self, history: Sequence[Done], seconds: float) -> LoadResult:
+        """The figures of these requests."""
+        latency: dict[str, Histogram] = defaultdict(Histogram)
+        for done in (done for done in history if done.outcome == "ok"):
+            latency[done.name].record(round(1e9 * (done.end - done.start)))
+        n = Counter(done.outcome for done in history)
+        return LoadResult(
+            len(history), n["ok"], n["fail"], n["info"], seconds, n["ok"],
+            {kind: one.to_dict() for kind, one in latency.items()}, Histogram().to_dict(),
+            dict(Counter(done.code for done in history if done.code)), 0, 0, 0, 0,
+        )  # fmt: skip
 
     @abc.abstractmethod
     async def begin(self, x: Experimenter) -> None:
@@ -53,27 +84,54 @@ class Scripted(Users):
         self._tasks: list[Task] = []
         self._open = False
         self._sent: list[float] = []
+        self._is_locked_out = False
+        """Whether waiting for a rate limit has been in vain."""
+
+    def operations(self, script: Script, user: str = "") -> Visit:
+        """The requests of a new visit."""
+        return script.visit(self._random, "diagnosis", "" if script.new_user else user)
 
     async def visit(self, x: Experimenter, script: Script, user: str = "") -> list[Done]:
         """Make one visit."""
-        return await self._follow(x, script.visit(self._random, "diagnosis", "" if script.new_user else user))
+        return await self.follow(x, self.operations(script, user))
 
-    async def _follow(self, x: Experimenter, visit: Visit) -> list[Done]:
+    async def follow(self, x: Experimenter, visit: Visit, *, waits: bool = True) -> list[Done]:
+        """Send requests until one fails.  ``waits``: one that a rate limit refuses is sent again later."""
         made: list[Done] = []
         for operation in visit:
-            start, value, code, detail, outcome = x.now, None, "", "", "ok"
-            self._sent.append(start)
-            try:
-                value = msgspec.to_builtins(await x.client.ask(*operation.arguments))
-            except Failure as failure:
-                code, detail, outcome = failure.code, failure.detail, "fail" if failure.definite else "info"
-            self._sent.remove(start)
-            times = start, start, x.now
-            made.append(Done(0, operation.kind, operation.arguments, *times, outcome, value, code, detail))  # type: ignore[arg-type]
-            self.history.append(made[-1])
-            if outcome != "ok":
+            until, done = x.now + _WINDOW, await self._send(x, operation)
+            while done.code == RATE_LIMITED and done.outcome == "fail" and waits and not self._is_locked_out:
+                pause = await x.client.limited_for()
+                self._is_locked_out = x.now + pause > until
+                if not self._is_locked_out:
+                    await x.sleep(pause)
+                    done = await self._send(x, operation)
+            made.append(done)
+            self.note(done)
+            if done.outcome != "ok":
                 break
         return made
+
+    async def _send(self, x: Experimenter, operation: Operation) -> Done:
+        start, value, code, detail, outcome = x.now, None, "", "", "ok"
+        self._sent.append(start)
+        try:
+            value = msgspec.to_builtins(await x.client.ask(*operation.arguments))
+        except Failure as failure:
+            code, detail, outcome = failure.code, failure.detail, "fail" if failure.definite else "info"
+        self._sent.remove(start)
+        return Done(0, operation.kind, operation.arguments, start, start, x.now, outcome, value, code, detail)  # type: ignore[arg-type]
+
+    async def slow_down(self, x: Experimenter) -> bool:
+        if self.rate <= _SLOWEST or self.set_aside[-1].code != RATE_LIMITED:
+            return False
+        for script in self.scripts:
+            await self.visit(x, script)
+        admitted = [done.start for done in self.history if done.start > x.now - 2 * _WINDOW]
+        allowed = len(admitted) / (x.now - min(admitted)) if admitted else 0.0
+        self.rate = round(max(_SLOWEST, min(self.rate, allowed) / 2), 1)
+        await x.sleep(1.0)  # these visits count too
+        return not self._is_locked_out
 
     async def begin(self, x: Experimenter) -> None:
         async def arrive() -> None:
@@ -82,7 +140,7 @@ class Scripted(Users):
                 await x.sleep(max(0.0, due - x.now))
                 if not self._open:
                     return
-                self._tasks.append(x.spawn(self.visit(x, script)))
+                self._tasks.append(x.spawn(self.follow(x, self.operations(script), waits=False)))
                 due += len(script.steps) / self.rate
 
         self._open = True

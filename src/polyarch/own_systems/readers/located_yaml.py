@@ -138,6 +138,8 @@ def documents(
     made = [one for one in map(reader.value, roots) if one is not None]
     if reader.wrong:
         raise ValueError(listed(f"{path} cannot be read", reader.wrong))
+    if not made and path.name == "polyarch.yaml":  # all of its settings are optional
+        return [Map(Place(str(path), 1))]
     if not made or not all(isinstance(one, Map) for one in made):
         raise ValueError(f"{path}:1: the file must hold a mapping with {holding}")
     return made

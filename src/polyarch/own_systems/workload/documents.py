@@ -27,13 +27,32 @@ _SCALARS = {
 """YAML 1.2's core schema, in which ``NO`` and ``2025-03-04`` are texts."""
 
 
+class _SpeltInteger(int):
+    written: str
+
+
+class _SpeltFloat(float):
+    written: str
+
+
+def as_written(number: float) -> str:
+    """A number of a document as a text: ``01234`` and ``1.10`` keep their zeros."""
+    return getattr(number, "written", None) or json.dumps(number)
+
+
 class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
     yaml_implicit_resolvers: ClassVar[dict[None, list[tuple[str, re.Pattern[str]]]]] = {
         None: [(_TAG + name, re.compile(rf"(?:{pattern})\Z")) for name, pattern in _SCALARS.items()]
     }
 
-    def integer(self, node: yaml.ScalarNode) -> int:
-        return int(node.value, 0 if node.value[:2] in ("0o", "0x") else 10)
+    def number(self, node: yaml.ScalarNode) -> float:
+        text, is_whole = node.value, node.tag.endswith("int")
+        value = int(text, 0 if text[:2] in ("0o", "0x") else 10) if is_whole else float(text)
+        if str(value) == text:
+            return value
+        spelt = _SpeltInteger(value) if is_whole else _SpeltFloat(value)
+        spelt.written = text
+        return spelt
 
     def mapping(self, node: yaml.MappingNode) -> dict[str, Any]:
         """Keys are texts, as in JSON."""
@@ -41,7 +60,8 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mi
         return {str(key.value): self.construct_object(value, deep=True) for key, value in node.value}
 
 
-_Loader.add_constructor(f"{_TAG}int", _Loader.integer)
+_Loader.add_constructor(f"{_TAG}int", _Loader.number)
+_Loader.add_constructor(f"{_TAG}float", _Loader.number)
 _Loader.add_constructor(f"{_TAG}map", _Loader.mapping)
 
 

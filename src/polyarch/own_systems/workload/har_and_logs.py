@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import codecs
+import contextlib
 import functools
 import re
 from collections import Counter, defaultdict
@@ -11,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, urlencode, urljoin, urlsplit
 
 import msgspec
 
@@ -21,7 +22,8 @@ from polyarch.core.log_lines import Logged, logged
 from polyarch.core.printable import printable
 from polyarch.core.text import encoding_of
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.templates import HEADER_NAME, Template
+from polyarch.own_systems.workload.curl import HEADER_NAME
+from polyarch.own_systems.workload.templates import Template
 from polyarch.runtimes.hints import say
 
 __all__ = ["arrivals", "from_har", "from_log", "is_log", "lines_of", "tell"]
@@ -40,16 +42,16 @@ _IN_TARGETS = "!\"$%&'()*+,/:;<=>?@[\\]^`{|}"
 
 
 def from_har(document: dict[str, Any], notes: list[Note]) -> list[Template]:
-    """The requests of a recording, unchanged.  The host of the first request is taken as the system's own."""
+    """The requests of a recording, unchanged.  ``own_entries`` says which are the system's."""
     seen: dict[str, Template] = {}
     counts, left_out = Counter[str](), Counter[tuple[str, str]]()
-    host = ""
-    entries = document["log"].get("entries")
-    for number, entry in enumerate(entries if isinstance(entries, list) else (), 1):
+    given = document["log"].get("entries")
+    given = given if isinstance(given, list) else []
+    entries, host = own_entries(given)
+    for number, entry in enumerate(entries, 1 + len(given) - len(entries)):
         try:
             request = entry["request"]
             url = urlsplit(request["url"])
-            host = host or (url.netloc if url.scheme in ("http", "https") else "")
             if url.scheme not in ("http", "https"):
                 left_out["", f"they are not HTTP ({url.scheme}:)"] += 1
             elif url.netloc != host:
@@ -72,6 +74,32 @@ def from_har(document: dict[str, Any], notes: list[Note]) -> list[Template]:
     ]
     total = counts.total()
     return [msgspec.structs.replace(made, weight=counts[key] / total) for key, made in seen.items()]
+
+
+def own_entries(entries: list[Any]) -> tuple[list[Any], str]:
+    """The entries of a recording after its first redirects to another scheme or host, which production's edge
+    has made; and the host of the first of them, which is taken as the system's own."""
+    first = 0
+    for at, entry in enumerate(entries):
+        with contextlib.suppress(AttributeError, KeyError, TypeError, ValueError):  # from_har names the entry
+            url, response = urlsplit(entry["request"]["url"]), entry.get("response") or {}
+            if url.scheme not in ("http", "https"):
+                continue
+            if response.get("status") in (301, 302, 303, 307, 308) and at + 1 < len(entries):
+                to = urlsplit(
+                    urljoin(url.geturl(), response.get("redirectURL") or entries[at + 1]["request"]["url"])
+                )
+                # A visit that returns was only sent elsewhere to log in.
+                if to[:2] != url[:2] and (
+                    to.hostname == url.hostname
+                    or all(
+                        urlsplit(one["request"]["url"])[:2] != url[:2] for one in entries[at + 1 : at + 1000]
+                    )
+                ):
+                    first = at + 1
+                    continue
+            return entries[first:], url.netloc
+    return entries[first:], ""
 
 
 def _recorded(request: dict[str, Any], path: str, query: str) -> Template | None:

@@ -25,7 +25,7 @@ from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.workload.read_back import key_of
 from polyarch.own_systems.workload.sources import Template, arrivals, guessed
-from polyarch.own_systems.workload.statuses import words_of
+from polyarch.own_systems.workload.statuses import NO_VERDICT, words_of
 from polyarch.own_systems.workload.user import KEPT, Answer, Asking, User, confirms
 from polyarch.own_systems.workload.visits import (
     SETUP,
@@ -103,7 +103,9 @@ def write_of(done: Done) -> str:
 
 def is_confirmed(done: Done) -> bool:
     """Whether the user was told that the work is done."""
-    return done.outcome == "ok" and confirms(_manner(done), done.value["status"])
+    return (
+        done.outcome == "ok" and confirms(_manner(done), done.value["status"]) and not done.value.get("error")
+    )
 
 
 class Audit(Record, frozen=True, kw_only=True):
@@ -132,11 +134,15 @@ class Requests(Job):
     runtime = "local"
     rate = 20.0
     counts = False
+    expected_refusals = frozenset(NO_VERDICT)
     measures = MEASURES
     file: str = parameter("", "the file of the system, which may say what users ask for")
     engine: bool = parameter(False, "whether the system runs on a container engine; --on sets it")
     ask: str = parameter("", "requests, one a line: GET /order/{1-100}; or a file that has them")
     final: str = parameter("", "a request whose answer names all that has been done")
+
+    guessed_writes = False
+    """Whether users send writes that nobody has asked for."""
 
     @property
     def _description(self) -> Description | None:
@@ -206,7 +212,7 @@ class Requests(Job):
                     if not left or failure.code.startswith(("http-2", "http-3", "http-4", "no-capture")):
                         raise Refused(f"setup: {step.kind} fails: {failure.code} {failure.detail}") from None
                     await asyncio.sleep(_PAUSE)
-            if answer.status >= 400 and not setup.steps[at].status:
+            if (answer.status >= 400 or answer.error) and not setup.steps[at].status:
                 raise Refused(f"setup: {step.kind} gets {answer.status}: {words_of(answer.body)}")
 
     def visits(self, random: Random) -> Iterator[Visit]:
@@ -260,6 +266,8 @@ class Requests(Job):
         ]
         learnt = len(refused) < len(self.kinds) or None  # a few wrongly derived requests do no harm
         accepted = Verdict(ACCEPTED, learnt, "; ".join(refused))
+        if why := next((NO_VERDICT[done.code] for done in history if done.code in NO_VERDICT), ""):
+            accepted = Verdict(ACCEPTED, None, why, undecided=True)
         if audit is None:
             return [accepted]
         known = [(done, times) for done in history if (times := audit.times(done)) is not None]
@@ -278,6 +286,8 @@ def refusal(history: Sequence[Done], *, redirects: bool = True) -> str:
     """The common answer, if all requests were refused (``404: Not Found``) or redirected to one place,
     without that being expected."""
     answered = [done for done in history if done.outcome == "ok"]
+    if answered and all(done.value.get("error") for done in answered):
+        return f"an error: {answered[-1].value['error'][:100]}"
     if not answered or any(is_confirmed(done) or _manner(done).status for done in answered):
         return ""
     last = answered[-1].value

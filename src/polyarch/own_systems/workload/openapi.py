@@ -8,12 +8,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote, urlsplit
+from urllib.parse import parse_qsl, quote, urlsplit
 
 from polyarch.own_systems.description import Note
+from polyarch.own_systems.workload.curl import HEADER_NAME, Field, sample_file
 from polyarch.own_systems.workload.documents import Documents, LeftOut
 from polyarch.own_systems.workload.schemas import Number, Values, Varying
-from polyarch.own_systems.workload.templates import HEADER_NAME, Template
+from polyarch.own_systems.workload.templates import Template
 
 __all__ = ["from_openapi"]
 
@@ -22,6 +23,7 @@ _OTHERS = {"delete": "Polyarch sends no delete unless you name it"} | dict.fromk
     ("head", "options", "trace"), "HEAD, OPTIONS and TRACE are not sent"
 )
 _FORM = "application/x-www-form-urlencoded"
+_MULTIPART = "multipart/form-data"
 _SEPARATORS = {"spaceDelimited": "%20", "ssv": "%20", "pipeDelimited": "%7C", "pipes": "%7C", "tsv": "%09"}
 _MOST_NOTES = 10
 
@@ -84,23 +86,28 @@ class _Reader:
             raise LeftOut(_OTHERS.get(method, "deprecated"))
         given = map(self.resolved, (*(item.get("parameters") or ()), *(operation.get("parameters") or ())))
         fields: dict[str, list[str]] = {"query": [], "formData": [], "cookie": []}
-        body, headers, in_path = "", {}, {}
+        body, headers, in_path, form = "", {}, {}, list[Field]()
         for (name, place), parameter in {(str(one["name"]), one["in"]): one for one in given}.items():
             if place == "body":  # Swagger 2
                 body, headers["content-type"] = _json(self.value(parameter, name)), "application/json"
             elif place == "path":
                 in_path[name] = _in_path(name, self.value(parameter, name), parameter)
             elif parameter.get("required") and parameter.get("type") == "file":
-                raise LeftOut("it takes multipart/form-data")
+                form.append(sample_file(name))
             elif parameter.get("required") and place == "header":
                 headers[name.lower()] = ",".join(_texts(self.value(parameter, name), quoted=False))
             elif parameter.get("required"):
                 fields[place] += _pairs(name, self.value(parameter, name), parameter)
-        if fields["formData"]:
+        if form:
+            form += [Field(name=name, text=text) for name, text in parse_qsl("&".join(fields["formData"]))]
+        elif fields["formData"]:
             body, headers["content-type"] = "&".join(fields["formData"]), _FORM
         if fields["cookie"]:
             headers["cookie"] = "; ".join(fields["cookie"])
-        if content := self.resolved(operation.get("requestBody")).get("content"):
+        content = self.resolved(operation.get("requestBody")).get("content")
+        if content and [*content] == [_MULTIPART]:
+            form = self.form(self.resolved(content[_MULTIPART]))
+        elif content:
             body, headers["content-type"] = self.body(content)
         if not all(f"{name}{value}".isprintable() for name, value in headers.items()):
             raise LeftOut("a header would hold a control character")
@@ -112,7 +119,24 @@ class _Reader:
         parts[::2] = [quote(part, safe="/%:@!$&'()*+,;=?") for part in parts[::2]]
         query = ("&" if "?" in path else "?") + "&".join(fields["query"]) if fields["query"] else ""
         self.needs_credentials |= bool(operation.get("security", self.document.get("security")))
-        return Template(method=method.upper(), target="".join(parts) + query, body=body, headers=headers)
+        return Template(
+            method=method.upper(), target="".join(parts) + query, body=body, headers=headers, form=tuple(form)
+        )
+
+    def form(self, media: dict[str, Any]) -> list[Field]:
+        """The fields of a multipart body."""
+        values, known = self.value(media, ""), self.resolved(media.get("schema")).get("properties", {})
+        if not isinstance(values, dict) or not values:
+            raise LeftOut(f"it takes {_MULTIPART}")
+        return [
+            sample_file(name)
+            if re.search("'binary'|contentMediaType", str(self.resolved(known.get(name))))
+            else Field(
+                name=name,
+                text=_json(value) if isinstance(value, dict) else ",".join(_texts(value, quoted=False)),
+            )
+            for name, value in values.items()
+        ]
 
     def body(self, content: dict[str, Any]) -> tuple[str, str]:
         """A body, and its type."""
@@ -134,10 +158,10 @@ class _Reader:
                 _json(self.value({"schema": {}} | {k: v for k, v in media.items() if k != "content"}, name))
             )
         if holder.get("example") is not None:
-            return holder["example"]
+            return self.values.typed(holder["example"], holder.get("schema", holder))
         for example in map(self.resolved, self.resolved(holder.get("examples")).values()):
             if "value" in example:
-                return example["value"]
+                return self.values.typed(example["value"], holder.get("schema"))
         return self.values.of(holder.get("schema", holder), name)
 
 

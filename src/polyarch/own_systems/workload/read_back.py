@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import re
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
 
 from polyarch.core import Failure, Response
 from polyarch.own_systems.workload.sessions import Session
+from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.visits import Manner
 
 __all__ = ["ReadBacks", "key_of"]
 
 Send = Callable[[Session, str, str, dict[str, str], str, str], Awaitable[Response]]
 _GONE = (404, 410)
+_MISSING = re.compile(r"not.?found|no such|not exist|unknown|missing|no \w+ (?:found|with)", re.IGNORECASE)
+"""An error with these words means that the work is not there; any other leaves that open."""
 _NEVER_WRITTEN = ("9100000000000001", "9200000000000002")
 """Beyond the values of ``{unique}``."""
 _GIVE_UP = 5
@@ -35,6 +40,7 @@ class _Write:
     """The latest answer to its read-back, as from ``_look``."""
     times: int | None = None
     """How often its work is there; None: unknown."""
+    at: float = dataclasses.field(default_factory=time.monotonic)
 
 
 class ReadBacks:
@@ -48,16 +54,27 @@ class ReadBacks:
         """By kind: the answers for names that were never written."""
         self._mentions: dict[str, int] = {}
         """By kind: how often the answer usually contains the name, if that shows that the work is there."""
+        self._latest: tuple[object, Response] | None = None
+        """The latest request of this reading, and its answer: one listing serves many writes."""
 
     def add(self, how: Manner, session: Session, *, confirmed: bool) -> None:
         """Remember a write, unless its read-back needs a value from an answer that did not come."""
         if how.read_back is not None and (confirmed or not how.capture):
             self._writes.append(_Write(how, session.copy(), confirmed))
 
+    @property
+    def is_pending(self) -> bool:
+        """Whether a confirmed write still has time to show the values that it should eventually have."""
+        return any(
+            write.confirmed and write.times == 0 and time.monotonic() < write.at + expected.within
+            for write in self._writes
+            if (expected := write.how.expected_back)
+        )
+
     async def read(self, latest: Session, *, everything: bool) -> dict[str, int]:
         """How often the work of each write is there, as far as can be told.  Without ``everything``, what was
         found before is not read again.  ``latest``: a session to try if the writer's has ended."""
-        unanswered = 0
+        unanswered, self._latest = 0, None
         for write in list(self._writes):
             if everything or write.times is None or (write.confirmed and not write.times):
                 write.answer = await self._answer(write, latest) if unanswered < _GIVE_UP else None
@@ -78,7 +95,7 @@ class ReadBacks:
             session = write.session
             answer = await self._look(how, session, how.unique)
             if answer[0] >= 300 and answer[0] not in _GONE:
-                session = Session(latest.cookies, session.values)
+                session = Session(dict(latest.cookies), session.values)
                 answer = await self._look(how, session, how.unique)
                 if answer[0] >= 300:  # another user may not be allowed to see it
                     return None
@@ -94,7 +111,17 @@ class ReadBacks:
         method, target, headers, body, service = how.read_back
         target, body = target.replace(how.unique, name), body.replace(how.unique, name)
         headers = {key: value.replace(how.unique, name) for key, value in headers.items()}
-        response = await self._send(session, method, target, headers, body, service)
+        request = method, target, headers, body, service
+        key = service, session.request(*request[:4])
+        if self._latest is None or self._latest[0] != key:
+            self._latest = key, await self._send(session, *request)
+        response = self._latest[1]
+        if response.status < 300 and (shape := shape_of(response)).is_error and not how.expected_back:
+            return 404 if _MISSING.search(shape.trouble) else 500, b"", 0
+        if response.status < 300 and (expected := how.expected_back):
+            known = Session(session.cookies, {**session.values, "unique": name})
+            if known.unmet(expected.values | expected.eventually, response):
+                return 500 if shape.is_error and not _MISSING.search(shape.trouble) else 404, b"", 0
         rest = response.body.replace(name.encode(), b"")
         return response.status, rest[:1000], response.body.count(name.encode())
 

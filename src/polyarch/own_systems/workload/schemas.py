@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from fractions import Fraction
 from typing import Any
 
-from polyarch.own_systems.workload.documents import Documents, LeftOut
+from polyarch.own_systems.workload.documents import Documents, LeftOut, as_written
 from polyarch.own_systems.workload.patterns import matching
 
 __all__ = ["Number", "Values", "Varying"]
@@ -66,6 +66,21 @@ class Values:
         self.steps = 0
         return self._value(schema, name, 0, None)
 
+    def typed(self, example: Any, schema: Any) -> Any:
+        """An example in which numbers are texts, as they were written, wherever the schema wants a text."""
+        if not isinstance(example, dict | list | int | float):
+            return example
+        steps, flat = self.steps, next(self._alternatives([schema], {}, frozenset()), {})
+        self.steps = steps
+        if isinstance(example, dict):
+            known, others = flat.get("properties", {}), flat.get("additionalProperties")
+            return {key: self.typed(one, known.get(key, others)) for key, one in example.items()}
+        if isinstance(example, list):
+            return [self.typed(one, flat.get("items")) for one in example]
+        if {*flat.get("type", ())} - {"null"} == {"string"}:
+            return as_written(example)
+        return example if isinstance(example, bool) else example + 0
+
     def _step(self, count: int = 1) -> None:
         self.steps, self.total = self.steps + count, self.total + min(count, _STEPS)
         if self.steps > _STEPS or self.total > 100 * _STEPS:
@@ -109,7 +124,11 @@ class Values:
     def _plain(self, schema: Schema, name: str, depth: int, nth: int | None) -> Any:
         self.unchecked.update(key for key in _UNCHECKED if key in schema)
         examples = schema.get("examples") if isinstance(schema.get("examples"), list) else None
+        types = {key: schema[key] for key in ("type", "properties", "items") if key in schema}
+        if "enum" in schema:
+            schema = schema | {"enum": [self.typed(one, types) for one in schema["enum"][:1000]]}
         for given in (schema.get("example"), schema.get("default"), *(examples or ())) if not nth else ():
+            given = self.typed(given, types)
             if given is not None and given in schema.get("enum", [given]) and _is_of(given, schema):
                 return given
         if "enum" in schema:

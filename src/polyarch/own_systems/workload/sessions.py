@@ -6,12 +6,16 @@ import contextlib
 import dataclasses
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from email.utils import parsedate_to_datetime
 from html.parser import HTMLParser
+from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import quote, quote_plus
 
 from polyarch.core import Request, Response
+from polyarch.own_systems.workload.curl import Field
+from polyarch.own_systems.workload.statuses import words_of
 
 __all__ = ["Session", "check_capture"]
 
@@ -22,18 +26,34 @@ _LONG_AGO = 2020
 """A server deletes a cookie by letting it expire before this year."""
 
 
+class Sent(NamedTuple):
+    """A request before a user's cookies and values are put in."""
+
+    method: str
+    target: str
+    headers: dict[str, str]
+    body: str
+    service: str = ""
+    form: tuple[Field, ...] = ()
+    capture: dict[str, str] = {}
+
+
 @dataclasses.dataclass
 class Session:
     """One user's cookies and values."""
 
     cookies: dict[str, str] = dataclasses.field(default_factory=dict)
     values: dict[str, str] = dataclasses.field(default_factory=dict)
+    logins: tuple[Sent, ...] = ()
+    """The requests by which this user has logged in."""
 
     def copy(self) -> Session:
         """A session that begins like this one."""
-        return Session(dict(self.cookies), dict(self.values))
+        return Session(dict(self.cookies), dict(self.values), self.logins)
 
-    def request(self, method: str, target: str, headers: Mapping[str, str], body: str) -> Request:
+    def request(
+        self, method: str, target: str, headers: Mapping[str, str], body: str, form: Sequence[Field] = ()
+    ) -> Request:
         """A request with the cookies, and with values in place of their names."""
         sent = {name.lower(): _in_header(self._filled(value, str)) for name, value in headers.items()}
         if body[:1] in ("{", "["):
@@ -45,9 +65,27 @@ class Session:
             named = {pair.partition("=")[0].strip() for pair in own.split(";")}
             pairs = (f"{name}={value}" for name, value in self.cookies.items() if name not in named)
             sent["cookie"] = "; ".join(filter(None, (own, *pairs)))
+        if form:
+            content, kind = self._encoded(form)
+            sent["content-type"] = kind if form[0].name else sent.get("content-type", kind)
+            return Request(method, self._filled(target, quote), content, sent)
         kind = sent.get("content-type", "")
         body = self._filled(body, quote_plus if _FORM_TYPE in kind else _in_json if "json" in kind else str)
         return Request(method, self._filled(target, quote), body.encode(), sent)
+
+    def _encoded(self, form: Sequence[Field]) -> tuple[bytes, str]:
+        """A body with uploads, and its type."""
+        from urllib3 import encode_multipart_formdata
+        from urllib3.fields import RequestField
+
+        parts = []
+        for one in form:
+            content = Path(one.file).read_bytes() if one.file else self._filled(one.text, str).encode()
+            if not one.name:
+                return content, one.type
+            parts.append(RequestField(one.name, content, one.filename or None))
+            parts[-1].make_multipart(content_type=one.type or None)
+        return encode_multipart_formdata(parts)
 
     def _filled(self, text: str, escape: Callable[[str], str]) -> str:
         values = self.values
@@ -71,6 +109,23 @@ class Session:
                 return where
             self.values[name] = value
         return ""
+
+    def unmet(self, expected: Mapping[str, str], response: Response) -> str:
+        """How an answer differs from the values that are expected at its places; empty if it does not."""
+        for where, text in expected.items():
+            source, _, key = where.partition(":")
+            value, wanted = _SOURCES[source](self, response, key.strip()), self._filled(text, str)
+            if not _are_equal("null" if value is None else value, wanted):
+                return f"{where} is {'missing' if value is None else words_of(value)[:60]}, not {wanted}"
+        return ""
+
+
+def _are_equal(value: str, wanted: str) -> bool:
+    """Numbers and JSON may be spelt in several ways."""
+    with contextlib.suppress(ValueError, RecursionError):
+        one, other = json.loads(value), json.loads(wanted)
+        return value == wanted or (one == other and isinstance(one, bool) == isinstance(other, bool))
+    return value == wanted
 
 
 def _in_json(value: str) -> str:
@@ -124,23 +179,25 @@ def _matched(_: Session, response: Response, pattern: str) -> str | None:
 _SOURCES: dict[str, Callable[[Session, Response, str], str | None]] = {
     "json": _json,
     "field": _field,
-    "header": lambda _, response, name: response.headers.get(name.lower()),
+    "header": lambda _, response, name: {"content-type": response.content_type, **response.headers}.get(
+        name.lower()
+    ),
     "cookie": lambda session, _, name: session.cookies.get(name),
     "regex": _matched,
 }
 
 
-def check_capture(where: str) -> None:
+def check_capture(where: str, field: str = "capture") -> None:
     """``ValueError`` unless this names a place in an answer."""
     source, colon, key = where.partition(":")
     if source not in _SOURCES or not colon:
         raise ValueError(
-            f"capture: write json:PATH, field:NAME, header:NAME, cookie:NAME or regex:PATTERN, not {where!r}"
+            f"{field}: write json:PATH, field:NAME, header:NAME, cookie:NAME or regex:PATTERN, not {where!r}"
         )
     try:
         re.compile(key.strip() if source == "regex" else "")
     except re.error as error:
-        raise ValueError(f"capture: {key!r} is not a regular expression: {error}") from None
+        raise ValueError(f"{field}: {key!r} is not a regular expression: {error}") from None
 
 
 def _in_header(value: str) -> str:

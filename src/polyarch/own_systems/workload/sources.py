@@ -3,6 +3,7 @@ log, or the routes in the system's source code."""
 
 from __future__ import annotations
 
+import contextlib
 import re
 from pathlib import Path
 
@@ -12,19 +13,24 @@ from polyarch.own_systems.description import Note
 from polyarch.own_systems.workload.documents import parsed
 from polyarch.own_systems.workload.har_and_logs import arrivals, from_har, from_log, is_log, lines_of, tell
 from polyarch.own_systems.workload.openapi import from_openapi
+from polyarch.own_systems.workload.postman import from_postman, is_collection
 from polyarch.own_systems.workload.routes import guessed
 from polyarch.own_systems.workload.templates import Asked, Template, template
 
 __all__ = ["Asked", "Template", "arrivals", "guessed", "requests", "template"]
 
 _MOST_LINES = 100_000
-_UNKNOWN = f"this is neither a list of requests (GET /path), OpenAPI, a HAR file nor a log in {FORMATS}"
+_UNKNOWN = (
+    "this is neither a list of requests (GET /path), OpenAPI, a Postman collection, "
+    f"a HAR file nor a log in {FORMATS}"
+)
 
 
 def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -> list[Template]:
     """The requests in ``source``: a template, or a file in ``folder`` with templates (one per line), an
-    OpenAPI or Swagger document, a browser's recording (HAR) or an access log.  Requests that cannot be sent
-    are reported in ``notes``; without it, the user is told.  ``ValueError`` for any other source."""
+    OpenAPI or Swagger document, a Postman collection, a browser's recording (HAR) or an access log.  Requests
+    that cannot be sent are reported in ``notes``; without it, the user is told.  ``ValueError`` for
+    any other source."""
     path = Path(folder, source.strip())
     try:
         is_file = path.is_file()
@@ -33,7 +39,7 @@ def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -
     if not is_file:
         if re.fullmatch(r"[\w./-]+\.(json|ya?ml|har|log|txt|gz)", source.strip()):
             raise ValueError(f"no such file: {path}")
-        return [template(source)]
+        return [template(source, folder=folder)]
     left_out: list[Note] = []
     try:
         found = _read(path, left_out)
@@ -48,6 +54,21 @@ def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -
     else:
         notes += left_out
     return found
+
+
+def collection_in(source: str, folder: str | Path) -> list[tuple[Template, dict[str, str]]]:
+    """The requests of a Postman collection, each with the values that it captures; none for other sources."""
+    path, notes = Path(folder, source.strip()), list[Note]()
+    with contextlib.suppress(OSError, ValueError):  # ``requests`` says what is wrong
+        if path.is_file() and b'"item"' in next(OPENAPI.pieces(path)).replace(b"\0", b""):
+            found = (
+                from_postman(document, notes, path.parent)
+                if is_collection(document := parsed(path, OPENAPI))
+                else []
+            )
+            tell(path, notes)
+            return found
+    return []
 
 
 def _read(path: Path, notes: list[Note]) -> list[Template]:
@@ -65,9 +86,11 @@ def _read(path: Path, notes: list[Note]) -> list[Template]:
             try:
                 if len(found) == _MOST_LINES:
                     raise ValueError(f"too many requests: the limit is {_MOST_LINES:,}")
-                found.append(template(line))
+                found.append(template(line, folder=path.parent))
             except ValueError as error:
-                problem = str(error)[-300:] if found or "/" in line[:12] else _UNKNOWN
+                problem = (
+                    str(error)[-300:] if found or "/" in line[:12] or line.startswith("curl ") else _UNKNOWN
+                )
                 raise ValueError(f"{path}:{number}: {problem}") from None
     return found
 
@@ -85,6 +108,8 @@ def _of_document(path: Path, is_har: bool, notes: list[Note]) -> list[Template]:
         return from_openapi(document, notes, path)
     if isinstance(document, dict) and isinstance(document.get("log"), dict):
         return from_har(document, notes)
+    if is_collection(document):
+        return [request for request, _ in from_postman(document, notes, path.parent)]
     if isinstance(document, dict) and document.keys() & {"openapi", "swagger", "info"}:
         raise ValueError("it has no paths")
     raise ValueError(_UNKNOWN)

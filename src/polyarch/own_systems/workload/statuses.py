@@ -10,6 +10,17 @@ from polyarch.core.printable import printable
 
 __all__ = ["Statuses", "place_of", "words_of"]
 
+PATIENCE = 10.0
+"""The users' timeout in seconds."""
+EVENTS = "text/event-stream"
+"""The type of an answer that is one message of a stream."""
+NOT_HTTP, TCP_HINT = "not-http", "the server does not speak HTTP; send it a line with --ask 'tcp: …'"
+RATE_LIMITED, EXPIRED = "http-429", "login-expired"
+NO_VERDICT = {
+    RATE_LIMITED: "a rate limit refused requests (429)",
+    EXPIRED: "a login had expired and could not be renewed",
+}
+"""The codes of failures that are neither successes nor the doing of a fault, with their words."""
 _ENOUGH = 10
 """Number of answers from which a kind's usual statuses are known, unless an experiment decides."""
 _OF_THE_VALUES = (404, 409, 410)

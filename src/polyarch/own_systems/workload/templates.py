@@ -2,6 +2,8 @@
 
     GET /products/{1-500}
     POST /orders {"id": "{unique}", "product": {1-500}, "size": "{s,m,l}"} -H 'X-Shop: {north,south}'
+    POST https://web/photos -F title={word} -F photo=@cat.png
+    WS /chat Hello
     tcp: Hello
 
 Braces that do not enclose a valid placeholder remain unchanged, so JSON needs no escapes.
@@ -10,16 +12,25 @@ Braces that do not enclose a valid placeholder remain unchanged, so JSON needs n
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Collection
+from pathlib import Path
+
+import msgspec
 
 from polyarch.core.http import Request
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
+from polyarch.own_systems.workload.curl import Field, Options
 
 __all__ = ["KINDS", "TCP", "Asked", "Template", "template", "unique_value"]
 
 TCP = "tcp:"
 """In place of a method: the target is a line of text for a plain TCP server."""
+WEBSOCKET = "WS"
+"""In place of a method: the body is a message for a WebSocket."""
+SCHEME, PORT, TIMEOUT = ":scheme", ":port", ":timeout"
+"""Headers that are not sent, but say where to connect, and how many seconds to wait."""
 KINDS = ("unique", "word", "email", "uuid", "date")
 """The names of placeholders."""
 _PLACEHOLDER = re.compile(
@@ -27,18 +38,14 @@ _PLACEHOLDER = re.compile(
 )
 _WEIGHT = re.compile(r"(\d+(?:\.\d+)?)% +")
 _REQUEST = re.compile(
-    r"(?:(?P<method>[A-Z]+) +)?(?:https?://(?P<host>[^/\s]+))?(?P<target>/\S*)(?:\s+(?P<rest>.*))?", re.DOTALL
+    r"(?:(?P<method>[A-Z]+) +)?(?:(?P<scheme>https?|wss?)://(?P<host>[^/\s]+)|(?=/))(?P<target>/\S*)?"
+    r"(?:\s+(?P<rest>.*))?",
+    re.DOTALL,
 )
-_HEADER = r"-H\s*(?:'([^']*)'|\"([^\"]*)\")"
-_FIRST_HEADER = re.compile(rf"{_HEADER}\s*")
-_LAST_HEADER = re.compile(rf"\s*{_HEADER}$")
 _WORDS = (
     "amber", "birch", "cedar", "delta", "ember", "fjord", "grove",
     "harbor", "island", "jasper", "kite", "lemon", "meadow", "north",
 )  # fmt: skip
-
-HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
-"""The names that HTTP allows."""
 
 
 class Asked(Request):
@@ -46,6 +53,7 @@ class Asked(Request):
 
     unique: str = ""
     """The value of its ``{unique}`` placeholder; empty if it has none."""
+    form: tuple[Field, ...] = ()
 
 
 class Template(Record, frozen=True, kw_only=True):
@@ -63,6 +71,12 @@ class Template(Record, frozen=True, kw_only=True):
     """Whether braces have no special meaning, as in a recorded request."""
     host: str = ""
     """The host of its URL, which matters only if it is the name of a service."""
+    port: int = 0
+    """The port of that service; 0: the usual one."""
+    is_secure: bool = False
+    """Whether it is sent with TLS, if the service has that."""
+    form: tuple[Field, ...] = ()
+    """Uploads and other fields, in place of the body."""
 
     @property
     def placeholders(self) -> set[str]:
@@ -74,8 +88,9 @@ class Template(Record, frozen=True, kw_only=True):
         """Generate a request.  ``load`` names the load that it belongs to: the same seed gives the same
         requests, except for ``{unique}``, whose values are never repeated in another load, unless
         ``unique`` gives it."""
+        where = ({SCHEME: "https"} if self.is_secure else {}) | ({PORT: str(self.port)} if self.port else {})
         if self.is_literal:
-            return Asked(self.method, self.target, self.body.encode(), self.headers)
+            return Asked(self.method, self.target, self.body.encode(), self.headers | where, form=self.form)
 
         def value(found: re.Match[str]) -> str:
             nonlocal unique
@@ -93,11 +108,20 @@ class Template(Record, frozen=True, kw_only=True):
         target, body, *headers = (
             _PLACEHOLDER.sub(value, text) for text in (self.target, self.body, *self.headers.values())
         )
-        return Asked(self.method, target, body.encode(), dict(zip(self.headers, headers)), unique=unique)
+        form = tuple(
+            msgspec.structs.replace(
+                one, text=_PLACEHOLDER.sub(value, one.text), filename=_PLACEHOLDER.sub(value, one.filename)
+            )
+            for one in self.form
+        )
+        sent = dict(zip(self.headers, headers)) | where
+        return Asked(self.method, target, body.encode(), sent, unique=unique, form=form)
 
     def __str__(self) -> str:
         headers = (f"-H '{name}: {value}'" for name, value in self.headers.items())
-        return " ".join(part for part in (self.method, self.target, self.body, *headers) if part)
+        return " ".join(
+            part for part in (self.method, self.target, self.body, *map(str, self.form), *headers) if part
+        )
 
 
 def unique_value(random: Random, load: str) -> str:
@@ -119,38 +143,48 @@ _KINDS: dict[str, Callable[[Random], str]] = {
 }
 
 
-def template(text: str, captured: Collection[str] = ()) -> Template:
-    """The template in a line: ``METHOD PATH [BODY] [-H 'Name: value']``, by default with ``GET``, preceded by
-    its share, if any, such as ``30%``.  ``captured``: further names that may stand in braces.
-    ``ValueError`` for anything else."""
+def template(text: str, captured: Collection[str] = (), folder: str | Path = ".") -> Template:
+    """The template in a line: ``METHOD PATH [BODY]`` with options of curl, by default with ``GET``, or a
+    whole command of curl; preceded by its share, if any, such as ``30%``.  ``captured``: further names that
+    may stand in braces.  ``folder``: where its files are.  ``ValueError`` for anything else."""
     text = text.strip()
     share = _WEIGHT.match(text)
     line, weight = (text[share.end() :], float(share[1]) / 100) if share else (text, 1.0)
     if line.lower().startswith(TCP):
         return Template(method=TCP, target=line[len(TCP) :].strip(), weight=weight)
-    found = _REQUEST.fullmatch(line)
+    options = Options(Path(folder))
+    try:
+        if line.startswith("curl "):
+            url = "\0".join(shlex.split(options.read(re.sub(r"\\\r?\n", " ", line[5:]).strip()).text))
+            line, options.text = (
+                "" if "\0" in url else url if re.match(r"/|\w+://", url) else f"http://{url}",
+                "",
+            )
+        if found := _REQUEST.fullmatch(line):
+            options.read(found["rest"] or "")
+        whole_files = sum(not one.name for one in options.form)
+        if bool(options.text) + bool(options.data) + any(one.name for one in options.form) + whole_files > 1:
+            raise ValueError("a request has one body: give a text, -d or -F")
+    except ValueError as error:
+        raise ValueError(f"{text!r}: {error}") from None
     if found is None:
         raise ValueError(f"invalid request {text!r}; write METHOD PATH [BODY], as in GET /products/{{1-100}}")
-    braces = re.findall(r"\{[^}]*\}?", _PLACEHOLDER.sub("", found["target"]))
+    braces = re.findall(r"\{[^}]*\}?", _PLACEHOLDER.sub("", found["target"] or ""))
     if wrong := [one for one in braces if one[1:-1] not in captured]:
         raise ValueError(
             f"{text!r}: unknown placeholder {wrong[0]}; write {{1-100}}, {{a,b}}, {{word}} or {{unique}}"
         )
-    body, headers = found["rest"] or "", {}
-    for pattern in _FIRST_HEADER, _LAST_HEADER:
-        while header := (pattern.match if pattern is _FIRST_HEADER else pattern.search)(body):
-            body = body[: header.start()] + body[header.end() :]
-            name, colon, value = (header[1] or header[2] or "").partition(":")
-            if not colon or not HEADER_NAME.fullmatch(name.strip()):
-                raise ValueError(f"{text!r}: a header is written -H 'Name: value'")
-            headers[name.strip().lower()] = value.strip()
+    body, headers, scheme = options.text or "&".join(options.data), options.headers, found["scheme"] or ""
+    method = options.method or found["method"] or ("POST" if options.data or options.form else "GET")
     if body[:1] in ("{", "["):
         headers.setdefault("content-type", "application/json")
     return Template(
-        method=found["method"] or "GET",
-        target=found["target"],
+        method=WEBSOCKET if scheme.startswith("ws") else method,
+        target=found["target"] or "/",
         body=body,
         headers=headers,
         weight=weight,
         host=found["host"] or "",
+        is_secure=scheme in ("https", "wss"),
+        form=tuple(options.form),
     )

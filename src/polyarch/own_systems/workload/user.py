@@ -2,28 +2,33 @@
 
 from __future__ import annotations
 
-import asyncio
+import contextlib
 import hashlib
 from typing import Any
 
 import msgspec
 
-from polyarch.core import Failure, Http, Node, Record, Request, Response, Timeout, Unreachable, rpc
-from polyarch.core.errors import Broken, failure_from_wire
+from polyarch.core import Failure, Http, Node, Record, Response, rpc
+from polyarch.core.errors import failure_from_wire
+from polyarch.own_systems.workload.client import Client
+from polyarch.own_systems.workload.logins import Logins, has_expired, is_login_page, wants_login
 from polyarch.own_systems.workload.read_back import ReadBacks
-from polyarch.own_systems.workload.sessions import Session
-from polyarch.own_systems.workload.statuses import Statuses, place_of, words_of
-from polyarch.own_systems.workload.templates import TCP
-from polyarch.own_systems.workload.visits import SETUP, Manner
+from polyarch.own_systems.workload.sessions import Sent, Session
+from polyarch.own_systems.workload.shapes import ERROR_ANSWER, Shapes, shape_of
+from polyarch.own_systems.workload.statuses import EVENTS, EXPIRED, RATE_LIMITED, Statuses, place_of, words_of
+from polyarch.own_systems.workload.templates import TIMEOUT
+from polyarch.own_systems.workload.visits import SETUP, Expected, Manner
 
 __all__ = ["KEPT", "Answer", "Asking", "User", "confirms"]
 
 KEPT = 4_000
 """Maximum number of characters of a body in histories."""
-_PATIENCE = 10.0
-"""The users' timeout in seconds."""
-_SEVERAL, _READING = 30.0, 600.0
+_SEVERAL, _READING = 400.0, 600.0
 """Maximum seconds for several attempts at a request, and for reading all writes back."""
+_POLL, _LIMITED = 0.1, 60.0
+"""Seconds between two looks for a value, and for which read-backs wait for a rate limit in all."""
+_PROBED = 4 << 20
+"""Bytes that are kept of an answer while requests are being found."""
 
 
 class Answer(Record):
@@ -38,6 +43,8 @@ class Answer(Record):
     """The path to which it redirects."""
     seconds: float = 0.0
     """How long it took."""
+    error: str = ""
+    """The error that its body reports, if such answers are usual for the request."""
 
 
 def confirms(how: Manner, status: int) -> bool:
@@ -79,28 +86,34 @@ class User(Node, Asking):
     """The front, and the other members of its cluster."""
 
     async def start(self) -> None:
-        self.sessions = {SETUP: Session()}
+        self.client = Client(self, self.addresses, self.members)
+        self.logins = Logins(self._answer, self.sleep)
+        self.sessions = {SETUP: self.logins.setup}
         self.latest = self.sessions[SETUP]
         """That of the latest successful request."""
-        self.statuses = Statuses()
-        self.writes = ReadBacks(self._send)
-        self.failed_at = dict.fromkeys(self.members, -1.0)
-        """The members in the order of their turns, each with the time of its latest failure."""
+        self.statuses, self.shapes = Statuses(), Shapes()
+        self.writes = ReadBacks(self._read)
+        self.admitted: set[str] = set()
+        """The kinds of request for which a login has been good enough."""
+        self.patient_until = 0.0
+        """Until when reads wait for a rate limit."""
 
     async def ask(
         self, method: str, target: str, headers: dict[str, str], body: str, how: dict[str, Any] | None = None
     ) -> Answer:
         manner = msgspec.convert(how or {}, Manner)
         session, begin = self._session(manner), self.now
+        headers = {**headers, TIMEOUT: str(manner.patience)} if manner.patience else headers
+        sent = Sent(method, target, headers, body, manner.service, manner.form, manner.capture)
         try:
-            response = await self._send(session, method, target, headers, body, manner.service)
-            answer = self._accepted(manner, session, response, target if method == "GET" else "")
-        except Failure:
-            self.writes.add(manner, session, confirmed=False)
+            answer = await self._asked(manner, session, sent)
+        except Failure as failure:
+            if failure.code not in (RATE_LIMITED, EXPIRED):
+                self.writes.add(manner, session, confirmed=False)
             if manner.user == manner.unique:  # the visit ends here
                 self.sessions.pop(manner.user, None)
             raise
-        self.writes.add(manner, session, confirmed=confirms(manner, answer.status))
+        self.writes.add(manner, session, confirmed=confirms(manner, answer.status) and not answer.error)
         if answer.status < 400 and (session.cookies or session.values):
             self.latest = session
         if manner.last:
@@ -109,52 +122,111 @@ class User(Node, Asking):
 
     def _session(self, how: Manner) -> Session:
         if how.user and how.user not in self.sessions:
-            self.sessions[how.user] = self.sessions[SETUP].copy()
-            self.sessions[how.user].cookies.update(how.cookies)
+            setup = self.sessions[SETUP]
+            self.sessions[how.user] = Session(setup.cookies | how.cookies, dict(setup.values))
         return self.sessions.get(how.user, self.latest)
 
-    def _accepted(self, how: Manner, session: Session, response: Response, got: str) -> Answer:
-        """The answer, unless it is a failure."""
-        status, text = response.status, response.body[: 2 * KEPT].decode(errors="replace")[:KEPT]
-        place = place_of(response.headers.get("location", "")) if 300 <= status < 400 else ""
-        session.keep_cookies(response)
-        wrong = status not in how.status if how.status else status >= 500
-        if not wrong and (place or not how.status):
-            wrong = self.statuses.is_unusual(how.kind, status, place, got, how.varies)
-        if wrong:
-            words = f"redirected to {place}" if place else words_of(text)
-            raise failure_from_wire(f"http-{status}", words, status == 503 or 400 <= status < 500)
-        if lacking := session.capture(how.capture, response):
-            raise failure_from_wire("no-capture", f"its answer ({status}) has no {lacking}", False)
-        return Answer(status, text, hashlib.blake2b(response.body, digest_size=8).hexdigest(), place)
+    async def _asked(self, how: Manner, session: Session, sent: Sent) -> Answer:
+        """Send a request, and again while it lacks the values that it should eventually have."""
+        expected = how.expected or Expected()
+        deadline = self.now + expected.within
 
-    async def _send(
+        def unmet(response: Response, values: dict[str, str] = expected.values | expected.eventually) -> str:
+            return Session(session.cookies, {**session.values, "unique": how.unique}).unmet(values, response)
+
+        while True:
+            renewals, until = self.logins.renewals, (lambda one: not unmet(one)) if how.expected else None
+            self.logins.refresh(session)
+            first, following = await self.client.send(session, sent, how.kind, how.status, until)
+            if self._is_logged_out(how, session, sent, first):
+                if await self.logins.renew(session, renewals):
+                    first, following = await self.client.send(session, sent, how.kind, how.status, until)
+                elif how.kind in self.admitted and has_expired(_credentials(session, sent), first):
+                    raise failure_from_wire(EXPIRED, _words(first), True)
+            last, place = await self._followed(session, first, following)
+            is_early = last.status == 404 or (last.status < 300 and not unmet(last, expected.values))
+            if self.now >= deadline or not is_early or last.content_type == EVENTS or not unmet(last):
+                break
+            await self.sleep(_POLL)
+        answer = self._accepted(how, session, sent, first, last, place)
+        if how.expected and (difference := unmet(last)):
+            raise failure_from_wire("unexpected-value", difference, False)
+        return answer
+
+    def _is_logged_out(self, how: Manner, session: Session, sent: Sent, response: Response) -> bool:
+        if how.user == SETUP or (response.status >= 400 and response.status in how.status):
+            return False
+        if not wants_login(response):
+            if response.status < 400:
+                self.admitted.add(how.kind)
+            return False
+        is_forbidden = how.varies and response.status == 403  # it has asked for somebody else's
+        return (how.kind in self.admitted and not is_forbidden) or has_expired(
+            _credentials(session, sent), response
+        )
+
+    async def _followed(
+        self, session: Session, first: Response, following: Sent | None
+    ) -> tuple[Response, str]:
+        """The page to which an answer redirects, and its place.  A login or a missing page is no result, so
+        the redirect itself then stands."""
+        place = place_of(first.headers.get("location", "")) if 300 <= first.status < 400 else ""
+        if following is None:
+            return first, place
+        last, path = await self.client.follow(session, following)
+        is_result = (
+            last.status >= 500 or last.status == 429 or (last.status < 300 and not is_login_page(path, last))
+        )
+        return last if is_result else first, place_of(path)
+
+    def _accepted(
+        self, how: Manner, session: Session, sent: Sent, first: Response, last: Response, place: str
+    ) -> Answer:
+        """The answer, unless it is a failure.  ``first`` and ``last``: before and after redirects."""
+        status, got = last.status, sent.target if sent.method == "GET" else ""
+        wrong = status not in how.status if how.status else status >= 500 or status == 429
+        if not wrong and (place or not how.status):
+            wrong = self.statuses.is_unusual(how.kind, first.status, place, got, how.varies)
+            status = first.status if wrong else status
+        if wrong:
+            words = f"redirected to {place}" if place and status < 400 else _words(last)
+            raise failure_from_wire(
+                f"http-{status}", words, last is first and (status == 503 or 400 <= status < 500)
+            )
+        error = ""
+        if status < 300:
+            shape = shape_of(last)
+            if words := self.shapes.error(how.kind, shape, varies=how.varies):
+                raise failure_from_wire(ERROR_ANSWER, words, False)
+            error = shape.trouble if shape.is_error and not how.expected else ""
+        for name, where in how.capture.items():
+            if session.capture({name: where}, first) and session.capture({name: where}, last):
+                raise failure_from_wire("no-capture", f"its answer ({error or status}) has no {where}", False)
+        if status < 400 and not how.read_back:
+            self.logins.note(session, sent, first)
+        text = last.body[: 2 * KEPT].decode(errors="replace")[:KEPT]
+        return Answer(status, text, hashlib.blake2b(last.body, digest_size=8).hexdigest(), place, error=error)
+
+    async def _answer(self, session: Session, sent: Sent) -> Response:
+        """The answer to a request that is not judged."""
+        while True:
+            response, _ = await self.client.send(session, sent)
+            if response.status != 429 or self.client.limited_until > self.patient_until:
+                return response
+            await self.sleep(max(0.0, self.client.limited_until - self.now))
+
+    async def _read(
         self, session: Session, method: str, target: str, headers: dict[str, str], body: str, service: str
     ) -> Response:
-        """Send a request to a service, or else to the members in turn.  One that has failed is avoided, and
-        the next is tried if that cannot do work twice."""
-        request = Request(method, target) if method == TCP else session.request(method, target, headers, body)
-        if service or len(self.failed_at) == 1:
-            return await self._exchange(service or next(iter(self.failed_at)), request)
-        turns = sorted(self.failed_at, key=self.failed_at.__getitem__)
-        self.failed_at[turns[0]] = self.failed_at.pop(turns[0])
-        while True:
-            member = turns.pop(0)
-            try:
-                return await self._exchange(member, request)
-            except Failure as failure:
-                self.failed_at[member] = self.now
-                if not turns or not (failure.definite or (method == "GET" and isinstance(failure, Broken))):
-                    raise
-
-    async def _exchange(self, service: str, request: Request) -> Response:
-        address = self.addresses[service]
-        door = self._env.process.http_ports.get(address)  # type: ignore[attr-defined]
-        if not door:
-            raise Unreachable(f"{service} has no port for users")
-        if request.method == TCP:
-            return Response(200, await asyncio.ensure_future(_said(door, request.target)))
-        return await self.at(address, Http, timeout=_PATIENCE).http(request)
+        """Look for completed work, with a new login if the user's has ended."""
+        sent, renewals = Sent(method, target, headers, body, service), self.logins.renewals
+        self.logins.refresh(session)
+        response = await self._answer(session, sent)
+        if wants_login(response) and await self.logins.renew(session, renewals):
+            response = await self._answer(session, sent)
+        if wants_login(response) and session is not self.logins.setup and await self.logins.repeat(session):
+            response = await self._answer(session, sent)
+        return response
 
     async def whole(
         self,
@@ -164,55 +236,79 @@ class User(Node, Asking):
         body: str = "",
         service: str = "",
     ) -> str:
+        self.patient_until = self.now + _LIMITED
         for session in self.sessions[SETUP], self.latest:
-            response = await self._send(session, method, target, headers or {}, body, service)
+            response = await self._read(session, method, target, headers or {}, body, service)
             if response.status < 300:
+                if (shape := shape_of(response)).is_error:
+                    raise failure_from_wire(ERROR_ANSWER, shape.trouble, True)
                 return response.body.decode(errors="replace")
         raise failure_from_wire(f"http-{response.status}", f"{method} {target}", True)
 
     @rpc(timeout=_READING)
     async def read_back(self, everything: bool) -> dict[str, int]:
         """See ``ReadBacks.read``."""
-        return await self.writes.read(self.latest, everything=everything)
+        self.patient_until = self.now + _LIMITED
+        found = await self.writes.read(self.latest, everything=everything)
+        while self.writes.is_pending:
+            await self.sleep(5 * _POLL)
+            found = await self.writes.read(self.latest, everything=False)
+        self.patient_until = 0.0
+        return found
+
+    @rpc(timeout=_SEVERAL)
+    async def probe(
+        self, method: str, target: str, headers: dict[str, str], body: str, how: dict[str, Any]
+    ) -> Response:
+        """Try a guessed request, from which nothing is learnt.  After redirects, ``location`` is that of the
+        first.  Status 0: there was no answer."""
+        manner = msgspec.convert(how, Manner)
+        session, sent = (
+            self._session(manner),
+            Sent(method, target, headers, body, manner.service, manner.form),
+        )
+        with contextlib.suppress(Failure):
+            first, following = await self.client.send(session, sent)
+            last, _ = await self._followed(session, first, following)
+            if session.capture(manner.capture, first):
+                session.capture(manner.capture, last)
+            return Response(last.status, last.body[:_PROBED], last.content_type, first.headers, first.cookies)
+        return Response(0)
 
     @rpc
     async def learn(self, learning: bool) -> None:
-        """Begin anew to learn the usual statuses, or end it."""
-        self.statuses = Statuses(True) if learning else self.statuses
-        self.statuses.learning = learning
+        """Begin anew to learn the usual answers, or end it."""
+        if learning:
+            self.statuses, self.shapes = Statuses(), Shapes()
+        self.statuses.learning = self.shapes.learning = learning
+        self.client.measures = False
+
+    @rpc
+    async def limited_for(self) -> float:
+        """The seconds for which a rate limit has asked users to wait."""
+        return max(0.0, self.client.limited_until - self.now)
+
+    @rpc
+    async def renewals(self) -> int:
+        """How often the setup's login had to be repeated."""
+        return self.logins.renewals
 
     @rpc
     async def turn_to(self, members: tuple[str, ...]) -> None:
         """Send requests to these services from now on, whatever has failed before."""
-        self.failed_at = dict.fromkeys(members, -1.0)
+        self.client.failed_at = dict.fromkeys(members, -1.0)
 
     @rpc
     async def forget(self) -> None:
         """End all sessions, as before the setup."""
-        self.sessions = {SETUP: Session()}
+        self.logins.forget()
+        self.sessions = {SETUP: self.logins.setup}
         self.latest = self.sessions[SETUP]
 
 
-async def _said(door: str | int, text: str) -> bytes:
-    """Send a line on a new connection, and return the first bytes of the answer."""
-    try:
-        async with asyncio.timeout(_PATIENCE):
-            reader, writer = await (
-                asyncio.open_unix_connection(door)
-                if isinstance(door, str)
-                else asyncio.open_connection("127.0.0.1", door)
-            )
-            try:
-                writer.write(
-                    text.replace("\\r", "\r").replace("\\n", "\n").removesuffix("\n").encode() + b"\n"
-                )
-                answer = await reader.read(1 << 16)
-            finally:
-                writer.close()
-    except TimeoutError:
-        raise Timeout("no answer in time") from None
-    except OSError as error:
-        raise Broken(f"the connection died: {error.strerror or error}") from None
-    if not answer:
-        raise Broken("the server closed the connection")
-    return answer
+def _words(response: Response) -> str:
+    return words_of(response.body[:KEPT].decode(errors="replace"))
+
+
+def _credentials(session: Session, sent: Sent) -> str:
+    return " ".join(session.request(*sent[:4]).headers.values())

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import difflib
+import json
 import re
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -13,14 +14,17 @@ from urllib.parse import urlsplit
 import msgspec
 
 from polyarch.core import Operation, Random, Record, Request
+from polyarch.core.durations import parse_duration
 from polyarch.core.job import Visit
 from polyarch.core.limits import HAR
-from polyarch.own_systems.readers.located_yaml import Map, Place, place_of
+from polyarch.own_systems.readers.located_yaml import Map, Place, Plain, place_of
+from polyarch.own_systems.workload.curl import Field
 from polyarch.own_systems.workload.documents import parsed
-from polyarch.own_systems.workload.har_and_logs import from_har
+from polyarch.own_systems.workload.har_and_logs import from_har, own_entries
+from polyarch.own_systems.workload.redirects import REDIRECTS
 from polyarch.own_systems.workload.sessions import check_capture
-from polyarch.own_systems.workload.sources import requests
-from polyarch.own_systems.workload.templates import KINDS, Template, template, unique_value
+from polyarch.own_systems.workload.sources import collection_in, requests
+from polyarch.own_systems.workload.templates import KINDS, WEBSOCKET, Template, template, unique_value
 
 __all__ = ["SETUP", "USERS", "Manner", "Script", "Step", "label", "operation_of", "scripts_in", "scripts_of"]
 
@@ -28,9 +32,21 @@ SETUP = "setup"
 """The user who performs the setup, and whose cookies and values all others begin with."""
 USERS = 4
 """Number of users who send the single requests."""
-_READ_BACK = re.compile(r"\s+=>\s+(?=[A-Z]+ +(?:/|http))")
-_FIELDS = ("ask", "status", "capture", "read_back")
-_REDIRECTS = (301, 302, 303, 307, 308)
+_READ_BACK = re.compile(r"\s+=>\s+(?=[A-Z]+ +(?:/|http|ws)|curl )")
+_OF_VALUES = ("expect", "eventually", "within")
+_FIELDS = ("ask", "status", "capture", "read_back", *_OF_VALUES)
+_EVENTUALLY, _LONGEST = 10.0, 60.0
+"""Seconds for which values are awaited: by default, and at most."""
+
+
+class Expected(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The values that an answer must have, by their places: ``json:status``."""
+
+    values: dict[str, str] = {}
+    """At once."""
+    eventually: dict[str, str] = {}
+    within: float = 0.0
+    """Seconds for which the request is repeated until it has those."""
 
 
 class Manner(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -56,6 +72,12 @@ class Manner(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Whether an audit should list that value once this request is confirmed."""
     read_back: tuple[str, str, dict[str, str], str, str] | None = None
     """Method, target, headers, body and service."""
+    form: tuple[Field, ...] = ()
+    expected: Expected | None = None
+    expected_back: Expected | None = None
+    """Of the read-back."""
+    patience: float = 0.0
+    """Seconds for which the user waits for the answer, up to 300; 0: as usual."""
 
 
 class Step(Record, frozen=True, kw_only=True):
@@ -67,6 +89,8 @@ class Step(Record, frozen=True, kw_only=True):
     """By name, where its value is in the answer: ``json:token``."""
     read_back: Template | None = None
     """A request that succeeds if and only if this one's work is there."""
+    expected: Expected | None = None
+    expected_back: Expected | None = None
 
 
 class Script(Record, frozen=True, kw_only=True):
@@ -92,21 +116,27 @@ class Script(Record, frozen=True, kw_only=True):
             if step.read_back is not None:
                 made = step.read_back.concrete(random, load, unique)
                 back = made.method, made.target, made.headers, made.body.decode(), step.read_back.host
+            asked = step.request.concrete(random, load, unique)
             how = Manner(
                 kind=label(step.request), user=user, last=user == unique and at == len(self.steps),
                 cookies=self.cookies, service=step.request.host, status=step.status, capture=step.capture,
                 varies=bool(step.request.placeholders - {"unique"}), unique=unique,
                 listed=bool(writes) and step is writes[-1] and not deletes, read_back=back,
+                form=asked.form, expected=step.expected, expected_back=step.expected_back,
             )  # fmt: skip
-            operations.append(operation_of(step.request.concrete(random, load, unique), how))
+            operations.append(operation_of(asked, how))
         return tuple(operations)
 
     def among(self, services: Collection[str]) -> Script:
         """The script, in which only the names of services remain as hosts."""
 
         def placed(request: Template) -> Template:
-            host = request.host.partition(":")[0]
-            return msgspec.structs.replace(request, host=host if host in services else "")
+            host, _, port = request.host.partition(":")
+            if host not in services:
+                return msgspec.structs.replace(request, host="")
+            return msgspec.structs.replace(
+                request, host=host, port=int(port) if port.isdecimal() else request.port
+            )
 
         steps = (
             msgspec.structs.replace(
@@ -119,8 +149,9 @@ class Script(Record, frozen=True, kw_only=True):
 
 def label(request: Template) -> str:
     """The label of a kind of request."""
-    target = f"http://{request.host}{request.target}" if request.host else request.target
-    return " ".join(filter(None, (request.method, target, request.body)))
+    scheme = "https" if request.is_secure else "http"
+    target = f"{scheme}://{request.host}{request.target}" if request.host else request.target
+    return " ".join(filter(None, (request.method, target, request.body, *map(str, request.form))))
 
 
 def operation_of(request: Request, how: Manner) -> Operation:
@@ -139,15 +170,28 @@ def scripts_of(line: str, folder: str | Path, captured: Collection[str] = ()) ->
     if line.strip().lower().endswith(".har") and Path(folder, line.strip()).is_file():
         requests(line, folder)  # says what is wrong with it
         return [_recorded(Path(folder, line.strip()))]
+    if (collection := collection_in(line, folder)) and any(capture for _, capture in collection):
+        return [
+            Script(steps=tuple(Step(request=one, capture=what) for one, what in collection), new_user=True)
+        ]
     if _READ_BACK.search(line) or any(f"{{{name}}}" in line for name in captured):
-        step = _written(line, captured)
+        step = _written(line, captured, folder)
         return [Script(steps=(step,), weight=step.request.weight)]
     return [Script(steps=(Step(request=one),), weight=one.weight) for one in requests(line, folder)]
 
 
-def _written(line: str, captured: Collection[str]) -> Step:
+def _written(line: str, captured: Collection[str], folder: str | Path) -> Step:
     request, *back = _READ_BACK.split(line, 1)
-    return Step(request=template(request, captured), read_back=template(back[0], captured) if back else None)
+    return Step(
+        request=template(request, captured, folder),
+        read_back=_read_back(back[0], captured, folder) if back else None,
+    )
+
+
+def _read_back(line: str, captured: Collection[str], folder: str | Path) -> Template:
+    if (found := template(line, captured, folder)).form:
+        raise ValueError(f"{line!r}: a read-back cannot upload anything")
+    return found
 
 
 def _recorded(path: Path) -> Script:
@@ -155,7 +199,7 @@ def _recorded(path: Path) -> Script:
     during the recording."""
     entries = parsed(path, HAR)["log"]["entries"]
     entries.sort(key=lambda entry: str(entry.get("startedDateTime", "")))
-    host = urlsplit(entries[0]["request"]["url"]).netloc
+    entries, host = own_entries(entries)
     steps, cookies, given = [], dict[str, str](), set[str]()
     for entry in (one for one in entries if urlsplit(one["request"]["url"]).netloc == host):
         response = entry.get("response") or {}
@@ -163,7 +207,7 @@ def _recorded(path: Path) -> Script:
             if name not in given:
                 cookies.setdefault(name, value)
         given.update(name for name, _ in _cookies(response, "set-cookie"))
-        status = (response["status"],) if response.get("status") in _REDIRECTS else ()
+        status = (response["status"],) if response.get("status") in REDIRECTS else ()
         steps += [Step(request=one, status=status) for one in from_har({"log": {"entries": [entry]}}, [])]
     return Script(steps=tuple(steps), new_user=True, cookies=cookies)
 
@@ -211,8 +255,12 @@ def _steps(given: Any, place: Place, captured: set[str]) -> tuple[Step, ...]:
     for one in given if isinstance(given, list) else [given]:
         if isinstance(one, Map):
             _check_fields(one, _FIELDS)
+            if isinstance(one.get("read_back"), Map):
+                _check_fields(one["read_back"], ("ask", *_OF_VALUES))
         try:
-            steps.append(_step(one if isinstance(one, Map) else {"ask": one}, captured))
+            steps.append(
+                _step(one if isinstance(one, Map) else {"ask": one}, captured, Path(place.file).parent)
+            )
         except ValueError as error:
             raise ValueError(f"{place_of(one, place)}: {error}") from None
     return tuple(steps)
@@ -228,9 +276,11 @@ def _check_fields(given: Map, known: Collection[str]) -> None:
             raise ValueError(f"{given.at(key)}: unknown field {key}; {hint}")
 
 
-def _step(given: dict[str, Any], captured: set[str]) -> Step:
+def _step(given: dict[str, Any], captured: set[str], folder: Path) -> Step:
     """``captured``: the names that have values; this step's are added."""
     line, capture, back = given.get("ask"), given.get("capture") or {}, given.get("read_back")
+    of_back = back if isinstance(back, dict) else {}
+    back = of_back.get("ask", back)
     if not isinstance(line, str) or not isinstance(back, str | None):
         raise ValueError("a step is a request, or has one under ask: GET /products")
     if not isinstance(capture, dict):
@@ -239,7 +289,7 @@ def _step(given: dict[str, Any], captured: set[str]) -> Step:
         if name in KINDS or not name.isidentifier():
             raise ValueError(f"capture: {name!r} cannot be the name of a value")
         check_capture(str(where))
-    step = _written(str(line), captured)
+    step = _written(str(line), captured, folder)
     for name in re.findall(r"\{([A-Za-z_]\w*)\}", " ".join(step.request.headers.values())):
         if name not in captured and name not in KINDS:
             raise ValueError(f"no earlier step captures {{{name}}}")
@@ -248,9 +298,62 @@ def _step(given: dict[str, Any], captured: set[str]) -> Step:
     statuses = [str(one) for one in (status if isinstance(status, list) else [status])]
     if not all(re.fullmatch(r"[1-5]\d\d", one) for one in statuses):
         raise ValueError("status takes a number such as 201, or a list of them")
+    expected, request = _expected(given), step.request
+    only_reads = request.method in ("GET", "HEAD", WEBSOCKET) or re.search(
+        r'"query":\s*"\s*(query|\{)', request.body
+    )
+    if expected and expected.eventually and not only_reads:
+        raise ValueError(
+            f"eventually would repeat a {request.method}: put it under read_back, or in a step that reads"
+        )
     return Step(
-        request=step.request,
+        request=request,
         status=tuple(map(int, statuses)),
         capture={str(name): str(where) for name, where in capture.items()},
-        read_back=template(str(back), captured) if back else step.read_back,
+        read_back=_read_back(str(back), captured, folder) if back else step.read_back,
+        expected=expected,
+        expected_back=_expected(of_back),
+    )
+
+
+def _expected(given: dict[str, Any]) -> Expected | None:
+    """``eventually`` has values of its own, or says that those of ``expect`` may take some time."""
+    now, later, within = given.get("expect"), given.get("eventually"), given.get("within")
+    if not isinstance(later, dict) and (later or within):
+        now, later, within = None, now or "", within or (None if later is True else later)
+    try:
+        seconds = parse_duration(str(within)) if within else _EVENTUALLY
+    except ValueError:
+        seconds = 0.0
+    if not 0 < seconds <= _LONGEST:
+        raise ValueError(f"within takes a duration of up to {_LONGEST:g}s, not {within!r}")
+    values, eventually = _values(now), _values(later)
+    return (
+        Expected(values=values, eventually=eventually, within=seconds * bool(later)) if now or later else None
+    )
+
+
+def _values(given: Any) -> dict[str, str]:
+    if given is None or given is False:
+        return {}
+    if not isinstance(given, dict):
+        raise ValueError("expect takes places with their values, such as {json:status: shipped}")
+    for where in given:
+        check_capture(where, "expect")
+    return {
+        str(where): str(value) if isinstance(value, str) else _json(value) for where, value in given.items()
+    }
+
+
+def _json(value: Any) -> str:
+    if isinstance(value, dict):
+        if [*value.values()] == [None]:  # YAML has taken a placeholder for a mapping
+            return f"{{{next(iter(value))}}}"
+        return "{" + ", ".join(f"{json.dumps(name)}: {_json(one)}" for name, one in value.items()) + "}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(_json, value))}]"
+    return (
+        str(value)
+        if isinstance(value, Plain) and re.fullmatch(r"-?\d+(\.\d+)?", value)
+        else json.dumps(value)
     )

@@ -1,0 +1,282 @@
+"""One request and its answer, over HTTP, HTTPS, an event stream or a WebSocket.
+
+Every connection goes to a door of the sandbox: no name is resolved, and no proxy is used.  Nothing is sent
+twice, and redirects and cookies are left to the caller.  All of this must run in tasks of asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import re
+import ssl
+from collections.abc import Callable
+from pathlib import Path
+from urllib.parse import quote
+
+import aiohttp
+from yarl import URL
+
+from polyarch.core import BadArguments, Request, Response, Timeout, Unreachable
+from polyarch.core.errors import Broken, failure_from_wire
+from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
+from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
+
+Until = Callable[[Response], bool] | None
+"""Whether a message of a stream is the awaited one; None: the first one is."""
+_QUIET, _GREETING, _HANDSHAKE = 2.0, 0.3, 3.0
+"""Seconds for a stream's first message, for a greeting on a WebSocket, and for finding out about TLS."""
+_FRESH = 1.0
+"""Seconds for which an idle connection is used again; gunicorn closes it after two."""
+_LARGEST = 64 << 20
+_VISIBLE = "".join(map(chr, range(33, 127))).replace("#", "")
+_OF_THE_CONNECTION = (SCHEME, PORT, TIMEOUT, "content-length", "transfer-encoding")
+
+# The system is the user's own, behind a private socket, and its certificate is for other names.
+_ANY_CERTIFICATE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+_ANY_CERTIFICATE.check_hostname, _ANY_CERTIFICATE.verify_mode = False, ssl.CERT_NONE
+
+
+class _Connector(aiohttp.BaseConnector):
+    """Connects to one door, whatever the URL names.  aiohttp's connector for Unix sockets has no TLS."""
+
+    def __init__(self, door: Door) -> None:
+        super().__init__(limit=256, keepalive_timeout=_FRESH)
+        self.door = door
+
+    async def _create_connection(
+        self, req: aiohttp.ClientRequest, traces: object, timeout: object
+    ) -> aiohttp.client_proto.ResponseHandler:
+        protocol = self._factory()
+        await self.door.connect(protocol, _server_name(req.headers["host"]) if req.is_ssl() else "")
+        return protocol
+
+
+async def _once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    """Keep aiohttp from repeating a request whose connection was lost."""
+    try:
+        return await send(request)
+    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError):
+        raise Broken("the server closed the connection") from None
+
+
+def _server_name(host: str) -> str:
+    return host.partition(":")[0] or "localhost"
+
+
+class Door:
+    """The connections to one port of a service."""
+
+    def __init__(self, place: str | int) -> None:
+        self.place = place
+        """A Unix socket, or a port on loopback."""
+        self.tls: bool | None = None
+        """None until the server has shown it."""
+        self._client: aiohttp.ClientSession | None = None
+        self._greets: dict[str, bool] = {}
+        """By WebSocket: whether the server speaks first."""
+
+    async def connect(self, protocol: asyncio.Protocol, name: str = "") -> asyncio.BaseTransport:
+        """Open a connection; with TLS if the server's name is given."""
+        loop, tls = asyncio.get_running_loop(), _ANY_CERTIFICATE if name else None
+        try:
+            transport, _ = await (
+                loop.create_unix_connection(
+                    lambda: protocol, self.place, ssl=tls, server_hostname=name or None
+                )
+                if isinstance(self.place, str)
+                else loop.create_connection(
+                    lambda: protocol, "127.0.0.1", self.place, ssl=tls, server_hostname=name or None
+                )
+            )
+        except OSError as error:
+            raise Unreachable(f"no connection: {error.strerror or 'the server closed it'}") from None
+        return transport
+
+    async def speaks_tls(self, request: Request) -> bool:
+        """Try a handshake, unless the answer is known."""
+        if self.tls is None:
+            with contextlib.suppress(Unreachable, TimeoutError):
+                async with asyncio.timeout(_HANDSHAKE):
+                    name = _server_name(request.headers.get("host", ""))
+                    (await self.connect(asyncio.Protocol(), name)).close()
+                    self.tls = True
+        return bool(self.tls)
+
+    async def exchange(self, request: Request, until: Until) -> Response:
+        """The answer to a request.  A server that cannot read it without TLS gets it with TLS."""
+        if self.tls is not None or request.method == TCP:
+            return await self._attempt(request, until)
+        try:
+            response = await self._attempt(request, until)
+            if response.status != 400 or b"HTTPS" not in response.body or not await self.speaks_tls(request):
+                self.tls = False
+                return response
+        except Timeout as failure:
+            if failure.code == Timeout.code or not await self.speaks_tls(request):
+                raise
+        return await self._attempt(request, until)
+
+    async def _attempt(self, request: Request, until: Until) -> Response:
+        self._client = client = self._client or aiohttp.ClientSession(
+            connector=_Connector(self), cookie_jar=aiohttp.DummyCookieJar(), middlewares=(_once,),
+            timeout=aiohttp.ClientTimeout(), trust_env=False, max_field_size=1 << 16,
+            skip_auto_headers=("content-type", "accept-encoding"), headers={"user-agent": "polyarch"},
+        )  # fmt: skip
+        headers = {n: _as_text(v) for n, v in request.headers.items() if n not in _OF_THE_CONNECTION}
+        origin = "https://localhost" if self.tls else "http://127.0.0.1"
+        try:
+            async with asyncio.timeout(float(request.headers.get(TIMEOUT, PATIENCE))):
+                if request.method == TCP:
+                    return await self._line(request.target)
+                url = URL(origin + quote(request.target.partition("#")[0], safe=_VISIBLE), encoded=True)
+                if request.method == WEBSOCKET:
+                    async with client.ws_connect(url, headers=headers) as socket:
+                        return await self._message(socket, request, until)
+                async with client.request(
+                    request.method, url, headers=headers, data=request.body or None, allow_redirects=False
+                ) as answer:
+                    return await _response(answer, until)
+        except TimeoutError:
+            raise Timeout("no complete answer in time") from None
+        except (aiohttp.WSServerHandshakeError, aiohttp.TooManyRedirects) as error:
+            return Response(error.status if error.status >= 400 else 400, b"no WebSocket was opened")
+        except aiohttp.ClientResponseError as error:
+            if self.tls is None and re.search("status line|HTTP/", error.message):
+                raise failure_from_wire(NOT_HTTP, TCP_HINT, False) from None
+            raise Broken(f"the answer cannot be read: {' '.join(error.message.split())[:100]}") from None
+        except (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError):
+            raise Broken("the answer is incomplete or damaged") from None
+        except ValueError as error:
+            raise BadArguments(f"http: {error}") from None
+
+    async def _line(self, text: str) -> Response:
+        """Send a line on a new connection, and return the first bytes of the answer."""
+        reader = asyncio.StreamReader()
+        with contextlib.closing(await self.connect(asyncio.StreamReaderProtocol(reader))) as transport:
+            line = text.replace("\\r", "\r").replace("\\n", "\n").removesuffix("\n")
+            transport.write(line.encode() + b"\n")  # type: ignore[attr-defined]
+            if not (answer := await reader.read(1 << 16)):
+                raise Broken("the server closed the connection")
+            return Response(200, answer, "text/plain")
+
+    async def _message(
+        self, socket: aiohttp.ClientWebSocketResponse, request: Request, until: Until
+    ) -> Response:
+        """Send the body, if there is one, and return the reply.  A greeting is no reply."""
+
+        async def receive() -> Response:
+            message = await socket.receive()
+            if message.type not in (aiohttp.WSMsgType.TEXT, aiohttp.WSMsgType.BINARY):
+                raise Broken("the server closed the WebSocket")
+            return Response(
+                101, message.data.encode() if isinstance(message.data, str) else message.data, EVENTS
+            )
+
+        if request.body:
+            path = re.sub(r"\d+", "", request.target.partition("?")[0])
+            if path not in self._greets:
+                try:
+                    self._greets[path] = bool(await asyncio.wait_for(receive(), _GREETING))
+                except TimeoutError:
+                    self._greets[path] = False
+            elif self._greets[path]:
+                await receive()
+            await socket.send_str(request.body.decode())
+        response = Response(101, b"", EVENTS)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_QUIET if until is None else PATIENCE - _QUIET):
+                response = await receive()
+                while until is not None and not until(response):
+                    response = await receive()
+        return response
+
+    async def close(self) -> None:
+        """Close all connections."""
+        if self._client is not None:
+            await self._client.close()
+
+
+def _as_text(value: str) -> str:
+    """aiohttp sends headers in UTF-8, which a session has spelt in Latin-1."""
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeError:
+        return value
+
+
+async def _response(answer: aiohttp.ClientResponse, until: Until) -> Response:
+    lines = [(name.decode("latin-1").lower(), value.decode("latin-1")) for name, value in answer.raw_headers]
+    cookies, headers = tuple(value for name, value in lines if name == "set-cookie"), dict(lines)
+    is_stream = answer.content_type == EVENTS and answer.status == 200 and answer.method != "HEAD"
+    if is_stream:
+        return Response(200, await _event(answer.content, until), EVENTS, headers, cookies)
+    body = bytearray()
+    async for piece in answer.content.iter_any():
+        body += piece
+        if len(body) > _LARGEST:
+            raise Broken(f"the answer is larger than {_LARGEST >> 20} MB")
+    return Response(answer.status, bytes(body), headers.get("content-type", ""), headers, cookies)
+
+
+async def _event(stream: aiohttp.StreamReader, until: Until) -> bytes:
+    """The data of the first or the awaited event; empty if the stream stays open without one."""
+    latest, name, data = b"", b"", list[bytes]()
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_QUIET if until is None else PATIENCE - _QUIET):
+            async for line in stream:
+                field, _, value = line.rstrip(b"\r\n").partition(b":")
+                if field == b"data":
+                    data.append(value.removeprefix(b" "))
+                elif field == b"event":
+                    name = value.strip()
+                elif data and not line.strip():
+                    latest, data = b"\n".join(data), []
+                    if name == b"error":
+                        return json.dumps({"error": latest.decode(errors="replace") or "error"}).encode()
+                    if until is None or until(Response(200, latest)):
+                        break
+            if not latest and stream.at_eof():
+                raise Broken("the stream ended without an event")
+    return latest
+
+
+class Doors:
+    """The ports at which users reach one service."""
+
+    def __init__(self, main: str | int) -> None:
+        """The sockets of a service's doors differ only in their suffixes, which are the ports."""
+        self.main, path = Door(main), Path(str(main))
+        beside = sorted(path.parent.glob(f"{path.stem}.*")) if isinstance(main, str) else []
+        self.by_port = {
+            int(one.suffix[1:]): self.main if one == path else Door(str(one))
+            for one in beside
+            if one.suffix[1:].isdigit()
+        }
+        self._secure: Door | None = None
+
+    async def exchange(self, request: Request, until: Until = None) -> Response:
+        """Send a request to the port that it names, or to one for its scheme.  A system that has no TLS here
+        may have it in production, so it gets requests for ``https`` without."""
+        named = self.by_port.get(int(request.headers.get(PORT, 0)))
+        if named or request.headers.get(SCHEME) != "https":
+            return await (named or self.main).exchange(request, until)
+        door = self._secure or await self.with_tls(request) or self.main
+        response = await door.exchange(request, until)
+        self._secure = door if door.tls or not 300 <= response.status < 400 else None
+        return response
+
+    async def with_tls(self, request: Request) -> Door | None:
+        """The door that speaks TLS, if one does."""
+        for port in sorted(self.by_port, key=lambda port: port % 1000 != 443):
+            if await self.by_port[port].speaks_tls(request):
+                return self.by_port[port]
+        return None
+
+    async def hold(self) -> None:
+        """Keep the connections until this is cancelled."""
+        try:
+            await asyncio.Event().wait()
+        finally:
+            for door in (self.main, *self.by_port.values()):
+                await door.close()

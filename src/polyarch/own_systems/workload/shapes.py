@@ -1,0 +1,146 @@
+"""Recognises errors in answers whose status says that all is well."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from typing import Any, NamedTuple
+
+import msgspec
+
+from polyarch.core import Response
+from polyarch.own_systems.workload.statuses import EVENTS, words_of
+
+ERROR_ANSWER = "error-answer"
+"""The code of such a failure."""
+_ENOUGH = 10
+"""Number of answers from which a kind's usual shapes are known, unless an experiment decides."""
+_LARGEST, _SHORT = 1 << 20, 300
+"""Bytes of the largest answer that is parsed, and of one that may be a mere message."""
+_ERRORS = ("errors", "error", "err", "exception", "errormessage", "error_message", "fault")
+_NO_ERROR = ("0", "ok", "none", "false", "success")
+_MESSAGES = ("message", "msg", "detail", "reason")
+_STATES = ("status", "result", "state", "type", "code", "statuscode", "status_code")
+_TROUBLE = re.compile(
+    r"error|exception|traceback|\bfail|refused|unavailable|unreachable|timed? ?out|went wrong|maintenance"
+    r"|(?:cannot|can't|could not|unable to) ",
+    re.IGNORECASE,
+)
+_IN_PAGES = re.compile(
+    rb"<(?:title|h1)[^>]{0,200}>([^<]{0,200})|(Fatal error|Traceback \(most recent|<(?:\w+:)?Fault>)"
+)
+
+
+class Shape(NamedTuple):
+    """What kind of answer it is."""
+
+    form: str
+    """``json``, ``message`` (JSON with nothing else), ``page``, ``text``, or ``silence`` on a stream."""
+    trouble: str = ""
+    """Its words that may describe an error."""
+    is_error: bool = False
+    """Whether it is an error by a convention, such as GraphQL's or JSON-RPC's."""
+
+    @property
+    def gist(self) -> tuple[str, ...]:
+        """What it has in common with the same answer to another request."""
+        return self.form, *re.sub(r"\S*\d\S*|'[^']*'", "", self.trouble).split()[:3]
+
+
+def shape_of(response: Response) -> Shape:
+    """The shape of an answer."""
+    body = response.body
+    first = body[:100].lstrip()[:1]
+    if first in (b"{", b"["):
+        try:
+            value = (
+                msgspec.json.decode(body) if len(body) < (_LARGEST if first == b"{" else 10 * _SHORT) else []
+            )
+        except (ValueError, RecursionError):
+            return Shape("text")
+        if isinstance(value, list):  # a batch of GraphQL or JSON-RPC
+            calls = (
+                one
+                for one in value
+                if isinstance(one, dict) and ("jsonrpc" in one or {*one} <= {"data", "errors"})
+            )
+            return next((shape for shape in map(_of_object, calls) if shape.is_error), Shape("json"))
+        return _of_object(value)
+    if not body and response.content_type == EVENTS:
+        return Shape("silence", "the stream delivers nothing")
+    form = "page" if first == b"<" else "text"
+    parts = [(body, b"")] if len(body) < _SHORT else []
+    for heading, certain in (*parts, *_IN_PAGES.findall(body[:20_000])):
+        words = words_of((heading or certain.strip(b"<>")).decode(errors="replace"))
+        if certain or _TROUBLE.search(words):
+            return Shape(form, words)
+    return Shape(form)
+
+
+def _of_object(given: dict[str, Any]) -> Shape:
+    fields = {name.lower(): value for name, value in given.items()}
+    message = next((_words(fields[name]) for name in _MESSAGES if fields.get(name)), "")
+    for name in _ERRORS:
+        if (value := fields.get(name)) is True:
+            return Shape("json", message or name, True)
+        if value and isinstance(value, str | list | dict) and _words(value).lower() not in _NO_ERROR:
+            return Shape("json", _words(value) or name, True)
+    if fields.get("success") is False or fields.get("ok") is False:
+        return Shape("json", message or "no success", True)
+    for name in _STATES:
+        state = str(fields.get(name, ""))[:20].lower()
+        if state in ("error", "fail", "failed", "failure") or (message and re.fullmatch(r"[45]\d\d", state)):
+            return Shape(
+                "json", message or f"{name}: {state}", name == "status" and state in ("error", "fail")
+            )
+    for result in fields["data"].values() if isinstance(fields.get("data"), dict) else ():
+        if isinstance(result, dict):  # the result of a mutation
+            if errors := result.get("errors") or result.get("userErrors"):
+                return Shape("json", _words(errors), isinstance(errors, list))
+            if result.get("ok") is False or result.get("success") is False:
+                return Shape("json", "no success")
+    is_message = message and fields.keys() <= {*_MESSAGES, *_STATES}
+    return Shape("message" if is_message else "json", message if _TROUBLE.search(message) else "")
+
+
+def _words(value: Any) -> str:
+    value = value[0] if isinstance(value, list) and value else value
+    if isinstance(value, dict):
+        value = next((value[name] for name in _MESSAGES if name in value), value)
+    return words_of(str(value)[:1000])
+
+
+class Shapes:
+    """A request that usually gets a result has failed if its answer turns into an error."""
+
+    def __init__(self, learning: bool | None = None) -> None:
+        self.learning = learning
+        """None: each kind's first answers are the usual ones."""
+        self._usual: defaultdict[str, Counter[tuple[str, ...]]] = defaultdict(Counter)
+        self._working: set[str] = set()
+
+    def error(self, kind: str, shape: Shape, *, varies: bool = False) -> str:
+        """What is wrong with an answer; empty if nothing is, or if such answers are usual."""
+        usual, gist = self._usual[kind], shape.gist
+        turned = shape.is_error and kind in self._working and not varies
+        if self.learning or (self.learning is None and usual.total() < _ENOUGH and not turned):
+            usual[gist] += 1
+            if not shape.is_error:
+                self._working.add(kind)
+            return ""
+        if gist in usual or kind not in self._working:
+            return ""
+        if shape.trouble:
+            return (
+                ""
+                if varies and re.search("(?i)not found|no such|not exist", shape.trouble)
+                else shape.trouble
+            )
+        forms = {form for form, *_ in usual}
+        if shape.form == "page" and forms <= {"json", "message"}:
+            return "a page came in place of JSON"
+        return (
+            "a message came in place of the data"
+            if (shape.form, forms, varies) == ("message", {"json"}, False)
+            else ""
+        )
