@@ -142,6 +142,11 @@ def test_a_request_between_services_that_takes_too_long_is_given_up(shop: Path):
         ({"db": ("Redis", [6379], []), "web": ("", [5000], []), "lb": ("nginx", [80], ["web"])}, "lb"),
         ({"db": ("PostgreSQL", [5432], []), "api": ("", [8000], ["db"])}, "api"),
         ({"db": ("PostgreSQL", [5432], []), "worker": ("", [], []), "web": ("", [], [])}, "web"),
+        ({"dashboard": ("nginx", [80], ["api"]), "api": ("", [8000], [])}, "api"),
+        ({"orders": ("", [8001], []), "api-gateway": ("", [8000], [])}, "api-gateway"),
+        ({"frontend": ("nginx", [80], ["gateway"]), "gateway": ("", [8000], [])}, "gateway"),
+        ({"gateway": ("", [8000], []), "nginx": ("nginx", [80], ["gateway"])}, "nginx"),
+        ({"gateway": ("", [8001], []), "shop": ("", [8000], ["gateway"])}, "shop"),
     ],
 )
 def test_users_talk_to_no_database(services: dict[str, Any], front: str):

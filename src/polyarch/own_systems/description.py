@@ -227,6 +227,13 @@ def unpublished(service: Service, open_ports: Sequence[int]) -> str:
 
 
 WEB_SERVERS = ("nginx", "Caddy", "Traefik")
+_GATEWAY = re.compile(r"^((api|app|web|http|nginx)[-_]?)?(gateway|gw|ingress|edge|bff|kong|krakend)([-_]|$)")
+_PAGES = re.compile(r"front|client|static|(^|[-_])(ui|spa)$")
+_FOR_OPERATORS = re.compile(
+    r"dashboard|admin|monitor|metrics|exporter|prometheus|jaeger|zipkin|swagger|mail(hog|pit|dev|catcher)"
+    r"|eureka|consul|keycloak|minio|^(docs|status)$"
+)
+"""The names of gateways, of services that only deliver pages, and of those that users do not come for."""
 
 
 def front_of(description: Description) -> str:
@@ -243,8 +250,20 @@ def chosen_front(description: Description) -> tuple[str, str]:
         services = [service for service in services if not is_dashboard(service)] or services
     else:  # nothing else is published
         services = [s for s in services if s.name == "web"] or [s for s in services if s.published]
+    others = [service for service in services if not _FOR_OPERATORS.search(service.name)]
+    services = others if {s.name for s in others} & {*possible_fronts(description)} else services
     needed = {name for service in services for name in service.needs}
+    own = [s for s in services if s.what in ("", *WEB_SERVERS)]
+    edges = [s for s in own if s.published and s.what and not _PAGES.search(s.name)]
+    called = {s.name for s in own for other in own if other.published and _has_url_of(other, s)}
+    services.sort(key=lambda s: (s.name in called, bool(_PAGES.search(s.name)) and len(edges) > 0))
     tests: dict[str, Callable[[Service], object]] = {
+        "it has a published port, and is called a gateway": lambda s: (
+            s.published
+            and _GATEWAY.search(s.name)
+            and s in (edges or own)
+            and not any(s.name in other.needs for other in own if not _PAGES.search(other.name))
+        ),
         "it is a web server with a published port, and nothing depends on it": lambda s: (
             s.published and s.what in WEB_SERVERS and s.name not in needed
         ),
@@ -259,6 +278,11 @@ def chosen_front(description: Description) -> tuple[str, str]:
         "it is the first": lambda s: True,
     }
     return next(((s.name, why) for why, test in tests.items() for s in services if test(s)), ("", ""))
+
+
+def _has_url_of(service: Service, other: Service) -> bool:
+    url = re.compile(rf"://{re.escape(other.name)}(?![\w.-])")
+    return service is not other and any(map(url.search, service.environment.values()))
 
 
 def is_dashboard(service: Service) -> bool:

@@ -280,6 +280,9 @@ class RunningProgram(LiveComponent):
             self.port = await self.wires.door(self.declared.service.name, tcp=tcp)
         elif not self.port and self.declared.service.what in ("", "Elasticsearch", *WEB_SERVERS):
             await self._open_side_door()
+        if Path(str(self.port)).suffix[1:].isdigit():  # users find further doors beside it, as for HTTPS
+            for port in self.declared.service.published[:8]:
+                await self.wires.door(self.declared.service.name, port)
 
     async def _open_side_door(self) -> None:
         """Let users reach a service that is not the front, without waiting for one that never listens."""
