@@ -15,6 +15,7 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
+from polyarch.diagnosis.guessing import Guesser
 from polyarch.diagnosis.reach import Reach
 from polyarch.diagnosis.record import Asked, Diagnosis, Proof
 from polyarch.diagnosis.subject import Subject, awaited
@@ -198,7 +199,14 @@ class Prover:
     def _scripted(self, users: Scripted) -> tuple[list[Exchange], float]:
         trial, subject = self.trial, self.subject
         trial.phase("first requests")
-        if not trial.perform(lambda x: self._warm_up(x, users)):
+        is_accepted = trial.perform(lambda x: self._warm_up(x, users))
+        speaks_http = any(done.outcome == "ok" or done.code.startswith("http-") for done in users.history)
+        if subject.job.is_guessed and speaks_http and not self.ended:
+            trial.phase("finding requests")
+            self.remarks += trial.perform(
+                lambda x: Guesser(subject, users, x).run(self.members[0], may_write=self.may_write)
+            )
+        if not is_accepted and users.scripts == self._given:
             self._try_other_fronts(users)
             self._follow_redirections(users)
         trial.perform(lambda x: x.client.learn(True))

@@ -155,6 +155,16 @@ class Requests(Job):
             return Script(steps=()), []
         return scripts_in(read_settings(Path(self.file), os.environ))
 
+    @functools.cached_property
+    def setup(self) -> Script:
+        """What is done once, before all visits."""
+        return self._placed([self._written[0]])[0]
+
+    def adopt(self, scripts: list[Script], *, has_writes: bool) -> None:
+        """Replace the guesses from the source by those that the running system has accepted."""
+        self.scripts, self.guessed_writes = scripts, has_writes
+        self.is_audited = self.is_audited or any(step.read_back for one in scripts for step in one.steps)
+
     def scripts_for(self, lines: Sequence[str], folder: str = ".") -> list[Script]:
         """The scripts of lines such as those of ``ask``."""
         captured = [name for step in self._written[0].steps for name in step.capture]
@@ -202,7 +212,7 @@ class Requests(Job):
 
     async def prepare(self, client: Any) -> None:
         """Perform the setup.  Its first request is repeated while the system is still starting."""
-        (setup,) = self._placed([self._written[0]])
+        setup = self.setup
         for at, step in enumerate(setup.visit(Random(0), SETUP, SETUP)):
             for left in reversed(range(1 if at else _STARTING)):
                 try:

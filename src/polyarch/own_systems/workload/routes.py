@@ -6,8 +6,13 @@ import ast
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from polyarch.own_systems.description import WEB_SERVERS, Description, Service, front_of
+from polyarch.own_systems.workload import express
+from polyarch.own_systems.workload.bodies import Body, of_python
+from polyarch.own_systems.workload.proxies import configuration, mounts_of, through
+from polyarch.own_systems.workload.writes import ID, Write
 
 __all__ = ["guessed"]
 
@@ -19,65 +24,102 @@ _SKIPPED = {"node_modules", ".venv", "venv", "env", "tests", "test", "migrations
 _PARAMETER = re.compile(
     r"<(?:(?P<kind>\w+):)?(?P<flask>\w+)>|\{(?P<fast>\w+)(?::\w+)?\}|:(?P<express>\w+)(?:\([^)]*\))?"
 )
-_EXPRESS = re.compile(r"""\b(\w+)\.get\(\s*(['"`])(/[^'"`]*)\2\s*,""")
-_MOUNTED = re.compile(
-    r"""\.use\(\s*(['"`])(/[^'"`]*)\1\s*,\s*(?:require\(\s*['"`]([^'"`]+)['"`]\s*\)|(\w+))"""
-)
-_REQUIRED = re.compile(
-    r"""(?:const|let|var|import)\s+(\w+)\s*(?:=\s*require\(|from)\s*['"`](\.[^'"`]+)['"`]"""
-)
 _LOCATION = re.compile(r"\blocation\s+(?:=\s+)?(/[\w./-]*)\s*\{")
+
+
+class _Route(NamedTuple):
+    method: str
+    """``DOCUMENT`` for the place of an OpenAPI document."""
+    path: str
+    body: Body = Body()
 
 
 def guessed(description: Description, name: str = "") -> list[str]:
     """Requests without side effects that the system probably supports: the routes of the service that
     receives the users' requests, or of the one with this name, or of the services behind it; ``GET /`` if
     none is found."""
+    found = [_concrete(route.path) for route in _offered(description, name) if route.method == "GET"]
+    return [f"GET {path}" for path in dict.fromkeys(found) if path][:_MOST] or ["GET /"]
+
+
+def guessed_writes(description: Description, name: str = "") -> list[Write]:
+    """Like ``guessed``, for the requests that add something.  A name in a path is a new one each time."""
+    found = []
+    for method, route, body in _offered(description, name):
+        path, question, query = route.partition("?")
+        path = _PARAMETER.sub(lambda one: ID if _is_id(one) else "{unique}", path)
+        write = Write(method, path + question + query.replace("{word}", "{unique}"), body)
+        found += [write] if write.is_harmless and "*" not in path and write not in found else []
+    return found
+
+
+def lookups(description: Description, name: str = "") -> list[str]:
+    """The paths that read one thing, with ``ID`` in place of its id or name."""
+    paths = (route.path for route in _offered(description, name) if route.method == "GET")
+    return [
+        _PARAMETER.sub(ID, one)
+        for one in paths
+        if not has_effect(one) and "?" not in one and len(_PARAMETER.findall(one)) == 1
+    ]
+
+
+def documents_of(description: Description, name: str) -> list[str]:
+    """The paths at which a service's source says that it has an OpenAPI document."""
+    service = next(one for one in description.services if one.name == name)
+    return [route.path for route in _routes(service) if route.method == "DOCUMENT"]
+
+
+def has_effect(target: str) -> bool:
+    """Whether a GET may change something, as far as its words tell."""
+    return bool(_EFFECT.search(target.lower()))
+
+
+def _offered(description: Description, name: str) -> list[_Route]:
+    """The routes of a service; those behind a proxy as users ask for them."""
     front = next(s for s in description.services if s.name == (name or front_of(description)))
-    if front.what in WEB_SERVERS:
-        locations = _LOCATION.findall(" ".join(word for command in front.prepare for word in command))
-        routes = [path for path in locations if path != "/"]
-        for service in description.services:
-            if service.what not in WEB_SERVERS and not service.completes:
-                routes += _routes(service, description)
-    else:
-        routes = _routes(front, description)
-    found = [path for path in map(_concrete, routes) if path]
-    if front.what in WEB_SERVERS or not found:
-        found.insert(0, "/")
-    return [f"GET {path}" for path in dict.fromkeys(found)][:_MOST]
+    if front.what not in WEB_SERVERS:
+        return _routes(front)
+    mounts, found = mounts_of(front, description), list[_Route]()
+    for service in (s for s in description.services if not s.what and not s.completes):
+        own = _routes(service)
+        passed = [one._replace(path=path) for one in own if (path := through(mounts, service.name, one.path))]
+        found += passed or own
+    locations = [
+        one
+        for one in _LOCATION.findall(configuration(front))
+        if not any(r.path.startswith(one) for r in found)
+    ]
+    return [*(_Route("GET", path) for path in ("/", *locations)), *found]
+
+
+def _is_id(parameter: re.Match[str]) -> bool:
+    name = parameter["flask"] or parameter["fast"] or parameter["express"]
+    return parameter["kind"] == "int" or name.lower().endswith(("id", "pk", "number"))
 
 
 def _concrete(route: str) -> str:
     """A route with placeholders; empty if its parameters cannot be guessed, or if it changes something."""
-    if _EFFECT.search(route.lower()) or "*" in route:
-        return ""
-    known = True
-
-    def value(found: re.Match[str]) -> str:
-        nonlocal known
-        name = found["flask"] or found["fast"] or found["express"]
-        known = known and (found["kind"] == "int" or name.lower().endswith(("id", "pk", "number")))
-        return "{1-100}"
-
     path, question, query = route.partition("?")
-    path = _PARAMETER.sub(value, path)
-    return path + question + query if known else ""
+    if has_effect(route) or "*" in route or not all(map(_is_id, _PARAMETER.finditer(path))):
+        return ""
+    return _PARAMETER.sub(ID, path) + question + query
 
 
-def _routes(service: Service, description: Description) -> list[str]:
+def _routes(service: Service) -> list[_Route]:
     """The routes in the order of the files in which they are found."""
     folder = service.here(service.folder)
-    if not service.folder or not folder.is_dir():
+    if service.what or not service.folder or not folder.is_dir():
         return []
     files = _files(service, folder)
     texts = {path: path.read_text(errors="replace") for path in files}
     trees = {path: _tree(text) for path, text in texts.items() if path.suffix == ".py"}
     mounts = {key: mount for path, tree in trees.items() for key, mount in _mounts(path, tree)}
-    routes: list[str] = []
-    for path, text in texts.items():
-        routes += _python(path, trees[path], mounts) if path in trees else _javascript(path, text)
-    return routes
+    classes = {
+        node.name: node for tree in trees.values() for node in tree.body if isinstance(node, ast.ClassDef)
+    }
+    routes = [route for path, tree in trees.items() for route in _python(path, tree, mounts, classes)]
+    scripts = {path: text for path, text in texts.items() if path not in trees}
+    return routes + [_Route(*one) for one in express.routes(scripts)]
 
 
 def _module(path: Path) -> str:
@@ -132,11 +174,7 @@ def _imported(start: Path, folder: Path) -> list[Path]:
                 for end in (".py", "/__init__.py")
             ]
         else:
-            near = [
-                path.parent / f"{name}{end}"
-                for _, name in _REQUIRED.findall(text)
-                for end in ("", ".js", "/index.js")
-            ]
+            near = [file for _, file in express.imports(path, text)]
         for other in near:
             if other.is_file() and other not in found:
                 found[other] = None
@@ -160,7 +198,12 @@ def _tree(text: str) -> ast.Module:
         return ast.Module(body=[], type_ignores=[])
 
 
-def _python(path: Path, tree: ast.Module, mounts: dict[tuple[str, str], tuple[str, bool]]) -> list[str]:
+def _python(
+    path: Path,
+    tree: ast.Module,
+    mounts: dict[tuple[str, str], tuple[str, bool]],
+    classes: dict[str, ast.ClassDef],
+) -> list[_Route]:
     """The decorators of Flask and FastAPI, and Django's ``path(…)``."""
     prefixes = {}
     for node in ast.walk(tree):
@@ -181,20 +224,25 @@ def _python(path: Path, tree: ast.Module, mounts: dict[tuple[str, str], tuple[st
                 if isinstance(call, ast.Call) and isinstance(call.func, ast.Attribute):
                     route = _text(call.args[0]) if call.args else ""
                     methods = next((k.value for k in call.keywords if k.arg == "methods"), None)
-                    gets = call.func.attr == "get" or (
-                        call.func.attr == "route" and (methods is None or "GET" in ast.unparse(methods))
-                    )
-                    if gets and route.startswith("/"):
-                        owner = ast.unparse(call.func.value)
+                    verbs = call.func.attr
+                    if verbs in ("route", "api_route"):
+                        verbs = ast.unparse(methods) if methods else "get"
+                    owner = ast.unparse(call.func.value)
+                    # A package may make the blueprint that its modules fill.
+                    prefix = prefixes.get(owner, mounts.get((path.parent.name, owner), ("", False))[0])
+                    whole = prefix + _typed(route, node) + _query(route, node, call.func.attr)
+                    for verb in (
+                        re.findall(r"\b(?:GET|POST|PUT)\b", verbs.upper()) if whole[:1] == "/" else ()
+                    ):
                         routes.append(
-                            prefixes.get(owner, "")
-                            + _typed(route, node)
-                            + _query(route, node, call.func.attr)
+                            _Route(verb, whole, Body() if verb == "GET" else of_python(node, classes))
                         )
+        elif isinstance(node, ast.Call) and (document := _keyword(node, "openapi_url")):
+            routes.append(_Route("DOCUMENT", document))
         elif isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "path":
             route = _text(node.args[0]) if node.args else ""
             if len(node.args) > 1 and "include" not in ast.unparse(node.args[1]) and "admin" not in route:
-                routes.append(f"/{included}{route}")
+                routes.append(_Route("GET", f"/{included}{route}"))
     return routes
 
 
@@ -208,7 +256,7 @@ def _typed(route: str, function: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
 
 def _query(route: str, function: ast.FunctionDef | ast.AsyncFunctionDef, decorator: str) -> str:
     """The required query parameters of a FastAPI function."""
-    if decorator != "get":
+    if decorator == "route":
         return ""
     arguments = function.args.args
     needed = arguments[: len(arguments) - len(function.args.defaults)]
@@ -218,7 +266,7 @@ def _query(route: str, function: ast.FunctionDef | ast.AsyncFunctionDef, decorat
         for argument in needed
         if argument.annotation is not None
         and (kind := ast.unparse(argument.annotation)) in kinds
-        and f"{{{argument.arg}" not in route
+        and not any(argument.arg in one[1:] for one in _PARAMETER.findall(route))
     ]
     return "?" + "&".join(fields) if fields else ""
 
@@ -229,21 +277,3 @@ def _keyword(call: ast.Call, name: str) -> str:
 
 def _text(node: ast.expr) -> str:
     return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else ""
-
-
-def _javascript(path: Path, text: str) -> list[str]:
-    """The routes of Express and similar frameworks; a router's prefix is that at which another file mounts
-    it."""
-    prefix = ""
-    for other in path.parent.parent.glob("*.js"), path.parent.glob("*.js"):
-        for file in other:
-            if file != path:
-                mounted = file.read_text(errors="replace")
-                names = dict(_REQUIRED.findall(mounted))
-                for _, route, direct, name in _MOUNTED.findall(mounted):
-                    source = direct or names.get(name, "")
-                    if source and (file.parent / source).with_suffix("") == path.with_suffix(""):
-                        prefix = route
-    return [
-        prefix + route if route != "/" or not prefix else prefix for _, _, route in _EXPRESS.findall(text)
-    ]

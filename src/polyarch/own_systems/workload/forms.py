@@ -1,0 +1,78 @@
+"""The links and the forms of a page."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from html.parser import HTMLParser
+from typing import Any
+from urllib.parse import urljoin
+
+from polyarch.own_systems.workload.bodies import FILE, PASSWORD, Body, value_for
+from polyarch.own_systems.workload.writes import Write
+
+_PATH = re.compile(r"/(?!/)[\w./%=&?-]*")
+_BY_TYPE = {"password": PASSWORD, "file": FILE, "time": "12:00", "datetime-local": "2030-01-02T12:00"}
+
+
+class Page(HTMLParser):
+    """What a page offers within its own site."""
+
+    def __init__(self, path: str, text: str) -> None:
+        super().__init__()
+        self.path = path
+        self.links: list[str] = []
+        self.forms: list[Write] = []
+        self._form: Write | None = None
+        self._select, self._has_button = "", False
+        with contextlib.suppress(AssertionError, ValueError):  # what was read up to there stands
+            self.feed(text)
+
+    def _own(self, url: str) -> str:
+        path = re.sub(r"^https?://(127\.0\.0\.1|localhost)(:\d+)?", "", urljoin(self.path, url)).partition(
+            "#"
+        )[0]
+        return path if _PATH.fullmatch(path) else ""
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        said = {name: value or "" for name, value in attrs}
+        if tag == "a" and (path := self._own(said.get("href", ""))):
+            self.links.append(path)
+        elif tag == "form" and said.get("method", "").lower() == "post":
+            if path := self._own(said.get("action", "")):
+                body = Body({}, "multipart" if "multipart" in said.get("enctype", "") else "form")
+                self._form, self._has_button = Write("POST", path, body, page=self.path, hidden={}), False
+                self.forms.append(self._form)
+        elif self._form is not None and "disabled" not in said:
+            self._control(self._form, tag, said)
+
+    def handle_endtag(self, tag: str) -> None:
+        self._form = None if tag == "form" else self._form
+
+    def _control(self, form: Write, tag: str, said: dict[str, str]) -> None:
+        name, given = said.get("name", ""), said.get("value", "")
+        kind = said.get("type", "submit" if tag == "button" else "text").lower()
+        value: Any = None
+        if tag == "select":
+            self._select = name
+        elif tag == "option":
+            name, value = self._select, given or None
+        elif tag not in ("input", "textarea", "button") or not name or kind in ("reset", "button"):
+            return
+        elif kind == "hidden" and len(given) > 15:  # such as a token against forgery
+            form.hidden[variable := re.sub(r"\W", "_", f"form_{name}")] = f"field:{name}"
+            value = f"{{{variable}}}"
+        elif kind == "submit":
+            value, self._has_button = None if self._has_button else given, True
+        elif kind == "checkbox":
+            value = given or "on" if "required" in said else None
+        elif kind in ("hidden", "radio"):
+            value = given
+        else:
+            value = (
+                _BY_TYPE.get(kind)
+                or said.get("min")
+                or value_for(kind if kind in ("email", "url") else name, kind)
+            )
+        if name and value is not None:
+            form.body.fields.setdefault(name, value)
