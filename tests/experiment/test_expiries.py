@@ -118,7 +118,7 @@ def seen(result):
 
 @pytest.mark.slow
 def test_a_late_release_of_a_lock_that_has_passed_on_is_found(tmp_path):
-    record = pa.check(Redlock, strategy="long_waits", seeds=3000, workers=1, folder=tmp_path)
+    record = pa.check(Redlock, seeds=3000, workers=1, folder=tmp_path)
     assert record.violation.kind == "linearizable"
     assert 30 < record.violation.example.schedule.duration < 100
     assert pa.replay(record.violation.file).exact

@@ -76,7 +76,7 @@ def boot_seeds(setting, count):
 def test_a_crash_interrupts_the_formatting_of_a_disk(bug, tmp_path):
     record = pa.check(Formatted, bug=bug, seeds=400, workers=1, folder=tmp_path)
     *slow, crash = record.violation.example.schedule.faults
-    assert [fault.kind for fault in slow] in ([], ["slow_disk"])
+    assert [fault.kind for fault in slow] == ["slow_disk"] * (bug == "two_flushes")
     assert crash.kind == "crash"
     assert crash.start < 2 * record.violation.example.schedule.disk_sync + sum(f.amount for f in slow)
     assert crash.amount or bug == "two_flushes"

@@ -57,13 +57,23 @@ def setting(architecture, **more):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [Raft, Journal, Failover, Register, Viewstamped])
 def test_a_run_is_the_same_without_the_strategy(kind):
-    """Long waits and bursts have their own tests: a replay may widen the slack of their triggers."""
-    made = setting(kind(), strategies=["swarm", "hold_and_release"])
+    made = setting(kind())
     for seed in range(9):
         first = attempt(made, seed)
         again = perform(first.schedule, made=(made.architecture, made.job))
         assert first.history
-        assert (again.history, again.audit, again.schedule) == (first.history, first.audit, first.schedule)
+        assert (again.history, again.audit) == (first.history, first.audit)
+        if first.strategy in ("long_waits", "volume"):  # a replay may widen the slack of their triggers
+            assert without_slack(again.schedule) == without_slack(first.schedule)
+        else:
+            assert again.schedule == first.schedule
+
+
+def without_slack(schedule):
+    faults = [
+        msgspec.structs.replace(fault, text=fault.text.rpartition(" -")[0]) for fault in schedule.faults
+    ]
+    return msgspec.structs.replace(schedule, faults=tuple(faults))
 
 
 @pytest.mark.slow
@@ -267,7 +277,9 @@ def test_a_swarm_keeps_to_the_faults_that_are_wanted_and_replays(kind, wanted, e
 @pytest.mark.slow
 @pytest.mark.parametrize("unwanted", ["loss", "crash", "partition", "pause", "duplicate", "reorder"])
 def test_no_strategy_uses_a_fault_that_is_left_out(unwanted):
-    made = setting(Raft(), kinds=[kind for kind in RANDOM_FAULTS if kind not in (unwanted, "torn")])
+    made = setting(
+        Raft(), kinds=[kind for kind in RANDOM_FAULTS if unwanted not in (kind, {"torn": "crash"}.get(kind))]
+    )
     kinds = {fault.kind for seed in range(32) for fault in attempt(made, seed).schedule.faults}
     assert unwanted not in kinds
     assert kinds >= {"loss", "crash", "partition", "pause", "duplicate", "reorder"} - {unwanted}
