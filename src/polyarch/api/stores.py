@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.check_options import SearchOptions, say_unrecorded, writing
+from polyarch.core.suggestions import shell_line, suggested
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.stored import STORE_CHECK, SYSTEM_CHECK
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.fault_kinds import fault_kinds
+from polyarch.experiment.settings.fault_kinds import fault_kinds, words_of
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.resolve import one_line
@@ -78,14 +78,14 @@ def check_system(
             if subject.adapter is None and subject.product is None:
                 raise BadUse(
                     f"{file}: check needs --adapter FILE for {', '.join(subject.members)}; adapters for "
-                    "etcd, Redis, Valkey and PostgreSQL are built in"
+                    "etcd, Redis, Valkey, PostgreSQL, MySQL, MariaDB, MongoDB and NATS are built in"
                 )
             command = _replay_command([file, *filter(None, [subject.adapter])], others)
             given = given_faults(faults, subject, seed)
 
             def work(tell: Progress | None) -> StoreCheck:
                 search = Search(subject, Path(folder), tell, say if tell else None)
-                return search.check(tried, asked.seconds, kinds, command, given)
+                return search.check(tried, asked.seconds, kinds, command, given, words_of(asked.random))
 
             return performed(work, where, progress)
 
@@ -97,7 +97,8 @@ def check_system(
             options = dict(others)
             conditions = Conditions(on=where, seed=seed, rate=options.pop("rate", None))
             if not (ways := _kinds(asked.random, USUAL_FOR_APPLICATIONS)) and not faults:
-                raise BadUse(f"--random leaves no fault; for a load alone: polyarch run {file} --duration 10")
+                load = suggested("run", file, options={**others, "on": on, "duration": 10}, only=("seed",))
+                raise BadUse(f"--random leaves no fault; for a load alone: {load}")
             question = _question(file, conditions, options)
             plan = Plan(
                 seeds=tried, seconds=asked.seconds or 60.0, ways=ways, folder=str(folder),
@@ -170,7 +171,7 @@ def _replay_schedule(
         _refuse_others(options, (*_OF_SANDBOXES, "ask", "audit", "front"), "the replay of a schedule")
         saved = load_schedule(file)
         if len(own) != 1 or not is_system_file(own[0]):
-            raise BadUse(f"name the system's file: polyarch replay {file} compose.yaml")
+            raise BadUse(f"name the system's file: {suggested('replay', file, 'compose.yaml')}")
 
     def replay(_: object) -> SystemCheck:
         with one_line():
@@ -203,8 +204,5 @@ def _refuse_others(options: Mapping[str, Any], known: Sequence[str], what: str) 
 
 def _replay_command(files: Sequence[str | Path], options: Mapping[str, Any]) -> Callable[[str], str]:
     """The options are not saved, so that a received file cannot grant a permission or choose other files."""
-    words = [str(file) for file in files]
-    for name, given in options.items():
-        for value in given if isinstance(given, list | tuple) else str(given).splitlines():
-            words += [f"--{name}", str(value)] if name != "logs" else []
-    return lambda saved: shlex.join(["polyarch", "replay", saved, *words])
+    kept = {name: value for name, value in options.items() if name != "logs"}
+    return lambda saved: shell_line("replay", saved, *files, options=kept)

@@ -209,6 +209,6 @@ RANDOM_FAULTS = tuple(kind.name for kind in _KINDS if kind.random)
 """The kinds that ``--random`` takes for a simulated architecture."""
 OF_PROGRAMS = tuple(kind.name for kind in _KINDS if "programs" in kind.places)
 """The kinds that stores and applications accept."""
-USUAL_FOR_STORES = ("partition", "crash", "pause")
+USUAL_FOR_STORES = ("partition", "crash", "pause", "power")
 USUAL_FOR_APPLICATIONS = ("crash", "pause", "delay", "partition", "mute")
 """The kinds that are tried unless the user names others, in the order in which they are tried."""

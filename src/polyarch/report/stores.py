@@ -112,6 +112,11 @@ def story(violation: Violation) -> list[tuple[float, str, str]]:
                 "cyan",
             )
         )
+    if done.lost_commits:
+        last = max(one.end for one in done.lost_commits)
+        lines.append(
+            (last, f"the last of {counted(len(done.lost_commits), 'lost transaction')} commits", "cyan")
+        )
     if violation.promise == "no-lost-writes" and len(done.lost) > 1:
         keys = {one.arguments[0] for one in done.lost}
         last = max(one.end for one in done.writes if one.arguments[0] in keys)
@@ -120,7 +125,11 @@ def story(violation: Violation) -> list[tuple[float, str, str]]:
 
 
 def answer(record: Tried) -> str:
-    """The result in a sentence."""
+    """The result, and what qualifies it."""
+    return " ".join([_result(record), *(record.caveats if record.kind == "check" else ())])
+
+
+def _result(record: Tried) -> str:
     if isinstance(record, StoreReplay) and (record.broke or record.exit_code != 3):
         runs = counted(record.rounds, "run")
         again = f"broke again in {record.broke} of {runs}" if record.broke else f"did not break in {runs}"
@@ -139,7 +148,7 @@ def answer(record: Tried) -> str:
 
 def _gaps(record: Tried) -> Iterator[str]:
     """What the rounds have left untested."""
-    if record.faults and "crash" not in record.faults:
+    if record.faults and not {"crash", "power"} & {*record.faults}:
         yield "No member was killed."
     if isinstance(record, StoreCheck) and record.spared:
         yield f"The leader is unknown, and {_listed(record.spared)} never failed: allow more --time."
@@ -151,6 +160,8 @@ def _about(record: Tried) -> str:
     kinds = _listed([FAULTS[kind].counted(n) for kind, n in record.faults.items()])
     faults = f"{kinds}, of which {record.noticed:,} had an effect" if kinds else "no faults"
     text = f"{counted(record.rounds, 'round')} with {counted(record.operations, 'operation')}; {faults}."
+    if record.dropped_bytes is not None:
+        text += f"  Cutting the power dropped {counted(record.dropped_bytes, 'unsynced byte')}."
     if isinstance(record, StoreCheck) and record.failover_s is not None:
         what = "A failover took" if record.leader_known else "A member's failure stalled writes for"
         return f"{text}  {what} {record.failover_s:.1f} s."
@@ -165,7 +176,8 @@ def _title(record: Tried) -> str:
 
 def verdicts_grid(verdicts: Sequence[Verdict], note: str = "") -> Grid:
     """A row for each promise."""
-    rows = [(v.name, Cell(*_WORDS.get(v.outcome, (v.outcome, ""))), v.detail) for v in verdicts]
+    words = [_WORDS.get(v.outcome, (v.outcome, "")) if v.promised else ("not promised", "") for v in verdicts]
+    rows = [(v.name, Cell(*word), v.detail) for v, word in zip(verdicts, words)]
     return Grid("", ("promise", "verdict", "evidence"), rows, words=True, note=note)
 
 
@@ -176,6 +188,7 @@ def _whole(line: str) -> RenderableType:
 
 def _parts(record: Tried, width: int, full: bool = False) -> Iterator[RenderableType]:
     yield Text(_title(record), "bold")
+    yield from (Text(printable(line)) for line in record.settings)
     yield Text(_about(record), "dim")
     yield ""
     if (violation := record.violation) is not None:
@@ -203,9 +216,8 @@ def _parts(record: Tried, width: int, full: bool = False) -> Iterator[Renderable
     if isinstance(record, StoreCheck) and record.command:
         yield _whole(f"To try it again: {record.command}")
     yield ""
-    yield Text(
-        printable(answer(record)), {0: "bold green", 1: "bold red"}.get(record.exit_code, "bold yellow")
-    )
+    colour = {0: "green" if all(verdict.holds for verdict in record.verdicts) else "yellow", 1: "red"}
+    yield Text(printable(answer(record)), f"bold {colour.get(record.exit_code, 'yellow')}")
 
 
 def recording(record: Tried, violation: Violation) -> Recording:
@@ -266,7 +278,7 @@ def _write(record: Tried, folder: Path) -> Path:
         return write_recording(recording(record, record.violation), folder / "index.html")
     document = Document(
         title=_title(record), about=_about(record), answer=[answer(record)], warnings=record.warnings,
-        brief=[verdicts_grid(record.verdicts)], notes=record.limits,
+        brief=[verdicts_grid(record.verdicts)], notes=(*record.settings, *record.limits),
     )  # fmt: skip
     return write_page(document, record, folder)
 

@@ -15,9 +15,10 @@ from polyarch.own_systems.products.adapter import FAILOVER, Layout
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.system import as_started
 from polyarch.stores.clients import AdapterError, Client, Host
+from polyarch.stores.promises import Settings, ask_guarantees, methods_for
 from polyarch.stores.records import Operation
 from polyarch.stores.site import Site, open_site
-from polyarch.stores.subject import PROMISES, Subject
+from polyarch.stores.subject import Subject
 from polyarch.supervise.guardian import Janitor
 
 T = TypeVar("T")
@@ -83,6 +84,9 @@ class Cluster:
         self.readers: list[Host] = []
         self.unserved: set[int] = set()
         """The clients that a round has waited for in vain, such as writers at a replica."""
+        self.unread: dict[str, str] = {}
+        """By member: why no read succeeded there before the first round."""
+        self.settings = Settings(subject, {})
         self.promises: tuple[str, ...] = ()
         self.methods: list[str] = []
         """The methods that the promises need."""
@@ -141,9 +145,11 @@ class Cluster:
             await host.start(self.site.sockets / f"host{place}", self.site.launch, told)
 
         await together(itertools.starmap(start_host, enumerate(self.hosts)))
-        self._choose_promises(self.hosts[0].methods["client"])
-        await self._first_calls()
         offered = self.hosts[0].methods
+        await self._ask_settings()
+        self.promises = self.settings.choose(offered["client"], self.label)
+        self.methods = methods_for(self.promises, offered["client"])
+        await self._first_calls()
         self.leading = next(
             (role for role in ("client", "observer") if "leader" in offered.get(role, ())), None
         )
@@ -154,6 +160,9 @@ class Cluster:
                 f"{self.label}: before any fault, {problem}; is the adapter right, and are "
                 f"{', '.join(subject.members)} the members of one store?"
             )
+        await self._ask_settings()  # a task may have set the cluster up meanwhile
+        if not self.settings.fails_over:
+            self.failover_within, self.elects = 0.0, False
 
     async def _start(self, process: str) -> Started:
         try:
@@ -195,17 +204,12 @@ class Cluster:
             for hosts in (self.hosts, self.active, self.readers)
         )
 
-    def _choose_promises(self, offered: Sequence[str]) -> None:
-        able = [name for name, needed in PROMISES.items() if set(needed) <= set(offered)]
-        for name in self.subject.promises:
-            if name not in able:
-                raise AdapterError(f"{self.label}: checking {name} requires {' and '.join(PROMISES[name])}")
-        if not able or ("get" in offered) != ("put" in offered):
-            raise AdapterError(f"{self.label}: the class must define get and put, or transact")
-        self.promises = tuple(name for name in able if name in (self.subject.promises or able))
-        self.methods = sorted({method for name in self.promises for method in PROMISES[name]}, reverse=True)
-        if "linearizable" in self.promises and "compare_and_set" in offered:
-            self.methods.append("compare_and_set")
+    async def _ask_settings(self) -> None:
+        if "guarantees" in self.hosts[0].methods.get("observer", ()):
+            with self.clients(self.hosts, role="observer") as observers:
+                found = await together(ask_guarantees(observer, STRAGGLERS) for observer in observers)
+            told = {host.member: one for host, one in zip(self.hosts, found) if one is not None}
+            self.settings = Settings(self.subject, {**self.settings.members, **told})
 
     async def _first_calls(self) -> None:
         """Wait until each method has worked, to tell a broken adapter from a broken store."""
@@ -258,6 +262,8 @@ class Cluster:
                 await asyncio.gather(*trying, return_exceptions=True)
         self.active = [host for host in self.hosts if works[host]]
         self.readers = [host for host in self.hosts if reading in works[host]]
+        unread = (host.member for host in self.hosts if host not in self.readers)
+        self.unread = {member: errors.get((reading, member), "no answer") for member in unread}
         if idle := [host.member for host in self.hosts if not works[host]]:
             why = errors.get((self.methods[0], idle[0]), "no answer")
             self.warnings[f"the adapter does not work at {', '.join(idle)}, so no client is there: {why}"] = (

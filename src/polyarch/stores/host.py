@@ -30,7 +30,7 @@ from typing import Any
 from polyarch.core.errors import Refused
 from polyarch.own_systems.products.adapter import NeedsOwnAdapter, Unfit
 
-METHODS = ("get", "put", "compare_and_set", "transact", "leader", "lacking")
+METHODS = ("get", "put", "compare_and_set", "transact", "leader", "lacking", "guarantees")
 _REFUSALS = 3
 """Refusals in a row after which a client is replaced, as it is after any other exception."""
 
@@ -64,6 +64,8 @@ def _is_int(value: object) -> bool:
 
 def _checked(method: str, arguments: Sequence[Any], result: Any) -> Any:
     """The result as plain values; ``Unfit`` if the method may not return it."""
+    if method == "guarantees":
+        return result
     if method == "get":
         if result is None or _is_int(result):
             return result if result is None else int(result)

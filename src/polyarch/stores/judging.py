@@ -7,6 +7,8 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from polyarch.checkers import linearizability, list_append
 from polyarch.checkers.calls import Call
 from polyarch.checkers.staleness import stale_reads
@@ -15,6 +17,7 @@ from polyarch.stores.records import Operation, Round, Violation
 
 _SLOW = 0.2
 """Seconds from which a call may have included a reconnection."""
+_REFUSED = "Check the adapter first: after a timeout or a lost connection, it must not raise Refused"
 
 
 class Finding(NamedTuple):
@@ -32,12 +35,19 @@ class Finding(NamedTuple):
 
 def judge(done: Round, promises: Sequence[str], store: str) -> Iterator[Finding]:
     """A finding for each promise; ``store``: its name in a sentence."""
-    if "no-lost-writes" in promises:
-        yield _durability(done, store)
-    if "linearizable" in promises:
-        yield _order(done, store)
+    kept = _durability(done, store)
+    found = [_order(done, store)] if "linearizable" in promises else []
     if levels := [promise for promise in promises if promise in list_append.LEVELS]:
-        yield from _isolation(done, levels, store)
+        found += _isolation(done, levels, store)
+    if "no-lost-writes" in promises:
+        yield from (kept, *found)
+        return
+    for one in found:
+        if one.violation is not None and kept.violation is not None:  # the loss is the likely cause
+            headline = f"{kept.violation.headline} {one.violation.headline}"
+            yield one._replace(violation=replace(one.violation, headline=headline))
+        else:
+            yield one
 
 
 def _some(count: int, thing: str) -> str:
@@ -50,23 +60,35 @@ def _sentence(text: str) -> str:
 
 def _durability(done: Round, store: str) -> Finding:
     confirmed = {one.arguments[0]: one for one in done.writes if one.outcome == "ok"}
-    if not done.lost:
+    commits = [one for one in done.transactions if one.outcome == "ok" and one.writes]
+    count = len(confirmed) + len(commits)
+    if count and not done.restarted and any(cut.dropped for cut in done.cuts):
+        headline = f"After a power failure, {store} does not start again, so its confirmed writes are lost."
+        violation = Violation("no-lost-writes", headline, done, (*confirmed.values(), *commits)[:1])
+        return Finding("no-lost-writes", count, "", violation, "its files were damaged")
+    if not done.lost and not done.lost_commits:
         doubt = f"{_some(done.unsure, 'confirmed write')} could not be read at every member" * bool(
             done.unsure
         )
-        return Finding(
-            "no-lost-writes", len(confirmed), doubt or "the store did not recover" * bool(done.unwell)
-        )
+        return Finding("no-lost-writes", count, doubt or "the store did not recover" * bool(done.unwell))
     kinds = {FAULTS[one.fault.kind].noun for one in done.faults}
-    cause = "failover" if len(done.leaders) > 1 else kinds.pop() if len(kinds) == 1 else "series of faults"
-    writes = _some(len(done.lost), "write")
+    failed_over = len(done.leaders) > 1 and not any(
+        one.fault.kind == "power" and {name for _, name in done.leaders} <= {*one.victims}
+        for one in done.faults
+    )
+    cause = "failover" if failed_over else kinds.pop() if len(kinds) == 1 else "series of faults"
+    lost = {"write": len(done.lost), "transaction": len(done.lost_commits)}
+    writes = " and ".join(_some(number, what) for what, number in lost.items() if number)
     headline = f"A {cause} lost {writes} that {store} had confirmed."
     if not done.faults:
         headline = f"Without any fault, {store} lost {writes} that it had confirmed."
-    read = min(done.lost, key=lambda one: confirmed[one.arguments[0]].end)
-    violation = Violation("no-lost-writes", headline, done, (confirmed[read.arguments[0]], read))
-    detail = f"{len(done.lost):,} of {_some(len(confirmed), 'confirmed write')} of a round were lost"
-    return Finding("no-lost-writes", len(confirmed), "", violation, detail)
+    read = min(done.lost, key=lambda one: confirmed[one.arguments[0]].end, default=None)
+    witnesses = done.lost_commits[:1] if read is None else (confirmed[read.arguments[0]], read)
+    what = "confirmed write" if confirmed else "committed transaction"
+    detail = f"{sum(lost.values()):,} of {_some(count, what)} of a round were lost"
+    return Finding(
+        "no-lost-writes", count, "", Violation("no-lost-writes", headline, done, witnesses), detail
+    )
 
 
 def _order(done: Round, store: str) -> Finding:
@@ -93,7 +115,7 @@ def _order(done: Round, store: str) -> Finding:
     refused = {one.arguments for one in done.registers if one.name == "put" and one.outcome == "fail"}
     if any(call.name == "get" and (call.key, call.result) in refused for call in calls):
         detail = "a refused write was read"
-        headline = f"{store} returned a value whose write the adapter had reported as Refused"
+        headline = f"{store} returned a value whose write the adapter had reported as Refused. {_REFUSED}"
     elif stale := len(stale_reads(calls)):
         detail = f"{_some(stale, 'stale read')} in a round"
         headline = f"{store} answered {_some(stale, 'read')} with a value that had already been overwritten"
@@ -149,6 +171,9 @@ def _isolation(done: Round, levels: Sequence[str], store: str) -> Iterator[Findi
             continue
         first = anomalies[0]
         headline = _sentence(f"{store} allowed {first.name}: {first.meaning}")
+        if first.name == "G1a":
+            what = "data of a transaction that the adapter had reported as Refused (G1a)"
+            headline = _sentence(f"{store} returned {what}. {_REFUSED}")
         involved = [done.transactions[at] for at in first.positions]
         violation = Violation(level, headline, done, tuple(sorted(involved, key=lambda o: o.end)), anomalies)
         yield Finding(level, evidence, "", violation, ", ".join(anomaly.name for anomaly in anomalies))

@@ -13,7 +13,7 @@ from polyarch.components.base import ComponentError
 from polyarch.faults import spec
 from polyarch.faults.kinds import FAULTS, USUAL_FOR_STORES
 from polyarch.faults.programs import amount_of, parse_all
-from polyarch.own_systems.sandbox.messages import Rule
+from polyarch.own_systems.sandbox.messages import PowerCut, Rule
 from polyarch.stores.records import Fault, Kind, Shape
 from polyarch.stores.site import Site
 from polyarch.stores.subject import Subject
@@ -35,7 +35,7 @@ def draw(seed: int, machines: Sequence[str], kinds: Sequence[Kind], scale: float
         kind, order = dice.choice(kinds), tuple(dice.sample(machines, count))
         shape = dice.choice(shapes) if kind == "partition" else "group"
         size = dice.choice([1, dice.randint(1, max(1, count // 2))])
-        if kind == "crash" and dice.random() < 0.25:
+        if FAULTS[kind].process == "kill" and dice.random() < 0.25:
             size = count
         elif shape == "bridge":
             size = (count - 1) // 2
@@ -126,6 +126,15 @@ class Nemesis:
         self._down: dict[str, str] = {}
         self._starting: dict[str, asyncio.Task[str]] = {}
         self._turn = asyncio.Lock()
+        self.cuts: list[PowerCut] = []
+
+    async def prepare(self, faults: Sequence[Fault]) -> None:
+        """Have the sandbox follow the syncs of all processes that may lose power."""
+        cuts, subject = [fault for fault in faults if fault.kind == "power"], self._subject
+        victims = [*subject.processes([name for machine in subject.machines.values() for name in machine])]
+        known = subject.processes([service.name for service in subject.servers])
+        victims += [name for one in cuts if one.given for name in one.given.sources if name in known]
+        await self._sandbox.watch_disks(list(dict.fromkeys(victims)) if cuts else [])
 
     async def begin(self, strike: Strike) -> None:
         """Inject a fault."""
@@ -164,16 +173,26 @@ class Nemesis:
                 effect: dict[Any, Any] = {strike.kind.link: strike.amount}
                 links = dict.fromkeys(strike.links)
                 rules += [Rule(sources=processes([a]), targets=processes([b]), **effect) for a, b in links]
-            await self._sandbox.disturb(rules)
+            dark = processes([name for s in self._strikes if s.kind.name == "power" for name in s.victims])
+            await self._sandbox.disturb([*rules, Rule(targets=dark, loss=1.0)] if dark else rules)
             wanted: dict[str, str] = {}
             for kind in ("stop", "kill"):
                 victims = [name for s in self._strikes if s.kind.process == kind for name in s.victims]
                 wanted.update(dict.fromkeys(processes(victims), kind))
+            for process in dark:  # one that is dead, or has not started yet, has confirmed nothing new
+                starting = self._starting.get(process)
+                if self._down.get(process) != "kill" and (starting is None or starting.done()):
+                    wanted[process] = "power"
             changed = [p for p in {**self._down, **wanted} if self._down.get(p) != wanted.get(p)]
             await asyncio.gather(*(self._change(process, wanted.get(process)) for process in changed))
+            cut = [process for process in changed if wanted.get(process) == "power"]
+            self.cuts += await asyncio.gather(*map(self._sandbox.drop_unsynced, cut))
 
     async def _change(self, process: str, wanted: str | None) -> None:
         was = self._down.get(process)
+        if was == "power":  # it was only paused so far, because its end would have reset its connections
+            await self._sandbox.kill(process)
+            was = self._down[process] = "kill"
         if was == "kill" and wanted == "stop":
             return  # it stays down until the pause is over too
         if wanted is None:

@@ -9,6 +9,7 @@ from polyarch.core import Record, Verdict
 from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.faults import spec
+from polyarch.own_systems.sandbox.messages import PowerCut
 
 Kind = str
 """One of ``faults.kinds.OF_PROGRAMS``."""
@@ -49,6 +50,8 @@ class Injected(Record):
     end: float
     noticed: bool = False
     """Whether it disturbed a client, or the leader changed."""
+    struck: float = 0.0
+    """From when it was certainly in force."""
 
 
 class Operation(Record, omit_defaults=True):
@@ -64,6 +67,12 @@ class Operation(Record, omit_defaults=True):
     """Fail: it did not happen.  Info: it may have."""
     value: Any
     error: str = ""
+
+    @property
+    def writes(self) -> bool:
+        """Whether it is a put, or a transaction that appends."""
+        steps = self.arguments[0] if self.name == "transact" else ()
+        return self.name == "put" or any(step[0] == "append" for step in steps)
 
 
 class Round(Record):
@@ -86,6 +95,11 @@ class Round(Record):
     """Confirmed writes that some member lacks, or could not be asked for."""
     unwell: str = ""
     """Why the store was not whole again after the healing."""
+    lost_commits: tuple[Operation, ...] = ()
+    """The committed transactions with an append that no member has in the end."""
+    cuts: tuple[PowerCut, ...] = ()
+    restarted: bool = True
+    """Whether all processes started again."""
 
     @property
     def operations(self) -> list[Operation]:
@@ -148,6 +162,14 @@ class _Tried(ResultRecord, kw_only=True):
     """What this check cannot see."""
     wall_s: float = 0.0
     interrupted: bool = False
+    settings: tuple[str, ...] = ()
+    """A line with the settings that matter, for each group of members that share them."""
+    caveats: tuple[str, ...] = ()
+    """Sentences on what those settings allow, and on what the power cuts have shown."""
+    dropped_bytes: int | None = None
+    """The unsynced bytes that power cuts have dropped; None if none has worked."""
+    power_untested: str = ""
+    """Why power cuts that the user asked for may have dropped too little."""
 
     @property
     def harmless(self) -> bool:
@@ -157,11 +179,18 @@ class _Tried(ResultRecord, kw_only=True):
     @property
     def doubts(self) -> list[str]:
         """Why finding no violation is not an all-clear, the gravest reason first."""
+        undecided: dict[str, list[str]] = {}
+        for verdict in (one for one in self.verdicts if one.holds is None):
+            undecided.setdefault(verdict.detail, []).append(verdict.name)
         reasons = {
             f"the store did not recover after its faults were healed: {self.unwell}": self.unwell,
             "no fault had any effect": self.harmless,
             self.untested: self.untested,
-            **{f"{v.name} is not decided: {v.detail}": v.holds is None for v in self.verdicts},
+            f"durability was not tested: {self.power_untested}": self.power_untested,
+            **{
+                f"{' and '.join(names)} {'are' if names[1:] else 'is'} not decided: {why}": True
+                for why, names in undecided.items()
+            },
         }
         return [reason for reason, applies in reasons.items() if applies]
 

@@ -62,10 +62,12 @@ class Performance:
                 await asyncio.sleep(0.2)
             workload.stopping = True
 
+        await self.nemesis.prepare(faults)
         await together([workload.run(), direct(), self._follow_leader()])
         load = self.now
         unwell, ended = await self.nemesis.restarted()
         cluster.warnings.update(dict.fromkeys(ended))
+        restarted = not unwell
         unwell = unwell or await cluster.until_whole(RECOVERY)
         await self._follow_leader()
         faulted = [msgspec.structs.replace(one, noticed=self._noticed(one)) for one in self.injected]
@@ -74,11 +76,12 @@ class Performance:
                 client.number = -1 - at
             await workload.read_again(clients)
             lost, unsure = await workload.missing(clients)
+            commits, doubtful = await workload.missing_commits(clients)
         await cluster.sandbox.exchanges()  # or they would pile up
         return Round(
             self.seed, load, tuple(sorted(faulted, key=lambda one: one.start)), tuple(self.leaders),
             tuple(workload.registers), tuple(workload.writes), tuple(workload.transactions), tuple(lost),
-            unsure, unwell,
+            unsure + doubtful, unwell, tuple(commits), tuple(self.nemesis.cuts), restarted,
         )  # fmt: skip
 
     async def _inject(self, fault: Fault, measure: bool) -> None:
@@ -99,7 +102,9 @@ class Performance:
                 late = [at - struck for at in self.workload.writing_again(struck, strike.victims) if at]
                 self.outage = max(late) if late and max(late) > SURELY_A_FAILOVER else None
             fault = msgspec.structs.replace(fault, seconds=round(until - struck, 2))
-        self.injected.append(Injected(fault, strike.victims, strike.others, leader, start, self.now))
+        self.injected.append(
+            Injected(fault, strike.victims, strike.others, leader, start, self.now, struck=struck)
+        )
         await self.nemesis.end(strike)
 
     async def _follow_leader(self) -> None:

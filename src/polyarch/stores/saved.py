@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core.limits import SCHEDULE
+from polyarch.core.suggestions import suggested
 from polyarch.experiment.results.stored import STORE_CHECK, SYSTEM_CHECK
 from polyarch.faults.programs import check_saved
 from polyarch.own_systems.readers.detect import is_system_file
@@ -42,7 +43,7 @@ def load_round(file: Path, own: Sequence[Path], **sandbox: Any) -> tuple[Saved, 
     adapters = [path for path in own if path not in systems]
     if len(systems) != 1 or len(adapters) > 1:
         raise ValueError(
-            f"name the store's file, and its adapter if any: polyarch replay {file} compose.yaml"
+            f"name the store's file, and its adapter if any: {suggested('replay', file, 'compose.yaml')}"
         )
     subject = subject_of(
         systems[0], adapters[0] if adapters else None, saved.members, saved.promises, saved.on, **sandbox

@@ -23,9 +23,11 @@ from polyarch.experiment.check.shrinking.reducer import FewerFaults
 from polyarch.experiment.results.files import write_file
 from polyarch.faults.kinds import FAULTS
 from polyarch.stores.cluster import Cluster, running
+from polyarch.stores.doubts import Readers, confirmed_by_nobody
 from polyarch.stores.histories import Histories
 from polyarch.stores.judging import Finding, judge
 from polyarch.stores.nemesis import draw
+from polyarch.stores.power import PowerCuts
 from polyarch.stores.records import Fault, Kind, Round, Saved, StoreCheck, StoreReplay, Violation
 from polyarch.stores.rounds import SURELY_A_FAILOVER, Performance
 from polyarch.stores.subject import Subject
@@ -41,10 +43,10 @@ _SECONDS = 60.0
 """The default time limit."""
 _REPEATS = 3
 _EVIDENCE = {"no-lost-writes": "confirmed writes", "linearizable": "reads"}
-_LIMITS = (
-    "A crash is SIGKILL, which keeps the page cache: what only a power failure would lose is not found.",
-    "Clocks and disks were not disturbed.",
+_NO_POWER = (
+    "A crash is SIGKILL, which keeps the page cache: what only a power failure would lose is not found."
 )
+_CLOCKS = "Clocks were not disturbed."
 
 
 class _Plan(NamedTuple):
@@ -88,6 +90,9 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         """Whether the leader has changed."""
         self.violation: Violation | None = None
         self.unwell = ""
+        self.suspicion = ""
+        """Why the adapter's confirmations cannot be believed."""
+        self.power = PowerCuts()
         self.replayed: tuple[Path, Saved, int] | None = None
 
     def check(
@@ -97,16 +102,19 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         kinds: Sequence[Kind],
         command: Callable[[str], str],
         given: Sequence[Fault] = (),
+        named: Sequence[str] = (),
     ) -> StoreCheck:
         """Try a round for each seed, but begin none after ``seconds``; shrink and save a failing one.  The
-        default limit applies only to random rounds.  ``command`` gives the command that replays a file."""
+        default limit applies only to random rounds.  ``command`` gives the command that replays a file.
+        ``named``: the kinds that the user has asked for by name."""
+        self.power.asked = "power" in (*named, *(fault.kind for fault in given))
         self._possible(kinds)
         self.seeds, self.limit, self.kinds, self.command, self.given = seeds, seconds, kinds, command, given
         return cast("StoreCheck", self._run(Budget(seconds=seconds or _SECONDS), self.stem.parent))
 
     def replay(self, file: Path, saved: Saved, runs: int) -> StoreReplay:
         """Perform a saved round several times."""
-        self.replayed = file, saved, runs
+        self.replayed, self.power.asked = (file, saved, runs), True
         return cast("StoreReplay", self._run(Budget(), None))
 
     def _run(self, budget: Budget, folder: Path | None) -> StoreCheck | StoreReplay:
@@ -117,6 +125,9 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
                 self.cluster = self.runner.run(store.__aenter__())
                 stack.push(lambda *raised: self.runner.run(store.__aexit__(*raised)))
                 self.subject = self.cluster.subject  # some of its services may have turned out to be tasks
+                self.power.settings, self.opened = self.cluster.settings, time.monotonic()
+                holding = [name for name in self.subject.members if name in self.subject.holders]
+                self.readers = Readers(holding, self.cluster.unread)
                 record = Loop(self, budget, self.progress).run(folder)
         except ComponentError as error:
             raise ValueError(str(error)) from None
@@ -133,26 +144,42 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
             yield Batch("running it again", [_Plan(saved.seed, saved.faults, False, saved.seconds)] * runs)
             return
         machines, kinds = list(self.subject.machines), self._possible(self.kinds)
+        # Few random rounds might lack the faults from which a store has the most to lose.
+        blackouts = [
+            Fault(k, tuple(machines), len(machines), seconds=0.5) for k in ("crash", "power") if k in kinds
+        ]
+        if not self.power.binding:  # its round comes last, because the store may never start again
+            kinds = [kind for kind in kinds if kind != "power"]
         self.probes = self._probes(kinds)
-        # Few random rounds might lack the fault from which a store has the most to lose.
-        blackout = [Fault("crash", tuple(machines), len(machines), seconds=0.5)] if "crash" in kinds else []
         for seed in self.seeds:
-            required = self.limit is None and bool(self.probes or blackout)
+            due = [fault for fault in blackouts if fault.kind in kinds]
+            required = not self.rounds or (self.limit is None and bool(self.probes or due))
+            is_over = not required and time.monotonic() > self.opened + (self.limit or _SECONDS)
+            if is_over or (seed == self.seeds[-1] and blackouts and not self.probes and not due):
+                if blackouts and blackouts[-1].kind == "power":
+                    yield Batch("cutting the power", [_Plan(seed, blackouts[-1:])], required=True)
+                return
             if self.given and not self.rounds:
-                yield Batch("round 1", [_Plan(seed, self.given)])
+                yield Batch("round 1", [_Plan(seed, self.given)], required=True)
             elif self.probes:
-                yield Batch("measuring a failover", [_Plan(seed, self.probes[:1], measure=True)], required)
+                plan = _Plan(seed, self.probes[:1], measure=True)
+                yield Batch("measuring a failover", [plan], required=True)
                 self.probes = [] if self.measured else self.probes[1:]
             else:
-                faults = blackout or draw(seed, machines, kinds, max(_SCALE, self.failover or 0.0))
-                blackout = []
-                yield Batch(f"round {self.rounds + 1}", [_Plan(seed, [*self.given, *faults])], required)
+                scale = max(_SCALE, self.failover or 0.0)
+                faults = [blackouts.pop(0)] if due else draw(seed, machines, kinds, scale)
+                yield Batch(f"round {self.rounds + 1}", [_Plan(seed, [*self.given, *faults])], required=True)
             if self.violation is not None:
                 yield from self._look_for_lost_writes(self.violation.round)
+                if self.broke and self.subject.adapter and blackouts and blackouts[0].kind == "crash":
+                    yield Batch("testing the adapter", [_Plan(seed, blackouts[:1])], required=True)
                 return
 
     def count(self, outcome: dict[str, Violation]) -> bool:
         sought, known = self.replayed[1].promise if self.replayed else "no-lost-writes", self.violation
+        if self.suspicion:
+            self.violation, self.broke = None, 0
+            return True
         self.broke += sought in outcome
         self.violation = outcome.get(sought) or known or next(iter(outcome.values()), None)
         if self.say is not None and self.violation is not None and self.violation is not known:
@@ -185,6 +212,21 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         seed, faults, measure, seconds = plan
         performance = Performance(self.cluster, seed)
         done = self.runner.run(performance.perform(faults, seconds or _QUIET * (not faults), measure=measure))
+        store = self.subject.name or "the store"
+        findings = list(judge(done, self.cluster.promises, store))
+        self.rounds += 1
+        self.operations += len(done.operations)
+        self.faults.update(one.fault.kind for one in done.faults)
+        self.noticed += sum(one.noticed for one in done.faults)
+        self.readers.add(done)
+        if self.subject.adapter is not None:
+            self.suspicion = self.suspicion or confirmed_by_nobody(done, self.subject.holders)
+        if not self.suspicion and self.power.excuses(done, findings):
+            return {}
+        if "no-lost-writes" not in self.cluster.promises and (done.lost or done.lost_commits):
+            self.cluster.warnings[
+                "confirmed writes were lost, but no-lost-writes is not among the promises"
+            ] = None
         outage, changed = performance.outage, len(done.leaders) > 1
         if outage is not None and (
             changed or (outage > _OUTAGE and not done.leaders) or outage > SURELY_A_FAILOVER
@@ -199,13 +241,8 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
             self.histories.add(done)
         except OSError as error:
             self.cluster.warnings[f"the history could not be saved: {error.strerror}"] = None
-        findings = list(judge(done, self.cluster.promises, self.subject.name or "the store"))
         for finding in findings:
             self.findings.setdefault(finding.promise, []).append(finding)
-        self.rounds += 1
-        self.operations += len(done.operations)
-        self.faults.update(one.fault.kind for one in done.faults)
-        self.noticed += sum(one.noticed for one in done.faults)
         self.unwell = done.unwell
         return {finding.promise: finding.violation for finding in findings if finding.violation}
 
@@ -256,6 +293,8 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
 
     def _untested(self) -> str:
         """Why the rounds do not tell what a failover does."""
+        if self.suspicion or not self.cluster.settings.fails_over:
+            return ""
         if self.probes and not self.irreplaceable and (self.failover or 0.0) <= SURELY_A_FAILOVER:
             return (
                 "the rounds ended before a fault struck the leader; allow more --time or --seeds, or give "
@@ -268,10 +307,12 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
 
     def _verdict(self, promise: str) -> Verdict:
         findings = self.findings[promise]
+        if self.suspicion and self.violation is None:
+            return Verdict(promise, None, self.suspicion, undecided=True)
         if broken := [(one.violation.round, one.detail) for one in findings if one.violation]:
             shown = [detail for done, detail in broken if self.violation and done is self.violation.round]
             return Verdict(promise, False, shown[0] if shown else broken[0][1])
-        if doubt := next((finding.doubt for finding in findings if finding.doubt), ""):
+        if doubt := self.readers.doubt or next((finding.doubt for finding in findings if finding.doubt), ""):
             return Verdict(promise, None, doubt, undecided=True)
         evidence = sum(finding.evidence for finding in findings)
         if promise not in _EVIDENCE and 0 < evidence < FEWEST_TRANSACTIONS:
@@ -281,8 +322,16 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         )
 
     def _common(self) -> dict[str, Any]:
-        subject = self.subject
+        subject, settings, power = self.subject, self.cluster.settings, self.power
+        reasons = [] if self.violation else settings.reasons(self.cluster.hosts[0].methods["client"])
+        of_the_site = dict.fromkeys(
+            (*self.cluster.site.limits, *self.cluster.sandbox.limits * (subject.on != "local"))
+        )
         return {
+            "settings": tuple(settings.lines()),
+            "caveats": (*reasons, *power.sentences(self.violation)),
+            "dropped_bytes": power.dropped,
+            "power_untested": power.untested if power.asked else "",
             "system": subject.description.file,
             "on": subject.on,
             "store": subject.name,
@@ -292,12 +341,12 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
             "operations": self.operations,
             "faults": dict(sorted(self.faults.items())),
             "noticed": self.noticed,
-            "verdicts": tuple(map(self._verdict, self.findings)),
+            "verdicts": (*map(self._verdict, self.findings), *power.verdicts),
             "violation": self.violation,
             "histories": tuple(self.histories.files),
             "unwell": self.unwell,
             "warnings": tuple(self.cluster.warnings),
-            "limits": (*_LIMITS, *self.cluster.site.limits),
+            "limits": (*[_NO_POWER] * (power.dropped is None), _CLOCKS, *of_the_site),
             "wall_s": round(time.monotonic() - self.began, 3),
         }
 

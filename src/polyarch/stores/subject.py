@@ -23,6 +23,7 @@ from polyarch.own_systems.system import OwnSystem, settled
 PROMISES = {
     "no-lost-writes": ("get", "put"),
     "linearizable": ("get", "put"),
+    "read-committed": ("transact",),
     "snapshot-isolation": ("transact",),
     "serializable": ("transact",),
 }
@@ -58,6 +59,15 @@ class Subject:
     def servers(self) -> list[Service]:
         """The services that keep running."""
         return [service for service in self.description.services if not service.completes]
+
+    @property
+    def holders(self) -> list[str]:
+        """The services that may hold data: the members and others of their kind, but no sentinels."""
+        kinds = {service.what for service in self.servers if service.name in self.members}
+        alike = [service for service in self.servers if service.what in kinds]
+        word = self.product.monitor if self.product else ""
+        holding = [one for one in alike if not (word and word in f"{one.name} {one.command}".lower())]
+        return [service.name for service in holding or alike]
 
     def with_task(self, process: str) -> Subject:
         """The store, now that a process has done its work and ended.  A service that sets a cluster up often

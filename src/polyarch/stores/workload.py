@@ -29,6 +29,9 @@ _STALLED = 1.0
 _LAG = 2.0
 """Seconds for which a missing write may still appear in a store that is whole."""
 
+Write = tuple[str, int]
+"""A key, and the value that was put or appended."""
+
 
 class Workload:
     """Clients that only read are separate, because those that write get stuck where stale reads occur."""
@@ -53,7 +56,7 @@ class Workload:
         kinds: list[tuple[Callable[[Client, Random], Awaitable[Operation]], float]] = []
         if "linearizable" in promises:
             kinds += [(self._read, _RATE), (self._change, _RATE)]
-        if "no-lost-writes" in promises:
+        if "put" in self.cluster.methods:  # whatever the promises, a loss is to be called a loss
             kinds += [(self._write, _RATE)]
         if "transact" in self.cluster.methods:
             kinds += [(self._transact, 2 * _RATE)] * 2
@@ -169,34 +172,58 @@ class Workload:
 
     async def missing(self, clients: Sequence[Client]) -> tuple[list[Operation], int]:
         """A last read for each confirmed write that no member has, and the number of those in doubt."""
-        wanted = dict(one.arguments for one in self.writes if one.outcome == "ok")
+        wanted = [one.arguments for one in self.writes if one.outcome == "ok"]
+        lost, unsure = await _missing(
+            clients, wanted, lambda client, key: client.call("get", key), lambda read: [read.value]
+        )
+        return list(lost.values()), unsure
 
-        async def read(client: Client, keys: Sequence[str]) -> dict[str, Operation]:
-            found, failures = {}, 0
-            for key in keys:
-                done = await client.call("get", key)
-                failures = 0 if done.outcome == "ok" else failures + 1
-                if failures == 3:
-                    break
-                if not failures:
-                    found[key] = done
-            return found
+    async def missing_commits(self, clients: Sequence[Client]) -> tuple[list[Operation], int]:
+        """The committed transactions with an append that no member has, and the appends in doubt."""
+        committed = (one for one in self.transactions if one.outcome == "ok")
+        wanted = {(step[1], step[2]): one for one in committed for step in one.arguments[0] if step[0] != "r"}
+        lost, unsure = await _missing(
+            clients,
+            list(wanted),
+            lambda client, key: client.call("transact", [("r", key, None)]),
+            lambda read: read.value[0][2],
+        )
+        return list({id(wanted[write]): wanted[write] for write in lost}.values()), unsure
 
-        def has(found: dict[str, Operation], key: str) -> bool:
-            return key in found and found[key].value == wanted[key]
 
-        keys = list(wanted)
-        seen = await together(read(client, keys[at :: len(clients)]) for at, client in enumerate(clients))
-        keys = [key for key in keys if not any(has(found, key) for found in seen)]
-        progress = time.monotonic()
-        while keys:
-            began, before = time.monotonic(), len(keys)
-            seen = await together(read(client, keys) for client in clients)
-            keys = [key for key in keys if not all(has(found, key) for found in seen)]
-            if len(keys) < before:
-                progress = time.monotonic()
-            elif began - progress > _LAG:
+async def _missing(
+    clients: Sequence[Client],
+    writes: Sequence[Write],
+    ask: Callable[[Client, str], Awaitable[Operation]],
+    values: Callable[[Operation], Sequence[int]],
+) -> tuple[dict[Write, Operation], int]:
+    """A last read for each write that no member has, and the number of those in doubt."""
+
+    async def read(client: Client, some: Sequence[Write]) -> dict[str, Operation]:
+        found, failures = {}, 0
+        for key in dict(some):
+            done = await ask(client, key)
+            failures = 0 if done.outcome == "ok" else failures + 1
+            if failures == 3:
                 break
-            await asyncio.sleep(0.5 if keys else 0)
-        lost = [key for key in keys if all(key in found and not has(found, key) for found in seen)]
-        return [seen[0][key] for key in lost], len(keys) - len(lost)
+            if not failures:
+                found[key] = done
+        return found
+
+    def has(found: dict[str, Operation], write: Write) -> bool:
+        return write[0] in found and write[1] in values(found[write[0]])
+
+    seen = await together(read(client, writes[at :: len(clients)]) for at, client in enumerate(clients))
+    writes = [write for write in writes if not any(has(found, write) for found in seen)]
+    progress = time.monotonic()
+    while writes:
+        began, before = time.monotonic(), len(writes)
+        seen = await together(read(client, writes) for client in clients)
+        writes = [write for write in writes if not all(has(found, write) for found in seen)]
+        if len(writes) < before:
+            progress = time.monotonic()
+        elif began - progress > _LAG:
+            break
+        await asyncio.sleep(0.5 if writes else 0)
+    lost = [write for write in writes if all(write[0] in found and not has(found, write) for found in seen)]
+    return {write: seen[0][write[0]] for write in lost}, len(writes) - len(lost)

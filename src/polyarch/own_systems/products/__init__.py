@@ -1,8 +1,8 @@
 """What Polyarch knows of well-known servers.  Each has a module in ``catalogue/`` with a ``PRODUCT``.
 
 ``product`` says what that holds, and ``known`` finds the right one for a service.  The modules share
-``programs`` (what replaces an image on ``local``), ``configuration`` (a service's files and passwords) and
-``adapter`` (what ``check`` needs of a store).
+``programs`` (what replaces an image on ``local``), ``configuration`` (a service's files and passwords),
+``guarantees`` (what its settings promise) and ``adapter`` (what ``check`` needs of a store).
 """
 
 from __future__ import annotations

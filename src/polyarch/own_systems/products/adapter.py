@@ -1,7 +1,7 @@
 """What ``check`` needs to know of a store for which an adapter comes with Polyarch.
 
 Its module has a class ``Client(member, **settings)``.  Beside a user's adapter, that is still asked for the
-``leader``, and for what the cluster is ``lacking`` before it can survive a fault.
+``leader``, for its ``guarantees``, and for what the cluster is ``lacking`` before it can survive a fault.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.products.configuration import Account, configuration_of, logins
+from polyarch.own_systems.products.configuration import Account, Login, configuration_of, logins
 
 FAILOVER = 40.0
 """Seconds to wait for a failover, unless the configuration asks for more; Sentinel's default is 30 s."""
@@ -64,6 +64,11 @@ class Layout(NamedTuple):
         """A service, including what its image adds."""
         return self.inspected.get(name, self.services[name])
 
+    def logins(self, accounts: Sequence[Account]) -> list[Login]:
+        """The users and passwords that the project has for the members, the likeliest first."""
+        found = (logins(accounts, self.as_started(name), self.services.values()) for name in self.members)
+        return list(dict.fromkeys(login for some in found for login in some))
+
     def passwords(self, accounts: Sequence[Account], names: Sequence[str]) -> list[str]:
         """The passwords that the project has for these services, the likeliest first."""
         found = (
@@ -96,6 +101,8 @@ class Adapter:
     """A word that marks members which hold no data, and only watch the others."""
     on_local: Callable[[Description, Path], Description] | None = None
     """Adapts a system to the local sandbox, with new files in a folder."""
+    clients_decide: bool = False
+    """Whether the guarantees depend on a client's options, so that they are unknown for a user's adapter."""
 
     def elects_in(self, layout: Layout) -> bool:
         """Whether the configuration says that the members replace their leader."""

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from polyarch.own_systems.products.adapter import Adapter
 from polyarch.own_systems.products.configuration import Account, Login
+from polyarch.own_systems.products.guarantees import Guarantees
 from polyarch.own_systems.products.programs import Container, Program
 
 PATIENCE = 5
@@ -32,6 +33,7 @@ class Contents:
     folder: str = ""
     """Where it keeps its files."""
     primary: bool = True
+    guarantees: Guarantees = dataclasses.field(default_factory=Guarantees)
 
 
 class Remedy(NamedTuple):

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from polyarch.core.errors import Refused
 from polyarch.own_systems.products.adapter import Adapter, Layout, NeedsOwnAdapter
+from polyarch.own_systems.products.guarantees import Guarantees
 from polyarch.own_systems.products.product import Product
 from polyarch.own_systems.products.programs import Container, Program, command_of, required
 
@@ -30,7 +31,7 @@ def settings(layout: Layout) -> dict[str, Any]:
         text = f"{layout.configuration(name)} listen-client-urls={variable}"
         found = re.search(r"""listen-client-urls[=:\s'"]+(https?)://[^\s,]*:(\d+)""", text)
         ports[name] = 0 if found and found[1] == "https" else int(found[2]) if found else 2379
-    return {"ports": ports}
+    return {"ports": ports, "syncs": not re.search(r"(?i)unsafe.no.fsync(?!\W+false)", layout.everything)}
 
 
 def _encoded(value: object) -> str:
@@ -40,7 +41,8 @@ def _encoded(value: object) -> str:
 class Client:
     """Reads are etcd's default ones, which it promises to be linearizable."""
 
-    def __init__(self, member: str, ports: dict[str, int]) -> None:
+    def __init__(self, member: str, ports: dict[str, int], syncs: bool = True) -> None:
+        self.syncs = syncs
         if not ports[member]:
             raise NeedsOwnAdapter(f"{member} needs TLS, which the built-in adapter does not speak")
         self.http = http.client.HTTPConnection(member, ports[member], timeout=1)
@@ -69,6 +71,10 @@ class Client:
         compare = {"key": _encoded(key), "target": "VALUE", "value": _encoded(expected)}
         put = {"requestPut": {"key": _encoded(key), "value": _encoded(value)}}
         return bool(self._post("kv/txn", compare=[compare], success=[put]).get("succeeded"))
+
+    def guarantees(self) -> Guarantees:
+        """From its configuration, because etcd does not report its settings."""
+        return Guarantees("" if self.syncs else "--unsafe-no-fsync", self.syncs)
 
     def leader(self) -> str | None:
         leader = self._post("maintenance/status").get("leader")

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import locale
 import re
+import shlex
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any
@@ -17,6 +19,7 @@ from polyarch.components.base import installed_postgresql
 from polyarch.core.errors import Refused
 from polyarch.own_systems.products.adapter import Adapter, Layout, NeedsOwnAdapter
 from polyarch.own_systems.products.configuration import Account, Login, variable
+from polyarch.own_systems.products.guarantees import LEVELS, Guarantees, isolation, settings_text
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product, Remedy
 from polyarch.own_systems.products.programs import (
     Container,
@@ -67,6 +70,22 @@ for file in "$@"; do
 done
 """
 """Creates a database cluster as the image does: user, password, database, and initialization scripts."""
+_TOOLS = "/polyarch-tools"
+"""The folder with the image's commands, for a service that runs a script."""
+_WRITE_TOOLS = """while test $# -gt 0; do
+    printf '#!/bin/sh\\n%s\\n' "$2" > "$0/$1" && chmod +x "$0/$1" && shift 2 || exit
+done"""
+_ENTRY_POINT = """case "$1" in -*) set -- postgres "$@" ;; esac
+if test "$1" = postgres; then {create} && chmod 700 "$PGDATA" || exit; fi
+exec "$@"
+"""
+_AS_ITS_USER = {
+    "chown": "",
+    "gosu": 'shift; exec "$@"',
+    "su-exec": 'shift; exec "$@"',
+    "su": 'while test "$1" != -c; do shift || exit; done; exec sh "$@"',
+}
+"""The script already runs as the server's user, who owns all files."""
 
 
 def _on_local(container: Container) -> Program:
@@ -74,7 +93,10 @@ def _on_local(container: Container) -> Program:
     user = container.setting("POSTGRES_USER", "POSTGRESQL_USERNAME") or "postgres"
     password = container.setting("POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD")
     access = container.environment.get("POSTGRES_HOST_AUTH_METHOD", "scram-sha-256")
-    if not password and access != "trust":
+    words = [word.replace("/usr/local/bin/docker-entry", "docker-entry") for word in container.words]
+    first = next((word for word in words if not word.endswith("docker-entrypoint.sh")), "postgres")
+    is_script = not first.startswith("-") and first.rpartition("/")[2] != "postgres"
+    if not password and access != "trust" and not is_script:
         raise ValueError(
             f"{container.place}: PostgreSQL needs a password, as its image does: set POSTGRES_PASSWORD"
         )
@@ -103,12 +125,31 @@ def _on_local(container: Container) -> Program:
         "min_dynamic_shared_memory": "0",
     }
     fixed = ["-D", data, *(word for name, value in settings.items() for word in ("-c", f"{name}={value}"))]
+    create = (bash(), "-c", _CREATE_CLUSTER, "sh", *first_files(container))
+    if is_script:  # the image creates a database only for the command postgres
+        server = shlex.join([f"{programs}/postgres", *fixed])
+        tools = {
+            **_AS_ITS_USER,
+            "postgres": f'exec {server} "$@"',
+            "docker-entrypoint.sh": _ENTRY_POINT.format(create=shlex.join(create)),
+        }
+        write = ("/bin/sh", "-c", _WRITE_TOOLS, _TOOLS, *itertools.chain(*tools.items()))
+        return Program(
+            "PostgreSQL",
+            ("/bin/sh", "-c", 'PATH="$0:$PATH" exec "$@"', _TOOLS, *words[words.index(first) :]),
+            (5432,),
+            environment,
+            prepare=(write,),
+            volumes=(data, _TOOLS),
+            root=False,
+            programs=programs,
+        )
     return Program(
         "PostgreSQL",
         command_of(container, f"{programs}/postgres", "postgres", fixed=fixed),
         (5432,),
         environment,
-        prepare=((bash(), "-c", _CREATE_CLUSTER, "sh", *first_files(container)),),
+        prepare=(create,),
         volumes=(data,),
         root=False,
         programs=programs,
@@ -153,6 +194,19 @@ AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 AND has_table_privilege(c.oid, 'SELECT') ORDER BY 1"""
 
 
+async def _guarantees(server: Any) -> Guarantees:
+    values = dict(await server.fetch("SELECT name, setting FROM pg_settings"))
+    syncing, level = ("fsync", "synchronous_commit"), values["default_transaction_isolation"]
+    off = [name for name in syncing if values[name] == "off"]
+    torn = ["full_page_writes"] * (values["full_page_writes"] == "off")
+    return Guarantees(
+        settings_text(values, *(off or syncing)),
+        not off,
+        settings_text(values, *torn, "default_transaction_isolation", "synchronous_standby_names"),
+        *isolation({"serializable": LEVELS[2], "repeatable read": LEVELS[1]}.get(level, LEVELS[0]), level),
+    )
+
+
 def _read(path: str, login: Login, names: Collection[str]) -> Contents:
     import asyncpg
 
@@ -173,6 +227,7 @@ def _read(path: str, login: Login, names: Collection[str]) -> Contents:
             found.folder = await server.fetchval(
                 "SELECT setting FROM pg_settings WHERE name = 'data_directory'"
             )
+            found.guarantees = await _guarantees(server)
             if await server.fetchval("SHOW synchronous_commit") == "off":
                 found.forgets[""] = "asynchronous-commit"
             databases = await server.fetch(
@@ -297,6 +352,19 @@ class Client:
                 ]
         except _rolled_back() as error:
             raise Refused(str(error)) from None
+
+    async def guarantees(self) -> Guarantees:
+        db = await self._log_in(*self.ports[0], _CONNECTING)
+        try:
+            found = await _guarantees(db)
+            # A standby cannot be serializable, and runs none of the adapter's transactions.
+            return (
+                found._replace(waived=(), reason="")
+                if await db.fetchval("SELECT pg_is_in_recovery()")
+                else found
+            )
+        finally:
+            db.terminate()
 
     async def leader(self) -> str | None:
         if len(self.ports) == 1:

@@ -18,7 +18,7 @@ import re
 import shlex
 import shutil
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,7 @@ from polyarch.core.errors import Refused
 from polyarch.own_systems.description import Description, Service, Volume
 from polyarch.own_systems.products.adapter import Adapter, Layout, NeedsOwnAdapter, Unfit
 from polyarch.own_systems.products.configuration import Account, Login, configuration_of
+from polyarch.own_systems.products.guarantees import Guarantees, settings_text
 from polyarch.own_systems.products.product import PATIENCE, Contents, Product, Remedy
 from polyarch.own_systems.products.programs import (
     Container,
@@ -135,6 +136,14 @@ def _announcing(service: Service, own: str, by_address: bool, folder: Path) -> S
 # -- its contents ------------------------------------------------------------------------------------------
 
 _MOST_KEYS = 2000
+_PAUSES_SYNCS = "no-appendfsync-on-rewrite"
+
+
+def _guarantees(values: Mapping[str, str]) -> Guarantees:
+    values = {name: value for name, value in values.items() if (name, value) != (_PAUSES_SYNCS, "no")}
+    logs = values.get("appendonly") == "yes"
+    syncing = settings_text(values, "appendonly", *(("appendfsync", _PAUSES_SYNCS) if logs else ()))
+    return Guarantees(syncing, logs and values.get("appendfsync") == "always" and _PAUSES_SYNCS not in values)
 
 
 def _read(path: str, login: Login, names: Collection[str]) -> Contents | None:
@@ -155,6 +164,7 @@ def _read(path: str, login: Login, names: Collection[str]) -> Contents | None:
         found = Contents("key", primary=info.get("role") == "master", folder="/data")
         with contextlib.suppress(redis.ResponseError):  # the command may be disabled
             found.folder = server.config_get("dir").get("dir", found.folder)
+            found.guarantees = _guarantees(server.config_get("*append*"))
     if not info.get("aof_enabled") and info.get("rdb_changes_since_last_save"):
         found.forgets[""] = "no-append-only-file"
     for number in (int(name[2:]) for name in info if re.fullmatch(r"db\d+", name)):
@@ -277,7 +287,7 @@ class Client:
             sorted(some.items(), key=lambda one: (one[0] != member, one[0] not in near))
             for some in (servers, sentinels)
         )
-        self.passwords = passwords
+        self.member, self.passwords = member, passwords
         self.slots: list[tuple[int, int, tuple[str, int]]] = []
         """In a cluster: the ranges of slots, and their primaries."""
         self.primaries: dict[tuple[str, int] | None, _Connection] = {}
@@ -345,6 +355,21 @@ class Client:
                 if "cluster_enabled:1" in own.ask("INFO", "cluster"):
                     return str(min(own.ask("CLUSTER", "SLOTS"))[2][0])
         return self._address()[0]
+
+    def guarantees(self) -> Guarantees | None:
+        if self.servers[0][0] != self.member:
+            return None
+        with self._visit(*self.servers[0]) as own:
+            words: list[str] = []
+            with contextlib.suppress(Refused):  # the command may be disabled
+                words = own.ask("CONFIG", "GET", "*append*") + own.ask("CONFIG", "GET", "min-replicas-*")
+            found = _guarantees(values := dict(zip(words[::2], words[1::2])))
+            if "cluster_enabled:1" in own.ask("INFO", "cluster") and "slave" not in own.ask(
+                "CLUSTER", "NODES"
+            ):
+                reason = "The cluster has no replicas, so no failover was expected."
+                return found._replace(reason=reason, fails_over=False)
+        return found._replace(others=settings_text(values, "min-replicas-to-write") * (len(self.servers) > 1))
 
     def lacking(self) -> str:
         """Why a failover would not work yet; empty if nothing is known against it."""

@@ -1,0 +1,71 @@
+"""What the power cuts of a search have shown, and whether that counts against the store."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from polyarch.core import Verdict
+from polyarch.stores.judging import Finding
+from polyarch.stores.promises import Settings
+from polyarch.stores.records import Round, Violation
+
+
+class PowerCuts:
+    """The power cuts of all rounds."""
+
+    settings: Settings
+
+    def __init__(self) -> None:
+        self.asked = False
+        """Whether the user has named this fault."""
+        self.dropped: int | None = None
+        self.untested = ""
+        self.verdicts: list[Verdict] = []
+        """For a loss that breaks no promise."""
+        self._loss = ""
+        self._survives_kills = False
+
+    @property
+    def binding(self) -> bool:
+        """Whether a loss fails the check."""
+        return self.asked or self.settings.durable
+
+    def excuses(self, done: Round, findings: Sequence[Finding]) -> bool:
+        """Take note of a round.  True if it went wrong in a power cut that the store need not survive."""
+        worst = next((one for one in findings if one.violation), None)
+        if not done.cuts:
+            faults = (one.fault for one in done.faults if one.fault.kind == "crash")
+            self._survives_kills |= worst is None and any(0 < f.size == len(f.order) for f in faults)
+            return False
+        for cut in done.cuts:
+            if cut.dropped or not cut.untested:
+                self.dropped = (self.dropped or 0) + cut.dropped
+            if cut.untested and (not self.settings.members or cut.process[:-2] in self.settings.members):
+                self.untested = f"at {cut.process.removesuffix('-0')}, {cut.untested}"
+        doubt = done.unwell or next((one.doubt for one in findings if one.doubt), "")
+        if self.binding or not (worst or doubt):
+            return False
+        if worst is not None and worst.violation is not None:
+            self._loss = worst.violation.headline
+            self.verdicts = [Verdict("survives-power-cuts", False, worst.detail, promised=False)]
+        else:
+            self._loss = f"The round with a power failure is undecided: {doubt}."
+        return True
+
+    def sentences(self, violation: Violation | None) -> Iterator[str]:
+        """What the answer must say about durability."""
+        unsafe = self.settings.unsafe
+        faults = violation.round.faults if violation else ()
+        if self._loss:
+            yield self._loss
+        is_blackout = [(f.fault.kind, f.fault.size - len(f.fault.order)) for f in faults] == [("power", 0)]
+        if self._survives_kills and (self.verdicts or is_blackout):
+            yield "Only a power cut shows this: killing all members lost nothing."
+        if unsafe and (violation is None or any(one.fault.kind in ("crash", "power") for one in faults)):
+            yield f"With {unsafe}, a write is confirmed before it is on the disk."
+        if self._loss:
+            yield "To fail the check for this, add power to --random."
+        if violation is None and self.untested and not self.asked:
+            yield f"Durability was not tested: {self.untested}."
+        elif violation is None and self.dropped is None and not self.untested:
+            yield "Durability was not tested, because no round cut the power."
