@@ -68,8 +68,11 @@ def timed_search(flaw: Flaw, run: int) -> tuple[float, float] | None:
     """Seconds from the command to the finding, and to the end of shrinking; None if the flaw was missed."""
     project, isolation, promise, word, limit = flaw
     adapter = ("--adapter", "client.py") if project == "etcd" else ()
+    beyond = (
+        ("--promises", "no-lost-writes,linearizable,snapshot-isolation,serializable") if isolation else ()
+    )
     found, announced, seconds = checked(
-        project, isolation, *adapter, "--seed", str(1000 * run), "--time", str(limit)
+        project, isolation, *adapter, *beyond, "--seed", str(1000 * run), "--time", str(limit)
     )
     verdicts = found.get("verdicts", ())
     if any(v["name"] == promise and v["outcome"] == "violated" and word in v["detail"] for v in verdicts):

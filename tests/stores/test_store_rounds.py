@@ -63,7 +63,7 @@ def check(tmp_path, monkeypatch):
             f"  setup:\n    command: {setup}\n"
         )
         try:
-            return pa.check("compose.yaml", adapter="client.py", on="local", seeds=1, **options)
+            return pa.check("compose.yaml", adapter="client.py", on="local", **{"seeds": 1, **options})
         except ValueError as error:
             if "does not permit" in str(error):
                 pytest.skip(str(error))
@@ -107,6 +107,15 @@ def test_a_given_fault_slows_the_clients_down(check):
     assert (found.exit_code, found.faults, found.noticed) == (0, {"delay": 1}, 1)
 
 
+@pytest.mark.slow
+def test_a_missing_sync_is_reported_and_fails_nothing_unless_it_was_promised(check):
+    found = check(ADAPTER, seeds=2)
+    assert (found.exit_code, found.faults) == (0, {"crash": 1, "power": 1})
+    assert found.dropped_bytes > 0
+    assert found.caveats[0].startswith("A power failure lost")
+    assert found.caveats[1].startswith("Only a power cut shows this")
+
+
 def adapter_with(get):
     return (
         "import time\nvalues = {}\nclass Client:\n    def __init__(self, member): pass\n"
@@ -119,6 +128,7 @@ def test_faults_without_any_effect_give_no_verdict(check):
     found = check(adapter_with("return values.get(key)"))
     assert found.exit_code == 3
     assert "no fault had any effect" in found.text()
+    assert "while every server was dead" in found.verdicts[0].detail
 
 
 @pytest.mark.slow

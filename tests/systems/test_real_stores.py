@@ -65,7 +65,8 @@ def test_a_single_redis_that_flushes_every_write_loses_none(project):
 )
 def test_postgresql_allows_what_its_manual_says(project, level, anomaly, snapshots):
     (project / ".env").write_text(f"ISOLATION={level}\n")
-    found = check(project, **({"random": "none"} if anomaly else {"seeds": 1}))
+    promises = "no-lost-writes,linearizable,snapshot-isolation,serializable"
+    found = check(project, **({"random": "none", "promises": promises} if anomaly else {"seeds": 1}))
     assert (found.violation.anomalies[0].name if found.violation else None) == anomaly, found.text()
     assert verdicts(found) == {
         "no-lost-writes": True, "linearizable": True, "snapshot-isolation": snapshots,

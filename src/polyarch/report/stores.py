@@ -103,7 +103,7 @@ def story(violation: Violation) -> list[tuple[float, str, str]]:
         lines += [(fault.start, begins, "yellow"), (fault.end, ends, "green")]
     for one in violation.witnesses[-_WITNESSES:] if not violation.anomalies else ():
         who = f"client {one.client} at {one.member}" if one.client >= 0 else f"in the end, at {one.member}"
-        result = f"= {_got(one)}" if one.name != "put" else "is confirmed"
+        result = f"{'is' if one.name in ('put', 'transact') else '='} {_got(one)}"
         result = f"{result} (asked at {one.start:.3f} s)" if one.outcome == "ok" else "may have happened"
         lines.append(
             (

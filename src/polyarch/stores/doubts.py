@@ -42,4 +42,4 @@ class Readers:
     def doubt(self) -> str:
         """Names the members that gave no evidence."""
         silent = [name for name in self.members if name in self.errors and name not in self.working]
-        return f"every read at {', '.join(silent)} failed ({self.errors[silent[0]]})" if silent else ""
+        return f"every read at {', '.join(silent)} failed with {self.errors[silent[0]]}" if silent else ""

@@ -50,6 +50,38 @@ def judge(done: Round, promises: Sequence[str], store: str) -> Iterator[Finding]
             yield one
 
 
+def without_early_reads(done: Round) -> Round:
+    """The round without the reads that saw a write which a kill then interrupted before its confirmation."""
+    kills = [one for one in done.faults if FAULTS[one.fault.kind].process == "kill"]
+    interrupted: dict[tuple[str, int], tuple[float, float]] = {}
+    for one in (one for one in done.operations if one.outcome == "info" and one.name != "get"):
+        steps = one.arguments[0] if one.name == "transact" else [("", one.arguments[0], one.arguments[-1])]
+        for kill in (kill for kill in kills if one.start < kill.struck and kill.start < one.end):
+            interrupted |= {
+                (key, value): (one.start, kill.struck) for what, key, value in steps if what != "r"
+            }
+
+    def is_early(one: Operation) -> bool:
+        if one.outcome != "ok" or one.writes or one.value is True:
+            return False
+        if one.name == "transact":
+            seen = [(key, value) for _, key, values in one.value for value in values]
+        else:  # a failed compare-and-set does not say what it saw
+            seen = [
+                w
+                for w in interrupted
+                if w[0] == one.arguments[0] and (one.value is False or w[1] == one.value)
+            ]
+        spans = (interrupted[write] for write in seen if write in interrupted)
+        return any(begun < one.end and one.start < killed for begun, killed in spans)
+
+    return replace(
+        done,
+        registers=tuple(one for one in done.registers if not is_early(one)),
+        transactions=tuple(one for one in done.transactions if not is_early(one)),
+    )
+
+
 def _some(count: int, thing: str) -> str:
     return f"{count:,} {thing}{'s' * (count != 1)}"
 

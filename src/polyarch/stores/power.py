@@ -59,7 +59,8 @@ class PowerCuts:
         if self._loss:
             yield self._loss
         is_blackout = [(f.fault.kind, f.fault.size - len(f.fault.order)) for f in faults] == [("power", 0)]
-        if self._survives_kills and (self.verdicts or is_blackout):
+        is_a_loss = violation is not None and violation.promise == "no-lost-writes"
+        if self._survives_kills and (self.verdicts or (is_blackout and is_a_loss)):
             yield "Only a power cut shows this: killing all members lost nothing."
         if unsafe and (violation is None or any(one.fault.kind in ("crash", "power") for one in faults)):
             yield f"With {unsafe}, a write is confirmed before it is on the disk."

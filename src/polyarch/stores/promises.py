@@ -31,6 +31,7 @@ class Settings:
         found = self.members.values()
         self.durable = bool(found) and all(one.durable for one in found)
         self.fails_over = not found or any(one.fails_over for one in found)
+        self.reads_early = any(one.reads_early for one in members.values())
         self.unsafe = "; ".join(dict.fromkeys(one.syncing for one in found if not one.durable))
         """The settings that allow a loss in a power cut."""
         self.named = subject.promises

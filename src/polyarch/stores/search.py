@@ -25,7 +25,7 @@ from polyarch.faults.kinds import FAULTS
 from polyarch.stores.cluster import Cluster, running
 from polyarch.stores.doubts import Readers, confirmed_by_nobody
 from polyarch.stores.histories import Histories
-from polyarch.stores.judging import Finding, judge
+from polyarch.stores.judging import Finding, judge, without_early_reads
 from polyarch.stores.nemesis import draw
 from polyarch.stores.power import PowerCuts
 from polyarch.stores.records import Fault, Kind, Round, Saved, StoreCheck, StoreReplay, Violation
@@ -212,6 +212,8 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         seed, faults, measure, seconds = plan
         performance = Performance(self.cluster, seed)
         done = self.runner.run(performance.perform(faults, seconds or _QUIET * (not faults), measure=measure))
+        if self.cluster.settings.reads_early:
+            done = without_early_reads(done)
         store = self.subject.name or "the store"
         findings = list(judge(done, self.cluster.promises, store))
         self.rounds += 1

@@ -23,6 +23,8 @@ class Guarantees(NamedTuple):
     """A sentence on what the settings allow."""
     fails_over: bool = True
     """False if no replica could take over."""
+    reads_early: bool = False
+    """Whether others can read a write before it is confirmed and durable, so that a crash may undo it."""
 
 
 def settings_text(values: Mapping[str, object], *names: str) -> str:

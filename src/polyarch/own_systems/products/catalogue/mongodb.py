@@ -164,7 +164,10 @@ class Client:
             return found._replace(waived=["linearizable"], reason="These options allow stale reads.")
         weaker = "may read stale data" if self.replicated else "can lose writes in a crash"
         used = settings_text(values, *_OPTIONS)
-        return found._replace(reason=f"The adapter used {used}; a client with the default options {weaker}.")
+        return found._replace(
+            reads_early=not self.replicated,
+            reason=f"The adapter used {used}; a client with the default options {weaker}.",
+        )
 
     def leader(self) -> Any:
         return self.own.command("isMaster").get("primary")

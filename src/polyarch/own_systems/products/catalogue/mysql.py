@@ -114,7 +114,7 @@ def _guarantees(cursor: Any) -> Guarantees:
         values[_FLUSH] in ("1", "3") and all(values[name] == "1" for name in syncing[1:]),
         settings_text(values, "transaction_isolation", _SNAPSHOTS),
         *isolation(level.get(called, ""), called),
-    )
+    )._replace(reads_early=True)
 
 
 def _read(path: str, login: Login, names: Collection[str]) -> Contents:
