@@ -16,6 +16,7 @@ from polyarch.own_systems.products.catalogue.redis import announcing
 from polyarch.report.stores import answer
 from polyarch.stores import search
 from polyarch.stores.nemesis import KINDS, Strike, draw
+from polyarch.stores.promises import Settings
 from polyarch.stores.records import Fault, Injected, Operation, Round
 from polyarch.stores.saved import load_round
 from polyarch.stores.subject import subject_of
@@ -176,13 +177,15 @@ def test_a_stall_does_not_reveal_the_leader(compose, monkeypatch, outage, second
     async def running(subject):
         yield SimpleNamespace(
             subject=subject, promises=["no-lost-writes"], failover_within=40.0, elects=False, warnings={},
-            site=SimpleNamespace(limits=()),
+            site=SimpleNamespace(limits=()), settings=Settings(subject, {}), unread={},
+            hosts=[SimpleNamespace(methods={"client": ["get", "put"]})],
         )  # fmt: skip
 
     monkeypatch.setattr(search, "_SECONDS", 1e-9)
     monkeypatch.setattr(search, "running", running)
     monkeypatch.setattr(search, "Performance", lambda *_: SimpleNamespace(perform=perform, outage=outage))
-    found = search.Search(subject_of(compose), compose.parent, None).check(range(9), seconds, KINDS, str)
+    kinds = [kind for kind in KINDS if kind != "power"]
+    found = search.Search(subject_of(compose), compose.parent, None).check(range(9), seconds, kinds, str)
     assert (" ".join(victims), found.exit_code) == (struck, code)
     assert answer(found).endswith(words)
     assert "A failover took" not in found.text()

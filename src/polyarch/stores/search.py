@@ -326,9 +326,8 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
     def _common(self) -> dict[str, Any]:
         subject, settings, power = self.subject, self.cluster.settings, self.power
         reasons = [] if self.violation else settings.reasons(self.cluster.hosts[0].methods["client"])
-        of_the_site = dict.fromkeys(
-            (*self.cluster.site.limits, *self.cluster.sandbox.limits * (subject.on != "local"))
-        )
+        later = self.cluster.sandbox.limits if subject.on == "docker" else ()
+        of_the_site = dict.fromkeys((*self.cluster.site.limits, *later))
         return {
             "settings": tuple(settings.lines()),
             "caveats": (*reasons, *power.sentences(self.violation)),

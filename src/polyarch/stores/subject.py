@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import os
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 from polyarch.own_systems.description import WEB_SERVERS, Description, Service, is_dashboard
 from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.products.adapter import Adapter
+from polyarch.own_systems.products.configuration import configuration_of
 from polyarch.own_systems.products.known import ADAPTERS, STORES, adapter_of
 from polyarch.own_systems.readers.compose_merge import Sources
 from polyarch.own_systems.readers.detect import described
@@ -131,7 +133,14 @@ def is_store(file: str | Path, on: str = "local", **sandbox: Any) -> bool:
         return False
     _, servers, images = _read(Path(file), on, sandbox)
     members = _most_common(servers, images)
-    if not any(servers[n].what in STORES or adapter_of(servers[n], images.get(n, "")) for n in members):
+
+    def stores(service: Service) -> bool:
+        adapter = adapter_of(service, images.get(service.name, ""))
+        return service.what in STORES or bool(
+            adapter and re.search(adapter.stores, configuration_of(service))
+        )
+
+    if not any(stores(servers[name]) for name in members):
         return False
 
     def is_an_application(service: Service) -> bool:

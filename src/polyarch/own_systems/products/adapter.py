@@ -101,6 +101,8 @@ class Adapter:
     """A word that marks members which hold no data, and only watch the others."""
     on_local: Callable[[Description, Path], Description] | None = None
     """Adapts a system to the local sandbox, with new files in a folder."""
+    stores: str = ""
+    """A pattern in the configuration of a server that stores data, if not every one does."""
     clients_decide: bool = False
     """Whether the guarantees depend on a client's options, so that they are unknown for a user's adapter."""
 

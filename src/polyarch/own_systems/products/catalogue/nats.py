@@ -144,6 +144,16 @@ PRODUCT = Product(
     _on_local,
     programs=("nats-server",),
     adapters=(
-        Adapter("NATS", __name__, settings, "nats", "nats-server", ("nats",), elects="cluster", least=3),
+        Adapter(
+            "NATS",
+            __name__,
+            settings,
+            "nats",
+            "nats-server",
+            ("nats",),
+            elects="cluster",
+            least=3,
+            stores=r"-js\b|(?i:jetstream)",
+        ),
     ),
 )
