@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 import statistics
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from importlib.resources import files
 from itertools import accumulate
@@ -23,6 +24,8 @@ from polyarch.jobs.workload.popularity import Popularity, at_quantile
 
 LANGUAGES = ("en", "de", "es", "fr", "ja")
 _BATCH = 1000  # objects supplied at a time
+_LARGEST = 10_000_000  # bytes of an object in a log
+_TRACE_BYTES = 5e6  # a second, at the default speed of a replay
 _ENOUGH = 20  # minimum number of answers for a median
 _ROUNDING = 1e-6  # seconds
 
@@ -120,6 +123,8 @@ class PagesJob(Job):
         super().__init__(**values)
         self.catalogue = list(self._invented())
         """The objects that ``prepare`` adds to the origin."""
+        self.trace_notes: list[str] = []
+        """What was left out of the trace that was read last, or changed."""
 
     # -- the workload ---------------------------------------------------------------------------------------
 
@@ -160,12 +165,26 @@ class PagesJob(Job):
         contain changes of its objects, so ``changes`` determines them.  An object's size is that of its
         largest response."""
         sizes: dict[str, int] = {}
-        for request in web_log.requests(path):
-            sizes[request.path] = max(sizes.get(request.path, 0), request.size)
+        remarks = Counter[str]()
+        for request in web_log.requests(path, remarks):
+            if request.size > _LARGEST:
+                remarks[f"cut to {_LARGEST // 10**6} MB, because every answer is held in memory"] += 1
+            sizes[request.path] = max(sizes.get(request.path, 0), min(request.size, _LARGEST))
         if not sizes:
             raise ValueError(f"{path} has no GET with status 200 or 304")
+        self.trace_notes = [
+            f"{n:,} {'line is' if n == 1 else 'lines are'} {why}" for why, n in remarks.items()
+        ]
         self.catalogue = [WebObject(name, size) for name, size in sizes.items()]
         return self._replayed(path)
+
+    def replay_seconds(self, trace: str | Path | None) -> float:
+        """Longer if the objects are large: answers that wait for the origin's link would fill the memory."""
+        if not trace:
+            return 0.0
+        asked = Counter((visit[0].name, visit[0].arguments[0]) for _, visit in self.trace(Path(trace)))
+        sent = sum(asked["page", one.path] * one.size for one in self.catalogue)
+        return max(asked.total() / self.trace_rate, sent / _TRACE_BYTES)
 
     def _replayed(self, path: Path) -> Iterator[tuple[float, Visit]]:
         random = Random(1995)

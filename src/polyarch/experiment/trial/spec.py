@@ -17,9 +17,12 @@ from polyarch.experiment.load.churn import parse as parse_churn
 from polyarch.experiment.load.generator import USUAL, Load
 from polyarch.experiment.recording.format import Run
 from polyarch.faults.spec import BadFault, Fault, changes_of, doable, parse
+from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:
     from polyarch.experiment.recording.steering import Steering
+
+_say_once = functools.cache(say)  # each run of a comparison reads the same trace
 
 
 @dataclasses.dataclass
@@ -91,6 +94,8 @@ class Question:
         last = 0.0
         for at, _ in self.job.trace(Path(self.trace)):
             last = at
+        for note in getattr(self.job, "trace_notes", ()):
+            _say_once(f"{Path(self.trace).name}: {note}")
         return last
 
 

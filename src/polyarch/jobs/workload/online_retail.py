@@ -10,20 +10,16 @@ edition, additional columns, or lines above the header; commas, semicolons or ta
 
 from __future__ import annotations
 
-import codecs
-import csv
 import functools
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime, timedelta
-from decimal import Decimal
-from itertools import islice
 from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
-from polyarch.core.text import encoding_of
+from polyarch.core.text_files import Table, typed_number
 
 COLUMNS = {
     "InvoiceNo": ("invoiceno", "invoice"),
@@ -39,8 +35,6 @@ PRODUCT = re.compile(r"\d{5}[0-9A-Za-z]*")
 """Stock codes of products; others are postage, discounts, samples, bank charges, manual corrections."""
 _MISSING = ("na", "nan", "null", "none")
 """Values that programs write for a guest's missing customer."""
-_ABOVE = 20
-"""Number of lines in which the header is searched."""
 _UNORDERED = "this date is before that of the line above: the file must be in order of time"
 
 
@@ -97,7 +91,7 @@ class OnlineRetail:
     def __init__(self, path: Path) -> None:
         """Read the whole file, so that all errors are found: ``ValueError`` with the line number and the
         expected format."""
-        self.path = path
+        self.path, self._table = path, Table(path, COLUMNS)
         self.left_out: Counter[str] = Counter()
         """Number of omitted lines and invoices, by reason."""
         self._ends: dict[str, int] = {}  # the last line of each invoice
@@ -111,7 +105,7 @@ class OnlineRetail:
             if last is None or row.day != last.day:
                 days.append(row)
             elif row.second < last.second:
-                raise self._error(row.number, _UNORDERED)
+                raise self._table.error(row.number, _UNORDERED)
             last = row
             if reason := _why_no_sale(row):
                 self.left_out[reason] += 1
@@ -163,10 +157,10 @@ class OnlineRetail:
                 try:
                     here = date(*(row.day[i] for i in order))
                 except ValueError:
-                    problem = problem or self._error(row.number, f"{row.day} is not a valid date")
+                    problem = problem or self._table.error(row.number, f"{row.day} is not a valid date")
                     break
                 if dates and here < dates[-1]:
-                    problem = problem or self._error(row.number, _UNORDERED)
+                    problem = problem or self._table.error(row.number, _UNORDERED)
                     break
                 dates.append(here)
             else:
@@ -177,60 +171,21 @@ class OnlineRetail:
 
     # -- lines ------------------------------------------------------------------------------------------
 
-    def _error(self, line: int, what: str) -> ValueError:
-        return ValueError(f"{self.path}, line {line}: {what}")
-
     def _rows(self) -> Iterator[_Row]:
         """The lines of the file, each of them checked."""
-        with self.path.open("rb") as file:
-            encoding = encoding_of(file.read(4))
-        with self.path.open(encoding=encoding, errors=_WINDOWS, newline="") as file:
-            above, delimiter, places, width = self._header(file)
-            pick, comma = itemgetter(*places), delimiter != ","
-            reader = csv.reader(file, delimiter=delimiter, strict=True)
+        comma = self._table.decimal_comma
+        for number, fields in self._table:
+            invoice, code, name, quantity, time, price, customer = fields
+            invoice, code, customer = _id(invoice), _id(code), _id(customer)
+            if customer.lower() in _MISSING:
+                customer = ""
             try:
-                for fields in reader:
-                    if len(fields) != width or not fields[0]:
-                        if not any(map(str.strip, fields)):
-                            continue
-                        if len(fields) < width or any(fields[width:]):
-                            raise ValueError(f"{len(fields)} fields; the header names {width}")
-                    invoice, code, name, quantity, time, price, customer = pick(fields)
-                    invoice, code, customer = _id(invoice), _id(code), _id(customer)
-                    if customer.lower() in _MISSING:
-                        customer = ""
-                    if not invoice or not code:
-                        raise ValueError(f"{'InvoiceNo' if not invoice else 'StockCode'} is empty")
-                    count, pence, (day, second) = (
-                        _quantity(quantity, comma),
-                        _pence(price, comma),
-                        _time(time),
-                    )
-                    number = above + reader.line_num
-                    yield _Row(number, invoice, code, name, count, day, second, pence, customer)
-            except csv.Error as error:
-                raise self._error(above + reader.line_num, f"{error}: not comma-separated values") from None
+                if not invoice or not code:
+                    raise ValueError(f"{'InvoiceNo' if not invoice else 'StockCode'} is empty")
+                count, pence, (day, second) = _quantity(quantity, comma), _pence(price, comma), _time(time)
             except ValueError as error:
-                raise self._error(above + reader.line_num, str(error)) from None
-
-    def _header(self, file: Iterator[str]) -> tuple[int, str, list[int], int]:
-        """Read up to the line with the column names; returns its number, the separator, the positions of the
-        seven required columns, and the number of columns."""
-        best: tuple[int, int, list[str]] = -1, 0, []
-        for number, line in enumerate(islice(file, _ABOVE), 1):
-            for delimiter in ",;\t|":
-                names = [re.sub(r"\W|_", "", name).lower() for name in line.split(delimiter)]
-                places = [
-                    next((names.index(n) for n in known if n in names), -1) for known in COLUMNS.values()
-                ]
-                if -1 not in places:
-                    return number, delimiter, places, len(names)
-                missing = [name for name, place in zip(COLUMNS, places) if place < 0]
-                best = max(best, (len(COLUMNS) - len(missing), -number, missing))
-        _, above, missing = best
-        if not above:
-            raise ValueError(f"{self.path} is empty: its first line must be {','.join(COLUMNS)}")
-        raise self._error(-above, f"no column {missing[0]!r}; the columns must be {', '.join(COLUMNS)}")
+                raise self._table.error(number, error) from None
+            yield _Row(number, invoice, code, name, count, day, second, pence, customer)
 
 
 def _invoice(id: str, seconds: float, sales: Sequence[_Row]) -> Invoice:
@@ -243,16 +198,6 @@ def _invoice(id: str, seconds: float, sales: Sequence[_Row]) -> Invoice:
 
 
 # -- fields --------------------------------------------------------------------------------------------------
-
-
-def _windows(error: UnicodeError) -> tuple[str, int]:
-    """Decode bytes that are not UTF-8 with the Windows code page."""
-    assert isinstance(error, UnicodeDecodeError)
-    return error.object[error.start : error.end].decode("cp1252", "replace"), error.end
-
-
-_WINDOWS = "polyarch-windows"
-codecs.register_error(_WINDOWS, _windows)
 
 
 @functools.lru_cache(10_000)
@@ -276,26 +221,10 @@ def _why_no_sale(row: _Row) -> str | None:
     return None
 
 
-_TYPED = str.maketrans({"\u2212": "-", "£": None, " ": None, "\xa0": None, "\u202f": None})
-"""Characters in numbers besides digits: a minus sign, a currency, and spaces between thousands."""
-
-
-_THOUSANDS = re.compile(r",\d{3}(?!\d)")
-
-
-def _number(text: str, comma: bool) -> Decimal:
-    """Parse a number; ``comma``: it may have a decimal comma, because columns are separated by another
-    character.  Otherwise three digits after a comma are thousands."""
-    text = text.translate(_TYPED)
-    if "," in text and (comma or not _THOUSANDS.search(text)):
-        text = text.replace(".", "").replace(",", ".")
-    return Decimal(text.replace(",", ""))
-
-
 @functools.lru_cache(10_000)
 def _quantity(text: str, comma: bool) -> int:
     try:
-        number = _number(text, comma)
+        number = typed_number(text, comma)
         if abs(number) < 10**9 and number == int(number):
             return int(number)
     except (ArithmeticError, ValueError):
@@ -306,7 +235,7 @@ def _quantity(text: str, comma: bool) -> int:
 @functools.lru_cache(10_000)
 def _pence(text: str, comma: bool) -> int:
     try:
-        pence = int((_number(text, comma) * 100).to_integral_value())
+        pence = int((typed_number(text, comma) * 100).to_integral_value())
     except (ArithmeticError, ValueError):
         raise ValueError(f"UnitPrice {text!r}: pounds such as 2.55 are needed") from None
     if abs(pence) > 10**9:

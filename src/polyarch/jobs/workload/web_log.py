@@ -1,27 +1,33 @@
 """A web server's log as a workload: which objects were requested, and when.
 
 It reads the formats of ``core/log_lines.py``, such as the Common Log Format that Apache and nginx write, and
-CSV with the columns second, method, path, status and bytes.
+tables (``core/text_files.py``) with the columns second, method, path, status and bytes.
 """
 
 from __future__ import annotations
 
-import csv
+import contextlib
+import functools
 import re
-from calendar import timegm
+from collections import Counter
 from collections.abc import Iterator
-from itertools import chain
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import quote
 
-from polyarch.core.log_lines import FORMATS, logged
+from polyarch.core.log_lines import ASSUMED, FORMATS, logged, without_host
+from polyarch.core.text_files import NoHeader, Table, text_lines, typed_number
 
 COLUMNS = ("second", "method", "path", "status", "bytes")
-_LINE = re.compile(
-    r'\S+ \S+ .*?\[(\d\d)/(\w{3})/(\d{4}):(\d\d):(\d\d):(\d\d) ([+-]\d\d)(\d\d)\] "(.*?)" (\d{3}) (\d+|-)'
-)
-_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
-_TARGET = re.compile(r"/[!-~]*")
+_NAMES = {name: (name,) for name in COLUMNS} | {"second": ("second", "seconds")}
+_FIRST = 1000  # lines, one of which must hold a request
+_LATE = 60  # seconds
+_COMMON = re.compile(r'[^\s{]\S*+ \S++ [^\[]*+\[[^\] ]++ [+-]\d{4}\] ".*?" \d{3} ')
+"""A line of the Common Log Format, also about a client that sent no valid request."""
+_VISIBLE = "".join(map(chr, range(33, 127)))
+_GROUPED = re.compile(r"[1-9]\d{0,2}(?:[.,'\u2019]\d{3})+")
+_MISSING = ("", "-", "na", "n/a", "nan", "null", "none")
 
 
 class Requested(NamedTuple):
@@ -34,55 +40,78 @@ class Requested(NamedTuple):
     """Size of the response in bytes; 0 if the client had a copy."""
 
 
-def requests(path: Path) -> Iterator[Requested]:
+def requests(path: Path, remarks: Counter[str] | None = None) -> Iterator[Requested]:
     """The requests of a log, in order: GET with status 200 or 304.  ``ValueError`` with the number of a line
-    that cannot be read."""
-    with path.open(encoding="latin-1", newline="") as file:
-        first = file.readline()
-        if not first.strip():
-            raise ValueError(f"{path} is empty")
-        names = [name.strip().lower() for name in first.split(",")]
-        if _LINE.match(first):
-            lines = _common(path, chain([first], file))
-        elif set(COLUMNS) <= set(names):
-            lines = _columns(path, csv.DictReader(file, names))
-        elif logged(first):
-            entries = filter(None, map(logged, chain([first], file)))  # such logs hold other messages too
-            lines = ((one.seconds, one.method, one.target, one.status, one.size) for one in entries)
+    that cannot be read.  ``remarks`` counts the lines that are left out or incomplete, by reason."""
+    remarks = Counter() if remarks is None else remarks
+    begin: float | None = None
+    latest = 0.0
+    for seconds, method, target, status, size in _entries(path, remarks):
+        begin = seconds if begin is None else begin
+        latest = max(latest, seconds - begin)  # servers write a line after the response
+        if method != "GET" or status not in (200, 304):
+            remarks["left out, because only a GET with status 200 or 304 is replayed"] += 1
+        elif not target.startswith("/"):
+            remarks["left out, because the path does not begin with /"] += 1
         else:
-            wanted = f"{FORMATS}, or the columns {', '.join(COLUMNS)}"
-            raise ValueError(f"{path}, line 1: this is not {wanted}")
-        begin: float | None = None
-        latest = 0.0
-        for seconds, method, target, status, size in lines:
-            begin = seconds if begin is None else begin
-            latest = max(latest, seconds - begin)  # servers write a line after the response
-            if method == "GET" and status in (200, 304) and _TARGET.fullmatch(target):
-                yield Requested(latest, target, size if status == 200 else 0)
+            if latest - (seconds - begin) > _LATE:
+                remarks[f"replayed late, because the line is more than {_LATE} s out of order"] += 1
+            yield Requested(latest, quote(target, _VISIBLE, errors="replace"), size if status == 200 else 0)
 
 
-_Line = tuple[float, str, str, int, int]
+_Entry = tuple[float, str, str, int, int]
 
 
-def _columns(path: Path, rows: csv.DictReader[str]) -> Iterator[_Line]:
-    for row in rows:
+def _entries(path: Path, remarks: Counter[str]) -> Iterator[_Entry]:
+    try:
+        return _of_table(Table(path, _NAMES))
+    except NoHeader as error:
+        if any(map(logged, islice(text_lines(path), _FIRST))):
+            return _of_log(path, remarks)
+        if error.found > 1:
+            raise
+    raise ValueError(f"{path}, line 1: this is not {FORMATS}, or the columns {', '.join(COLUMNS)}")
+
+
+def _of_table(table: Table) -> Iterator[_Entry]:
+    comma = table.decimal_comma
+    for line, fields in table:
+        second, method, target, status, size = map(str.strip, fields)
         try:
-            size = int(row["bytes"] or 0)
-            yield float(row["second"]), row["method"], row["path"], int(row["status"]), size
-        except (TypeError, ValueError) as error:
-            raise ValueError(f"{path}, line {rows.line_num + 1}: {error}") from None
+            at, code = _number("second", second, comma, whole=False), _number("status", status, comma)
+            sent = 0 if size.lower() in _MISSING else _number("bytes", size, comma)
+        except ValueError as error:
+            raise table.error(line, error) from None
+        yield at, method.upper(), without_host(target), int(code), int(sent)
 
 
-def _common(path: Path, lines: Iterator[str]) -> Iterator[_Line]:
-    for number, line in enumerate(lines, 1):
-        found = _LINE.match(line)
-        if found is None or found[2] not in _MONTHS:
-            if line.strip():
-                raise ValueError(f"{path}, line {number}: not the Common Log Format: {line.strip()[:60]!r}")
+@functools.lru_cache(10_000)
+def _number(name: str, text: str, comma: bool, *, whole: bool = True) -> float:
+    digits = re.sub(r"\D", "", text) if name == "bytes" and _GROUPED.fullmatch(text) else text
+    with contextlib.suppress(ArithmeticError):
+        found = typed_number(digits, comma)
+        if abs(found) < 10**15 and (not whole or found == abs(int(found))):
+            return float(found)
+    raise ValueError(f"{name} {text[:40]!r}: a {'whole ' * whole}number such as 200 is needed")
+
+
+def _of_log(path: Path, remarks: Counter[str]) -> Iterator[_Entry]:
+    only_requests = None
+    """A log that begins in the Common Log Format holds nothing else; others have a server's messages too."""
+    for number, line in enumerate(text_lines(path), 1):
+        if not line.strip() or line.startswith("#"):
             continue
-        day, month, year, hour, minute, second, ahead, minutes, request, status, size = found.groups()
-        date = int(year), _MONTHS.index(month) + 1, int(day), int(hour), int(minute), int(second)
-        zone = 3600 * int(ahead) + 60 * int(minutes) * (-1 if ahead[0] == "-" else 1)
-        method, _, target = request.partition(" ")
-        sent = 0 if size == "-" else int(size)
-        yield timegm(date) - zone, method, target.partition(" ")[0], int(status), sent
+        entry = logged(line)
+        if only_requests is None:
+            only_requests = entry is not None and _COMMON.match(line) is not None
+        if entry is not None:
+            if not entry.has_time:
+                wanted = "ISO 8601, the Common Log Format's, or seconds since 1970"
+                raise ValueError(f"{path}, line {number}: the time {entry.time[:40]!r} is not {wanted}")
+            for name in entry.lacks:
+                remarks[ASSUMED[name]] += 1
+            yield entry.seconds, entry.method, entry.target, entry.status, entry.size
+        elif only_requests and not _COMMON.match(line):
+            raise ValueError(f"{path}, line {number}: not the Common Log Format: {line.strip()[:60]!r}")
+        else:
+            remarks["left out, because the line holds no request"] += 1

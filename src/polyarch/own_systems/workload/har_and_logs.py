@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import base64
-import codecs
 import contextlib
 import functools
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import chain, groupby, islice
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode, urljoin, urlsplit
@@ -18,9 +17,9 @@ import msgspec
 
 from polyarch.core.http import Request
 from polyarch.core.limits import LOG
-from polyarch.core.log_lines import Logged, logged
+from polyarch.core.log_lines import ASSUMED, Logged, logged
 from polyarch.core.printable import printable
-from polyarch.core.text import encoding_of
+from polyarch.core.text_files import text_lines
 from polyarch.own_systems.description import Note
 from polyarch.own_systems.workload.curl import HEADER_NAME
 from polyarch.own_systems.workload.templates import Template
@@ -31,6 +30,8 @@ __all__ = ["arrivals", "from_har", "from_log", "is_log", "lines_of", "tell"]
 _VARIABLE = re.compile(r"(?<=[/=,])([0-9]{1,15}|[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{24,64})(?=[/?&,.]|$)")
 _WITH_BODY = ("POST", "PUT", "PATCH")
 _MOST_SHAPES = 40
+_MOST_KEPT = 50_000
+"""Different requests of a log that are in memory at a time."""
 _MOST_VALUES, _MOST_TARGETS = 20, 5
 """How many requests stand for a kind: if one part of it varies, and if several do."""
 _OF_THE_BROWSER = re.compile(
@@ -133,30 +134,33 @@ def _recorded(request: dict[str, Any], path: str, query: str) -> Template | None
 def from_log(lines: Iterable[str], notes: list[Note]) -> list[Template]:
     """The most frequent kinds of requests with their shares.  Requests that differ only in numbers and ids
     are of one kind; its templates give only requests that the log holds."""
-    targets: Counter[tuple[str, str]] = Counter()
-    failed = 0
-    for entry in _entries(lines, notes):
-        failed += entry.status >= 400
-        if entry.status < 400:
-            targets[entry.method, entry.target] += 1
     shapes: defaultdict[tuple[str, ...], Counter[tuple[str, ...]]] = defaultdict(Counter)
-    for (method, target), count in targets.items():
-        parts = _VARIABLE.split(target.replace("{", "%7B").replace("}", "%7D"))
-        shapes[method, *parts[::2]][tuple(parts[1::2])] = count
-    kinds = sorted(shapes.items(), key=lambda kind: -kind[1].total())
-    common, rare = kinds[:_MOST_SHAPES], kinds[_MOST_SHAPES:]
-    total, made, replaced = sum(values.total() for _, values in common), [], 0
-    for (method, first, *rest), values in common:
+    totals = Counter[tuple[str, ...]]()
+    failed = kept = succeeded = 0
+    for entry in _entries(lines, notes):
+        if entry.status >= 400:
+            failed += 1
+            continue
+        succeeded += 1
+        parts = _VARIABLE.split(entry.target.replace("{", "%7B").replace("}", "%7D"))
+        shape, fillers = (entry.method, *parts[::2]), tuple(parts[1::2])
+        if shape in shapes or len(shapes) < _MOST_KEPT:
+            totals[shape] += 1
+            if fillers in (values := shapes[shape]) or not values or kept < _MOST_KEPT:
+                kept += fillers not in values
+                values[fillers] += 1
+    common = totals.most_common(_MOST_SHAPES)
+    total, made, replaced = sum(often for _, often in common), [], 0
+    for shape, often in common:
+        (method, first, *rest), values = shape, shapes[shape]
         chosen = _chosen(values)
-        replaced += values.total() - chosen.total()
+        replaced += often - chosen.total()
         for fillers, count in chosen.items():
             target = first + "".join(map("".join, zip(fillers, rest, strict=True)))
-            made.append(
-                Template(method=method, target=target, weight=count / chosen.total() * values.total() / total)
-            )
+            made.append(Template(method=method, target=target, weight=count / chosen.total() * often / total))
     for count, text in (
         (failed, "that had failed (status 400 and above) are left out"),
-        (sum(values.total() for _, values in rare), f"of {len(rare)} rare kinds are left out"),
+        (succeeded - total, f"of {len(shapes) - len(common)} rare kinds are left out"),
         (replaced, "for rare ids are left out: the most frequent of their kinds stand for them"),
     ):
         notes += [Note(0, f"{count} requests {text}")] if count else []
@@ -186,17 +190,7 @@ def is_log(lines: Sequence[str]) -> bool:
 
 def lines_of(path: str | Path) -> Iterator[str]:
     """The lines of a log or of a list of requests, which may be compressed."""
-    decoder, begun, end = None, list[str](), ""
-    for piece in LOG.pieces(path):
-        decoder = decoder or codecs.getincrementaldecoder(encoding_of(piece[:4]))("replace")
-        text = decoder.decode(piece)
-        end = end or ("\r" if "\r" in text[:-1] and "\n" not in text else "\n")
-        *whole, last = text.split(end)
-        if whole:
-            whole[0], begun = "".join([*begun, whole[0]]), []
-        yield from whole
-        begun.append(last)
-    yield "".join(begun)
+    return (line.rstrip("\r\n") for line in text_lines(path, LOG))
 
 
 def arrivals(path: str | Path, notes: list[Note] | None = None) -> Iterator[tuple[float, Request]]:
@@ -206,10 +200,12 @@ def arrivals(path: str | Path, notes: list[Note] | None = None) -> Iterator[tupl
     first, last, found = None, 0.0, [] if notes is None else notes
     for time, group in groupby(_entries(lines_of(path), found), lambda entry: entry.seconds):
         first = time if first is None else first
-        together = list(group)
+        together = list(islice(group, _MOST_KEPT))  # any others come at the end of the second
         spread = 0.0 if time % 1 else 1 / len(together)
-        for index, entry in enumerate(together):
-            last = max(last, time - first + index * spread)  # a log is sorted by the times of the answers
+        for index, entry in enumerate(chain(together, group)):
+            last = max(
+                last, time - first + min(1.0, index * spread)
+            )  # a log is sorted by the times of the answers
             yield last, Request(entry.method, entry.target)
     if notes is None:
         tell(path, found)
@@ -228,7 +224,7 @@ def _say_once(text: str) -> None:
 
 def _entries(lines: Iterable[str], notes: list[Note]) -> Iterator[Logged]:
     """The entries that can be sent again."""
-    without_body = unread = 0
+    without_body = unread = assumed = 0
     for line in lines:
         entry = logged(line)
         if entry is None or not entry.target.startswith("/"):
@@ -236,9 +232,12 @@ def _entries(lines: Iterable[str], notes: list[Note]) -> Iterator[Logged]:
         elif entry.method in _WITH_BODY:
             without_body += 1
         else:
+            assumed += "status" in entry.lacks
             yield entry._replace(target=quote(entry.target, safe=_IN_TARGETS, errors="replace"))
     if without_body:
         what = f"{without_body} requests with a body (POST, PUT, PATCH)"
         notes.append(Note(0, f"{what} are left out: a log does not tell the body"))
+    if assumed:
+        notes.append(Note(0, f"{assumed} requests are {ASSUMED['status']}"))
     if unread:
         notes.append(Note(0, f"{unread} lines are left out: they hold no request in a known format"))
