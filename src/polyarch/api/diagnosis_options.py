@@ -23,6 +23,7 @@ class DiagnosisOptions:
     save_fix: str | Path | None
     junit: str | Path | None
     summary: str | Path | None
+    call: str | None = None
 
     def refuse(self) -> None:
         """``BadUse`` if one is given, for a run without a diagnosis."""

@@ -18,6 +18,7 @@ from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.core.durations import parse_duration
 from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
+from polyarch.diagnosis.calls.aims import parse_call
 from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
 from polyarch.diagnosis.findings import REPLACE
 from polyarch.diagnosis.fix import remedies, with_results
@@ -29,6 +30,7 @@ from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.targets import Target
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.invariants import ignored_in, invariants_in
 from polyarch.own_systems.readers.detect import described, is_compose_file
 from polyarch.own_systems.settings import FILE
 from polyarch.own_systems.system import OwnSystem
@@ -49,6 +51,8 @@ class Examination(DiagnosisOptions):
         """Refuse what cannot work, before anything starts."""
         if isinstance(question.job, Requests):
             _ = question.job.scripts, question.job.listing
+        description = cast("OwnSystem", question.architecture).description
+        _ = invariants_in(description), ignored_in(description)
         if not examined:
             self.refuse()
             return
@@ -82,6 +86,7 @@ class Examination(DiagnosisOptions):
             parts=_chosen("--parts", self.parts, running),
             ways=["crash"] if self.quick else ways or USUAL,
             quick=self.quick,
+            call=str(parse_call(self.call)) if self.call else "",
             seconds=limit,
             traffic=self.traffic or "",
             baseline=read_baseline(self.baseline) if self.baseline else None,
@@ -96,7 +101,10 @@ class Examination(DiagnosisOptions):
             for name, value in made.values.items()
             if name not in ("file", "engine", "logs") and value != made.parameters[name].default
         }
-        values |= dict.fromkeys(("on", "quick", "fix", "baseline")) | {"parts": part, "fault_kinds": way}
+        values |= dict.fromkeys(("on", "quick", "fix", "baseline", "call")) | {
+            "parts": part,
+            "fault_kinds": way,
+        }
         file = cast("OwnSystem", question.architecture).file
         return suggested("run", file, "--on", question.runtime, options=values)
 

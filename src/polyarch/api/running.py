@@ -23,6 +23,7 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.resolve import one_line
+from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.runtimes.hints import say
 
@@ -58,6 +59,7 @@ def run(
     quick: bool = False,
     parts: str | Sequence[str] = (),
     fault_kinds: str | Sequence[str] = (),
+    call: str | None = None,
     time_limit: float | str | None = None,
     traffic: str | None = None,
     baseline: str | Path | None = None,
@@ -91,7 +93,8 @@ def run(
     experiments, of which none begins after ``time_limit`` (30 minutes).  ``traffic``: a command that sends
     requests to ``$POLYARCH_URL``.  ``baseline``: an earlier record; only findings that it lacks fail the run.
     ``fix`` tries the remedies that are configuration, and ``save_fix`` keeps them as an override file.
-    ``junit`` and ``summary`` (Markdown, appended) are files for the page of a CI.
+    ``junit`` and ``summary`` (Markdown, appended) are files for the page of a CI.  Requests that write also
+    get a fault at each of their calls; ``call`` chooses one call, as a finding names it, and nothing else.
     """
     with one_line():
         conditions = Conditions(
@@ -101,7 +104,7 @@ def run(
         )  # fmt: skip
         diagnosing = DiagnosisOptions(
             quick=quick, parts=parts, fault_kinds=fault_kinds, time_limit=time_limit, traffic=traffic,
-            baseline=baseline, fix=fix, save_fix=save_fix, junit=junit, summary=summary,
+            baseline=baseline, fix=fix, save_fix=save_fix, junit=junit, summary=summary, call=call,
         )  # fmt: skip
         question = resolve.question(architecture, job, conditions, parameters)
         check_file("--record", record)
@@ -109,10 +112,13 @@ def run(
         if quick and not own:
             raise BadUse("--quick requires your own system (a Compose file or a Procfile)")
         examined = own and not any((duration, clients, trace, faults, record, view))
+        kind = Trial
         if resolve.is_own(question.architecture):
             from polyarch.api.examining import Examination
             from polyarch.diagnosis.baseline import expectations
+            from polyarch.diagnosis.single_load import OwnTrial
 
+            kind = OwnTrial if own else Trial
             asked = Examination(**vars(diagnosing))
             asked.check(question, examined=examined)
             of_findings, expect = expectations(expect) if examined else ([], expect)
@@ -129,7 +135,7 @@ def run(
             if view:
                 recording.steered(question, conditions, parameters, say_where if view is True else view)
             with _warning_of_escapes(question):
-                return in_words(lambda: _run(*watched), lambda run: held_against(wanted, run))
+                return in_words(lambda: _run(watched[0], kind), lambda run: held_against(wanted, run))
 
     return performed(work, question.runtime, progress)
 

@@ -102,6 +102,7 @@ def check_system(
             question = _question(file, conditions, options)
             plan = Plan(
                 seeds=tried, seconds=asked.seconds or 60.0, ways=ways, folder=str(folder),
+                seconds_for_calls=0.0 if asked.seconds else 60.0,
                 promises=chosen_promises(file, promises, list(PROMISES)),
                 command=_replay_command([file], options), given=given_faults(faults, question),
             )  # fmt: skip

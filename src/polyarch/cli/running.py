@@ -34,6 +34,10 @@ class Examination:
             show_default=False,
         ),
     ] = ""
+    call: Annotated[
+        str | None,
+        Option(help="Break only this call, as a finding names it: 'POST /pay: web>bank POST /charge'."),
+    ] = None
     time_limit: Annotated[
         str | None, Option(help="Stop starting new experiments after this time.  [default: 30min]")
     ] = None
@@ -71,7 +75,9 @@ def run_(
             help="Your own system: a request of its users, GET /order/{1-9}, or an OpenAPI, HAR or log file."
         ),
     ] = (),
-    quick: Annotated[bool, Option(help="Your own system: inject only crashes.", negative=())] = False,
+    quick: Annotated[
+        bool, Option(help="Your own system: inject only crashes, and lost replies to writes.", negative=())
+    ] = False,
     examination: Examination = Examination(),
     allow: options.Allow = None,
     logs: Annotated[

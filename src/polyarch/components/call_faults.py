@@ -21,6 +21,8 @@ REQUEST, ANY_REPLY = -1, -2
 """In place of the size of a reply."""
 _READ, _MOST = 8192, 20_000
 """The bytes of a message that are read, and the messages that are kept until they are fetched."""
+_EMPTY = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
+"""How Redis ends a blocking read, which may take longer than the idle system is watched."""
 
 Action = Literal["drop", "hold", "silence"]
 """Reset the connection; keep the message back; or keep back all that its caller does from then on."""
@@ -59,7 +61,7 @@ class Orders(Record, frozen=True, kw_only=True):
     faults: tuple[tuple[Point, Action], ...] = ()
 
 
-class Hit(Record):
+class Hit(Record, frozen=False):
     """A fault that has struck."""
 
     point: Point
@@ -112,6 +114,7 @@ class Watch:
         size = len(re.sub(rb"\d+", b"", data)) if reply else REQUEST
         answers = talk.counted[1] if reply and talk.counted[0] is self and name != DELIVERY else 0
         idle = (*kind, size) in self.orders.idle or (reply and (*kind, ANY_REPLY) in self.orders.idle)
+        idle = idle or (reply and data in _EMPTY)
         if idle and not answers and not (self.orders.mark and self.orders.mark.encode() in data):
             return None
         self.counts[*kind, reply] += 1

@@ -16,6 +16,7 @@ _VALUE = re.compile(
     r"[\w.+-]+@[\w.-]+|[0-9a-f]{8}-[0-9a-f-]{27}|(?<![^\W_])(?!v\d\b)[^\W_]*\d[^\W_]*|[^\W_]{20,}"
 )
 _TOKEN = re.compile(r"(?<![\w-])(?=[\w-]*[A-Z][\w-]*[A-Z])(?=[\w-]*[a-z])[\w-]{20,}")
+_OWNER = re.compile(r"(?i)(?:(?<=session:)|(?<=sess:)|(?<=token:)|(?<=user:))[^:]+|[\w.+-]+%40[\w.-]+")
 _HTTP = re.compile(rb"([A-Z]{3,7}) ([^\s?]+)\S* HTTP/1")
 _REDIS = re.compile(rb"\*\d+\r\n\$\d+\r\n([A-Za-z][.\w]*)\r\n(?:\$\d+\r\n([^\r]*)\r\n)?")
 _LINE = re.compile(rb"(\+?[A-Za-z]{3,12})(?: ([!-~]{1,200})[^\r\n]*)?\r\n")
@@ -45,7 +46,7 @@ _MOST_STATEMENTS, _LONGEST = 1000, 60
 
 def without_values(text: str) -> str:
     """``order:*`` for ``order:17``."""
-    plain = re.sub(r"\*(?:[-_.:]?\*)+", "*", _VALUE.sub("*", _TOKEN.sub("*", text[:300])))
+    plain = re.sub(r"\*(?:[-_.:]?\*)+", "*", _VALUE.sub("*", _TOKEN.sub("*", _OWNER.sub("*", text[:300]))))
     return "".join(c if c.isprintable() else "?" for c in plain[:_LONGEST])
 
 

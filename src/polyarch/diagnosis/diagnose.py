@@ -20,9 +20,12 @@ from polyarch.core import Failure, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.baseline import is_new, weaker_than
 from polyarch.diagnosis.breaking import Breaker, Observed
+from polyarch.diagnosis.caches import Caches
+from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.consequences import Answers, Work
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.findings import Findings, Repeat
+from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
 from polyarch.diagnosis.series import Experiment, Series
@@ -58,6 +61,8 @@ class Scope:
     ways: Sequence[str] = USUAL_FOR_APPLICATIONS
     quick: bool = False
     """Whether the user has asked for the quick diagnosis."""
+    call: str = ""
+    """The only call to break; then no part is broken as a whole."""
     only: Sequence[tuple[str, str]] = ()
     """The pairs of part and way, if not all of them."""
     seconds: float = math.inf
@@ -174,7 +179,7 @@ class Examiner:
         parts = sorted(self.subject.parts, key=turn)
         return [
             (part, way)
-            for way in scope.ways
+            for way in (() if scope.call else scope.ways)
             for part in parts
             if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
             and (FAULTS[way].process or part in wired)
@@ -184,7 +189,11 @@ class Examiner:
     def further_series(self) -> list[Series]:
         """The experiments and checks other than those that break a whole part.  They come first, because a
         killed store may lose what requests need."""
-        return []
+        scope = self.scope
+        invariants = Invariants(self.trial, self.stores, scope.repeat)
+        choice = Choice(scope.ways, scope.parts, scope.quick, scope.only, scope.call, scope.repeat)
+        calls = CallFaults(self.breaker, invariants, choice, audited=self.audit is not None)
+        return [invariants, calls, Caches(self.stores, self.observed)]
 
     def break_all(self) -> None:
         self.series = self.further_series()

@@ -1,26 +1,36 @@
 """``check`` for a system without an adapter: random schedules of several faults under its users' requests.
 
 The proof, the audit and the findings are those of a diagnosis.  Findings of lost work, of repeated work and
-of a system that does not recover break promises; downtime during a fault does not.
+of a system that does not recover break promises; downtime during a fault does not.  Between the schedules,
+single visits get one or two faults at their calls.
 """
 
 from __future__ import annotations
 
+import itertools
 import secrets
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, cast
 
 import msgspec
 
-from polyarch.core import Verdict
+from polyarch.core import Done, Verdict
 from polyarch.core.records import Record
 from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.caches import Caches
+from polyarch.diagnosis.calls.aims import Aim, parse_call
+from polyarch.diagnosis.calls.combining import combined, is_first
+from polyarch.diagnosis.calls.findings import finding_of
+from polyarch.diagnosis.calls.record import UNJUDGED, Calls
+from polyarch.diagnosis.calls.series import CallFaults, Choice
+from polyarch.diagnosis.calls.striking import Result
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.diagnose import Examiner, Scope
+from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.record import Diagnosis, Finding, Proof
 from polyarch.diagnosis.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache
 from polyarch.diagnosis.stores import counted, held
@@ -34,8 +44,15 @@ from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.faults.kinds import FAULTS
+from polyarch.own_systems.invariants import ignored_in, invariants_in
+from polyarch.own_systems.system import OwnSystem
 
 __all__ = ["Plan", "Request", "SystemCheck", "Violation", "explore"]
+
+_AIMED = 1 << 30
+"""The number of the first experiment at calls.  Those of schedules are indexes of their observations."""
+_BETWEEN = 8
+"""Experiments at calls between two schedules."""
 
 
 class Request(Record, frozen=True):
@@ -97,6 +114,8 @@ class SystemCheck(ResultRecord, frozen=True, kw_only=True):
     """Whether the violation happened again, or None if that was not tried."""
     strategy: str | None = None
     """The strategy that found the violation."""
+    calls: Calls | None = None
+    """The faults at single calls."""
 
     @property
     def doubts(self) -> Sequence[str]:
@@ -116,6 +135,8 @@ class Plan(Record, frozen=True, kw_only=True):
     seeds: Sequence[int]
     seconds: float = float("inf")
     """After which no further schedule begins."""
+    seconds_for_calls: float = 0.0
+    """Additional time if there are calls to strike."""
     ways: Sequence[str] = ()
     given: Sequence[Fault] = ()
     """The faults that every schedule has."""
@@ -129,12 +150,16 @@ class Plan(Record, frozen=True, kw_only=True):
 
 def explore(question: Question, plan: Plan) -> SystemCheck:
     """Start the system, and follow the plan.  ``Interrupted``: Ctrl-C ended it early."""
+    description = cast("OwnSystem", question.architecture).description
+    _ = invariants_in(description), ignored_in(description)  # mistakes are refused before anything starts
     trial, users = Trial(question), None
     try:
         users = Scripted(trial)
         explorer = _Explorer(trial, users, plan)
         explorer.prove(None)
-        loop = Loop(_Schedules(explorer), Budget(seconds=plan.seconds), question.progress)
+        target = _Schedules(explorer)
+        seconds = plan.seconds + plan.seconds_for_calls * bool(target.aims)
+        loop = Loop(target, Budget(seconds=seconds), question.progress)
         return loop.run(None if plan.saved else Path(plan.folder))
     finally:
         trial.close()
@@ -152,12 +177,15 @@ class _Explorer(Examiner):
     """A diagnosis whose experiments are schedules."""
 
     breaker: Scheduler
+    calls: CallFaults
 
     def __init__(self, trial: Trial, users: Scripted, plan: Plan) -> None:
         super().__init__(trial, users, Scope(ways=plan.ways or ["crash"]))
         self.plan = plan
         self.promises = [name for name in PROMISES if name in (plan.promises or PROMISES)]
-        self.schedules: list[Sequence[Fault]] = []
+        self.invariants, self.caches = Invariants(trial, self.stores), Caches(self.stores, self.observed)
+        self.aimed: dict[int, Result] = {}
+        self.schedules: dict[int, Sequence[Fault]] = {}
         """The planned faults of each experiment."""
         self.blamed: dict[int, Counter[str]] = {}
         self.checked = 0
@@ -174,14 +202,29 @@ class _Explorer(Examiner):
         programs = [process for process in self.subject.programs if self.plan.ways and process not in given]
         return [(process, way) for part, way in pairs for process in programs if service_of(process) == part]
 
+    def strike_calls(self, faults: Sequence[Fault]) -> None:
+        aims, at = [Aim(parse_call(fault.call), fault.way) for fault in faults], _AIMED + len(self.aimed)
+        if (request := next((one for one in self.calls.requests if aims[0].call in one.calls), None)) is None:
+            self.undecided += [f"the system no longer makes the call {aims[0].call}"] * bool(self.plan.saved)
+            return
+        if next(reversed(self.schedules), _AIMED) < _AIMED:
+            self.calls.resume()
+        self.schedules[at], self.aimed[at] = faults, self.calls.examine(request, aims, at)
+
     def perform(self, faults: Sequence[Fault]) -> None:
+        if faults[0].call:
+            self.strike_calls(faults)
+            return
         before, suspect = self.breaker.usual, self.breaker.suspect(faults)
         self.breaker.schedule = faults
         seen = self.breaker.broken(service_of(suspect.process), suspect.way)
         self.check_machines()
-        self.schedules.append(faults)
+        self.schedules[at := len(self.observed)] = faults
         self.observed.append(seen)
         self.look_for_work(seen)
+        self.caches.review()
+        when = " and ".join(f"{one.part} {FAULTS[one.way].words.past}" for one in seen.faults)
+        self.invariants.look(self.invariants.blame(seen.part, seen.way, f"After {when}"), at)
         if self.audit is not None:
             self.blamed = self.work.totals(self.users.history, self.audit)
         if given_up := ", ".join(kind for kind in before if kind not in self.breaker.usual):
@@ -193,11 +236,15 @@ class _Explorer(Examiner):
         """Work that has appeared late is not lost, so the last audit revises the earlier ones."""
         self.blamed, checked = super().final_work()
         self.checked = checked or 0
+        self.calls.review()
         return self.blamed, checked
 
     def breaking(self, promise: str) -> dict[int, Finding]:
         """The experiments that broke a promise, each with its finding."""
-        found: dict[int, Finding] = {}
+        if promise == "invariants":
+            return {at: one for at, one in self.invariants.breaches().items() if at in self.schedules}
+        wrong = {at: one for at, one in self.aimed.items() if one.outcome == PROMISES[promise]}
+        found = {at: finding_of(one, self.scope.repeat) for at, one in wrong.items()}
         for at, seen in enumerate(self.observed):
             findings = self.findings.of(seen, self.blamed.get(at, Counter()), self.checked)
             for one in (one for one in seen.faults if one.not_back):
@@ -207,7 +254,7 @@ class _Explorer(Examiner):
         return found
 
     def smallest(self, promise: str) -> int:
-        return min(self.breaking(promise), key=lambda at: len(self.observed[at].faults))
+        return min(self.breaking(promise), key=lambda at: len(self.schedules[at]))
 
     def verdict(self, promise: str) -> Verdict:
         if found := self.breaking(promise):
@@ -215,9 +262,25 @@ class _Explorer(Examiner):
         if promise == "no-duplicates" and (twice := self.blamed.get(-1, Counter())["twice"]):
             said = f"Without any fault, the work of {counted(twice, 'request')} was done twice."
             return Verdict(promise, False, said)
+        if promise == "invariants":
+            every = self.invariants.verdicts() or [Verdict(promise, None, "polyarch.yaml lists none")]
+            worst = min(every, key=lambda one: (not one.broken, bool(one.holds)))
+            return Verdict(promise, worst.holds, worst.detail)
         if promise == "recovers":
-            return Verdict(promise, bool(self.observed) or None, counted(len(self.observed), "schedule"))
-        evidence = [counted(self.checked, "confirmed write")] if self.checked else []
+            return Verdict(promise, bool(self.schedules) or None, counted(len(self.schedules), "schedule"))
+        judged = [one for one in self.aimed.values() if one.outcome not in UNJUDGED]
+        judged = [one for one in judged if one.request.effect.usual or promise != "all-or-nothing"]
+        evidence = [f"{counted(len(judged), 'visit')} with faults at calls"] if judged else []
+        if promise == "all-or-nothing":
+            return Verdict(
+                promise, bool(judged) or None, "".join(evidence) or "no change in a store was compared"
+            )
+        interrupts = (
+            seen.outage.bad or not FAULTS[one.way].unit for seen in self.observed for one in seen.faults
+        )
+        if self.checked and not evidence and not any(interrupts):
+            return Verdict(promise, None, "no fault interrupted a request")
+        evidence += [counted(self.checked, "confirmed write")] if self.checked else []
         if promise == "no-lost-writes":
             kills = (one for seen in self.observed for one in seen.faults if one.compared)
             stores = {one.part: held(one.before) for one in kills if one.before and not is_cache(one)}
@@ -233,32 +296,37 @@ class _Explorer(Examiner):
         if (failure := self.failure()) is None:
             return None
         (promise, at), found = failure, self.breaking(failure.promise)
+        found_with = len(self.schedules[next(number for number in self.schedules if number in found)])
+        if at in self.aimed:
+            sent = tuple(_request(done, done.start) for done in filter(None, [self.aimed[at].done]))
+            return Violation(promise, found[at], tuple(self.schedules[at]), sent, found_with)
         seen = self.observed[at]
         zero = seen.outage.kill
-        requests = (
-            Request(d.name, d.start - zero, d.end - zero, d.outcome, d.code or str(d.value["status"]))
-            for d in seen.outage.hit
-        )
+        requests = (_request(done, zero) for done in seen.outage.hit)
         faults = tuple(_as_it_happened(one, zero) for one in seen.faults)
-        return Violation(promise, found[at], faults, tuple(requests), len(self.observed[min(found)].faults))
+        return Violation(promise, found[at], faults, tuple(requests), found_with)
 
     # -- the record ---------------------------------------------------------------------------------------
 
     def result(self, found: Diagnosis, searched: Searched[_Failure]) -> SystemCheck:
         """The record, given the diagnosis that sums up the same experiments."""
         plan, faults = self.plan, [one for seen in self.observed for one in seen.faults]
-        verdicts, violation = tuple(map(self.verdict, self.promises)), self.violation()
+        applies = {"invariants": self.invariants.states, "all-or-nothing": self.stores.names}
+        promises = [name for name in self.promises if plan.promises or applies.get(name, True)]
+        verdicts, violation = tuple(map(self.verdict, promises)), self.violation()
+        hits = [aim.way for one in self.aimed.values() if one.outcome != "missed" for aim in one.aims]
         undecided = [
             *found.undecided,
+            *self.calls.undecided,
             *(f"{kind} always fails: {how}" for kind, how in self.prover.never.items()),
         ]
         undecided += [
             f"{verdict.name} could not be tested: {verdict.detail}"
             for verdict in verdicts
             if verdict.holds is None
-            and verdict.name in ((plan.saved.promise,) if plan.saved else plan.promises)
+            and verdict.name in ((plan.saved.promise,) if plan.saved else (*plan.promises, "invariants"))
         ]
-        if not undecided and not any(seen.reached or seen.outage.bad for seen in self.observed):
+        if not undecided and not hits and not any(seen.reached or seen.outage.bad for seen in self.observed):
             undecided.append("no fault struck a service that requests reached")
         killed, warnings = {one.part for one in faults if one.way == "crash"}, list(found.remarks)
         warnings += [
@@ -275,12 +343,14 @@ class _Explorer(Examiner):
             if searched.first is not None and searched.first.promise == violation.promise:
                 repeats = searched.repeats and len(self.breaking(violation.promise)) > 1
                 more |= {"repetitions": searched.repetitions, "repeats": repeats}
+            more["strategy"] = "calls" if violation.finding.call else more["strategy"]
             if searched.unsaved:
                 warnings.append(f"the schedule could not be saved: {searched.unsaved}")
         return SystemCheck(
             system=self.subject.system.file, on=found.runtime, kind="replay" if plan.saved else "check",
-            services=tuple(self.subject.parts), proof=found.proof, schedules=len(self.observed),
-            requests=len(self.users.history), faults=dict(sorted(Counter(one.way for one in faults).items())),
+            services=tuple(self.subject.parts), proof=found.proof, schedules=len(self.schedules),
+            requests=len(self.users.history), calls=self.calls.covered(),
+            faults=dict(sorted(Counter([*hits, *(one.way for one in faults)]).items())),
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
             violation=violation, undecided=tuple(dict.fromkeys(undecided)), limits=found.notes,
             warnings=tuple(text for text in dict.fromkeys(warnings) if text not in undecided),
@@ -296,17 +366,28 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
     def __init__(self, explorer: _Explorer) -> None:
         self.explorer, self.plan = explorer, explorer.plan
         self.diagnosis: Diagnosis | None = None
+        x, saved = explorer, self.plan.saved
+        self.is_ready = x.prepare()
+        x.breaker = Scheduler(x.prover, x.stores)
+        ways = [fault.way for fault in saved.faults if fault.call] if saved else self.plan.ways
+        x.calls = CallFaults(x.breaker, x.invariants, Choice(ways), audited=x.audit is not None)
+        x.invariants.planned()
+        self.aims = [aim for _, aim in x.calls.aims()] if self.is_ready and not self.plan.given else []
 
     def batches(self) -> Iterator[Batch[Sequence[Fault]]]:
         x, plan = self.explorer, self.plan
-        if not x.prepare():
+        if not self.is_ready:
             return
-        x.breaker = Scheduler(x.prover, x.stores)
+        visits = combined([] if plan.saved else self.aims, x.calls.results, x.trial.question.seed)
         x.blamed = x.work.totals(x.users.history, x.audit) if x.audit else {}
         choices, fixed = x.choices(), plan.saved.faults if plan.saved else plan.given
         for number, seed in enumerate(plan.seeds if choices or fixed else (), 1):
             drawn = draw(seed, choices, x.breaker.down) if choices else ()
             yield Batch(f"schedule {number}", [(*fixed, *drawn)])
+            for aims in itertools.islice(visits, _BETWEEN + (number == 1) * sum(map(is_first, self.aims))):
+                yield Batch(
+                    "faults at calls", [[Fault(f"{a.part}-0", a.way, 0, 0, call=str(a.call)) for a in aims]]
+                )
 
     def perform(self, plan: Sequence[Fault]) -> None:
         self.explorer.perform(plan)
@@ -314,7 +395,12 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
     def count(self, outcome: None) -> bool:
         """The search goes on until the gravest promise that can be tested is broken."""
         x = self.explorer
-        testable = {"no-lost-writes": x.audit or x.stores.names, "no-duplicates": x.audit}
+        testable = {
+            "no-lost-writes": x.audit or x.stores.names,
+            "no-duplicates": x.audit or self.aims,
+            "all-or-nothing": self.aims,
+            "invariants": x.invariants.states,
+        }
         gravest = next((name for name in x.promises if testable.get(name, True)), None)
         return not x.breaker.usual or bool(not self.plan.saved and gravest and x.breaking(gravest))
 
@@ -328,7 +414,7 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
         return tuple(self.explorer.schedules[failure.at])
 
     def repeat(self, failure: _Failure, faults: Sequence[Fault] = ()) -> _Failure | None:
-        at = len(self.explorer.observed)
+        at = len(self.explorer.observed) if failure.at < _AIMED else _AIMED + len(self.explorer.aimed)
         if self.can_repeat():
             self.perform(faults or self.faults_of(failure))
         return failure._replace(at=at) if at in self.explorer.breaking(failure.promise) else None
@@ -354,6 +440,11 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
 
     def record(self, searched: Searched[_Failure]) -> SystemCheck:
         return self.explorer.result(self.diagnosis or self.explorer.stop(), searched)
+
+
+def _request(done: Done, zero: float) -> Request:
+    answer = done.code or str(done.value["status"])
+    return Request(done.name, done.start - zero, done.end - zero, done.outcome, answer)
 
 
 def _as_it_happened(seen: Observed, zero: float) -> Fault:

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any, Literal, get_args
 
 from polyarch.core.records import Record
+from polyarch.diagnosis.calls.record import Calls
 from polyarch.diagnosis.costs import RequestCost
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, RunRecord, worst
@@ -176,6 +177,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     baseline: str = ""
     """The file with which the findings were compared."""
     fix: Fix | None = None
+    calls: Calls | None = None
+    """The faults at single calls; None if none was wanted."""
 
     @property
     def exit_code(self) -> int:

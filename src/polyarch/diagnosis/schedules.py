@@ -14,6 +14,7 @@ from polyarch.core.control import Experimenter
 from polyarch.core.limits import SCHEDULE
 from polyarch.core.records import Record
 from polyarch.diagnosis.breaking import Breaker, Observed
+from polyarch.diagnosis.calls.aims import AT_A_CALL, parse_call
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.subject import awaited
 from polyarch.experiment.check.shrinking.reducer import rebased
@@ -37,11 +38,17 @@ __all__ = [
     "rebased",
 ]
 
-PROMISES = {"no-lost-writes": "lost", "no-duplicates": "twice", "recovers": "stuck"}
+PROMISES = {
+    "no-lost-writes": "lost",
+    "no-duplicates": "twice",
+    "all-or-nothing": "partial",
+    "invariants": "partial",
+    "recovers": "stuck",
+}
 """Each promise, the gravest first, and the kind of finding that breaks it."""
 
 
-class Fault(Record, frozen=True):
+class Fault(Record, frozen=True, omit_defaults=True):
     """A fault of one process.  Times are seconds since the schedule's first fault."""
 
     process: str
@@ -50,6 +57,8 @@ class Fault(Record, frozen=True):
     seconds: float
     given: spec.Fault | None = None
     """For a link fault from ``--fault``: its links and its amount.  ``process`` is at one of their ends."""
+    call: str = ""
+    """The only call that it strikes, in the form of ``--call``.  Its times then mean nothing."""
 
     @property
     def kind(self) -> str:
@@ -74,7 +83,10 @@ class Saved(Record, frozen=True):
         system = cast("OwnSystem", question.architecture)
         known = {process for processes in _processes(system).values() for process in processes}
         sides = [name for f in self.faults if f.given for name in (*f.given.sources, *f.given.targets)]
-        if unknown := ({fault.process for fault in self.faults} | {*sides} - {spec.CLIENT}) - known:
+        if (
+            unknown := ({fault.process for fault in self.faults if not fault.call} | {*sides} - {spec.CLIENT})
+            - known
+        ):
             raise ValueError(f"{file} breaks the process {min(unknown)!r}, which {system.file} does not have")
 
 
@@ -100,7 +112,10 @@ def given_faults(texts: Sequence[str], question: Question) -> list[Fault]:
 
 
 def _check_overlaps(faults: Sequence[Fault], where: object) -> None:
-    stopping = sorted((fault for fault in faults if FAULTS[fault.way].process), key=lambda fault: fault.start)
+    stopping = sorted(
+        (fault for fault in faults if FAULTS[fault.way].process and not fault.call),
+        key=lambda fault: fault.start,
+    )
     for one, later in combinations(stopping, 2):
         if one.process == later.process and later.start <= one.start + one.seconds:
             raise ValueError(
@@ -137,6 +152,10 @@ def load_schedule(file: Path) -> Saved:
     _check_overlaps(saved.faults, file)
     if not saved.faults or any(fault.given and not FAULTS[fault.way].link for fault in saved.faults):
         raise ValueError(f"{file}: a schedule needs a fault, and only a link fault can name links")
+    if any(fault.call for fault in saved.faults):
+        requests = {parse_call(fault.call, file).request for fault in saved.faults}
+        if len(requests) > 1 or any(fault.way not in AT_A_CALL for fault in saved.faults):
+            raise ValueError(f"{file}: faults at calls are {', '.join(AT_A_CALL)}, and share one request")
     return saved
 
 

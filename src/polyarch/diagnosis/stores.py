@@ -10,9 +10,12 @@ from collections import defaultdict
 from collections.abc import Collection
 from pathlib import Path
 
+from polyarch.diagnosis.calls.figures import Figure
 from polyarch.diagnosis.key_names import key_prefix, queue_name
+from polyarch.diagnosis.rows import READERS, Reader
 from polyarch.diagnosis.subject import Subject
 from polyarch.own_systems.description import Inspection, Service
+from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.products.configuration import Login, logins
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.products.product import Contents
@@ -44,6 +47,7 @@ class Stores:
         self.latest: dict[str, Contents] = {}
         self.volatile: dict[str, set[str]] = defaultdict(set)
         """By store: the families of names that shrink without any failure."""
+        self.ignored = ignored_in(subject.description)
         self._logins: dict[str, list[Login]] = {}
         self._sockets: dict[str, str] = {}
 
@@ -74,12 +78,27 @@ class Stores:
                     continue
                 self._logins[name] = [login]
                 if found is not None:
-                    self.latest[name] = found
+                    self.latest[name] = self._without_ignored(name, found)
                 return found
             if time.monotonic() >= until:
                 self.unread[name] = errors[0]
                 return None
             await asyncio.sleep(0.1)
+
+    def _without_ignored(self, name: str, contents: Contents) -> Contents:
+        for key in [*contents.sizes] if self.ignored else ():
+            if any(map(Figure(name, key.partition(" ")[2], "count").matches, self.ignored)):
+                del contents.sizes[key]
+                contents.queues.discard(key)
+                contents.forgets = contents.forgets if contents.sizes else {}
+        return contents
+
+    async def reader(self, name: str) -> Reader | None:
+        """New connections for reading its rows; None if it has no such reader, or accepts no login."""
+        make = READERS.get(self.subject.services[name].what)
+        if make is None or (name not in self.latest and await self.look(name, patience=1.0) is None):
+            return None
+        return make(await self._socket(name), self._logins[name][0])
 
     async def watch(self) -> None:
         """Look at all stores while no fault lies between this look and the last."""

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from rich.console import RenderableType
 
+from polyarch.diagnosis.calls.aims import AT_A_CALL
 from polyarch.diagnosis.exploring import SystemCheck, Violation
 from polyarch.diagnosis.record import Costs
 from polyarch.experiment.recording.format import (
@@ -22,6 +23,7 @@ from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.faults.kinds import FAULTS
 from polyarch.faults.programs import amount_of, not_injected
 from polyarch.faults.spec import CLIENT
+from polyarch.report.calls import call_grids, coverage_sentences
 from polyarch.report.diagnosis import costs_document
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, several
@@ -39,7 +41,7 @@ def _name(process: str) -> str:
 
 def _story(record: SystemCheck, violation: Violation) -> Grid:
     lines = []
-    for fault in violation.faults:
+    for fault in (one for one in violation.faults if not one.call):
         begins, ends = FAULTS[fault.way].clauses(_name(fault.process))
         lines += [(fault.start, begins + as_given(fault.given)), (fault.start + fault.seconds, ends)]
     if failed := [request for request in violation.requests if request.outcome != "ok"]:
@@ -47,6 +49,8 @@ def _story(record: SystemCheck, violation: Violation) -> Grid:
         lines.append((first.end, f"{first.name} fails: {first.answer}"))
         lines += [(last.end, f"the last of {len(failed):,} failed requests ends")] if failed[1:] else []
     rows = [[f"{at:.3f} s".rjust(9, "\u00a0"), words] for at, words in sorted(lines)]
+    if violation.finding.call:
+        rows = [[AT_A_CALL[fault.way].label, fault.call] for fault in violation.faults]
     again = repeated(violation.found_with, len(violation.faults), record.repetitions, record.repeats)
     note = f"{again}\n{violation.finding.advice}".strip()
     return Grid(violation.finding.evidence, ["", ""], rows, words=True, note=note)
@@ -66,8 +70,10 @@ def answer(record: SystemCheck) -> Iterator[str]:
         faults = counted(sum(record.faults.values()), "fault")
         yield f"No promise was broken in {counted(record.schedules, 'schedule')} with {faults}."
     if not broken and record.schedules:
-        if untested := [verdict.name for verdict in record.verdicts if verdict.holds is None]:
-            yield f"Not tested, because no write was read back: {several(untested)}."
+        untested = [verdict for verdict in record.verdicts if verdict.holds is None]
+        for why in dict.fromkeys(verdict.detail for verdict in untested):
+            names = [one.name for one in untested if one.detail == why]
+            yield f"Not tested, because {why}: {several(names)}."
         if record.not_killed and record.kind == "check":
             yield f"No schedule killed {several(record.not_killed, 'or')}."
     if record.proof and (unreached := record.proof.unreached):
@@ -89,6 +95,8 @@ def _document(record: SystemCheck) -> Document:
         brief=[
             *costs_document(Costs(system=record.system, requests=(), proof=record.proof)).brief,
             *([_story(record, record.violation)] if record.violation else []),
+            *call_grids(record.calls, wrong=True),
+            Grid("", [""], [[line] for line in coverage_sentences(record.calls)]),
             verdicts_grid(record.verdicts, " ".join([_PAGE_CACHE, *untried])),
         ],
         notes=record.limits,

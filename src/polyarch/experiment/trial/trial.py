@@ -481,16 +481,16 @@ class Trial:
         self.session.close()
 
 
-def run(question: Question) -> RunRecord:
+def run(question: Question, kind: type[Trial] = Trial) -> RunRecord:
     """Run one architecture under one load with its faults, and judge it.  ``Interrupted``: Ctrl-C ended the
     load early."""
     with no_collector() if question.runtime == "sim" else contextlib.nullcontext():
-        return _run(question)
+        return _run(question, kind)
 
 
-def _run(q: Question) -> RunRecord:
+def _run(q: Question, kind: type[Trial]) -> RunRecord:
     load = load_of(q)
-    trial = Trial(q)
+    trial = kind(q)
     try:
         try:
             result = trial.load(load, faults=trial.faults, churn=True)

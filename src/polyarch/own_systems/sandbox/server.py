@@ -530,6 +530,7 @@ class Laboratory:
         return [*self.limits, *dict.fromkeys(notes)]
 
     async def do_kill(self, process: str, signum: int) -> None:
+        del self.restarts[process]  # as on an engine, the delay of its restart policy begins anew
         await self.instances[process].kill(signum)
 
     async def do_stop(self, process: str, seconds: float) -> bool:

@@ -1,0 +1,69 @@
+"""The four faults at a call, and how a call is written in ``--call`` and in saved schedules."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from polyarch.components.call_faults import Action, Point
+from polyarch.core.records import Record
+from polyarch.faults.kinds import FAULTS
+
+
+class Way(NamedTuple):
+    """What a kind of fault means for a single call."""
+
+    action: Action
+    label: str
+    clause: str
+
+
+LOST_REPLY, LOST_REQUEST, HELD, KILLED = "mute", "partition", "pause", "crash"
+AT_A_CALL = {
+    LOST_REPLY: Way("drop", "reply lost", "the reply to {call} is lost"),
+    LOST_REQUEST: Way("drop", "request lost", "{call} is lost"),
+    HELD: Way("hold", "reply held", "the reply to {call} comes too late"),
+    KILLED: Way("silence", "caller killed", "{caller} is killed just after {call}"),
+}
+"""By the names in the table of faults, in the order in which they are tried."""
+_WRITTEN = re.compile(r"(.{1,2000}?): ([\w.-]+)>([\w.-]+) (.{1,200}?)(?: #([1-9]\d{0,4}))?")
+
+
+class Call(Record, frozen=True):
+    """A call that a request causes."""
+
+    request: str
+    """Its method and target."""
+    caller: str
+    callee: str
+    name: str
+    occurrence: int = 1
+
+    def __str__(self) -> str:
+        number = f" #{self.occurrence}" * (self.occurrence > 1)
+        return f"{self.request}: {self.caller}>{self.callee} {self.name}{number}"
+
+    def point(self, *, reply: bool) -> Point:
+        """Its request or its reply on the wires."""
+        return Point(self.caller, self.callee, self.name, reply, self.occurrence)
+
+
+def parse_call(text: str, where: object = "--call") -> Call:
+    """The inverse of ``str``.  Raises ``ValueError``."""
+    if not (found := _WRITTEN.fullmatch(text.strip())):
+        raise ValueError(
+            f"{where}: {text[:100]!r} is not a call such as 'POST /orders: web>db INSERT INTO orders'"
+        )
+    return Call(found[1], found[2], found[3], found[4], int(found[5] or 1))
+
+
+class Aim(NamedTuple):
+    """A fault at a call."""
+
+    call: Call
+    way: str
+
+    @property
+    def part(self) -> str:
+        """The service that seems broken to the others."""
+        return self.call.caller if FAULTS[self.way].process == "kill" else self.call.callee

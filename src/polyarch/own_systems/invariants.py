@@ -1,0 +1,96 @@
+"""``invariants`` and ``ignore`` in ``polyarch.yaml``: what must be true, and what may be wrong."""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from polyarch.own_systems.description import Description
+from polyarch.own_systems.readers.located_yaml import Map, Place, place_of
+from polyarch.own_systems.settings import read_settings
+
+URL = "POLYARCH_URL"
+_FIELDS = ("name", "sql", "service", "database", "command")
+_QUERY = re.compile(r"(?:[\s(]|--.*\n)*(select|with|table|values|insert|update|delete|drop)\s", re.I)
+_MOST = 100
+
+
+class Invariant(NamedTuple):
+    """A query that must return no row, or a command that must exit with 0."""
+
+    name: str
+    sql: str = ""
+    services: tuple[str, ...] = ()
+    """The servers that the query may be meant for."""
+    database: str = ""
+    command: str = ""
+
+
+def port_variable(service: str) -> str:
+    """The variable that tells commands the port of a service on loopback."""
+    return "POLYARCH_PORT_" + re.sub(r"\W", "_", service).upper()
+
+
+def _settings(description: Description) -> Map:
+    """The variables that commands get from Polyarch are left for their shell."""
+    file, ours = description.file, (URL, *(port_variable(one.name) for one in description.services))
+    variables = {**os.environ, **{name: f"${{{name}}}" for name in ours}}
+    return Map(Place(file, 1)) if file.startswith("$ ") else read_settings(Path(file), variables)
+
+
+def ignored_in(description: Description) -> list[str]:
+    """The patterns of ``ignore``.  ``ValueError`` names the line of a mistake."""
+    settings = _settings(description)
+    given = settings.get("ignore") or []
+    patterns = given if isinstance(given, list) else [given]
+    if not all(isinstance(one, str) and one.strip() for one in patterns):
+        raise ValueError(
+            f"{settings.at('ignore')}: ignore takes a list of stores, tables, columns or keys, "
+            'such as [page_views, users.last_seen, "stats:*"]'
+        )
+    return [one.strip() for one in patterns]
+
+
+def invariants_in(description: Description) -> list[Invariant]:
+    """The invariants.  ``ValueError`` names the line of a mistake."""
+    settings = _settings(description)
+    given, place = settings.get("invariants") or [], settings.at("invariants")
+    if isinstance(given, dict) and not given.keys() & {"sql", "command"}:
+        named = list(given.items())
+    else:
+        named = [("", one) for one in (given if isinstance(given, list) else [given])]
+    if len(named) > _MOST:
+        raise ValueError(f"{place}: too many invariants: the limit is {_MOST}")
+    servers = [one.name for one in description.services if one.what in ("PostgreSQL", "MySQL")]
+    found = []
+    for name, one in named:
+        try:
+            found.append(_invariant(name, one, servers))
+        except ValueError as error:
+            raise ValueError(f"{place_of(one, place)}: {error}") from None
+    return found
+
+
+def _invariant(name: str, given: Any, servers: list[str]) -> Invariant:
+    if isinstance(given, str):
+        given = {"sql" if _QUERY.match(given) else "command": given}
+    if not isinstance(given, dict):
+        raise ValueError("an invariant is an SQL query or a command")
+    for key, value in given.items():
+        if key not in _FIELDS:
+            raise ValueError(f"unknown field {key!r} of an invariant; choose from {', '.join(_FIELDS)}")
+        if not isinstance(value, str) or not value.strip() or "\0" in value:
+            raise ValueError(f"the {key} of an invariant must be a text")
+    own, sql, service, database, command = (given.get(key, "").strip() for key in _FIELDS)
+    if bool(sql) == bool(command):
+        raise ValueError("an invariant needs either sql or command")
+    if command and (service or database):
+        raise ValueError("a command runs on this machine, so it takes neither service nor database")
+    if sql and not servers:
+        raise ValueError("an SQL invariant needs PostgreSQL or MySQL among the services; use a command")
+    if service and service not in servers:
+        raise ValueError(f"unknown SQL service {service!r}; choose from {', '.join(servers)}")
+    name = " ".join((own or name or sql or command).split())
+    return Invariant(name, sql, (service,) if service else tuple(servers), database, command)

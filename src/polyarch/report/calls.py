@@ -1,0 +1,72 @@
+"""Faults at single calls in a report: the marked waterfall, what changed, and what was covered."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from polyarch.diagnosis.calls.aims import AT_A_CALL
+from polyarch.diagnosis.calls.record import UNJUDGED, WRONG, CallResult, Calls, Difference, RequestCalls
+from polyarch.report.document import Cell, Grid, Row
+from polyarch.report.figures import counted
+
+_BAR, _NAME, _CHANGES = 10, 34, 3
+
+
+def coverage_sentences(calls: Calls | None) -> Iterator[str]:
+    """How many calls were hit, and the limits of that."""
+    if calls is None:
+        return
+    every = [call for request in calls.requests for call in request.calls]
+    if faults := sum(one.outcome != "missed" for call in every for one in call.struck):
+        yield (
+            f"{calls.hit} of the {counted(len(every), 'call')} of requests that write "
+            f"{'was' if calls.hit == 1 else 'were'} hit, with {counted(faults, 'fault')}."
+        )
+    yield from calls.limits
+
+
+def call_grids(calls: Calls | None, *, wrong: bool) -> Iterator[Grid]:
+    """The waterfalls of the requests that went ``wrong``, or those of the others."""
+    for request in calls.requests if calls else ():
+        outcomes = {one.outcome for call in request.calls for one in call.struck}
+        if outcomes and bool(outcomes & {*WRONG}) == wrong:
+            yield _waterfall(request)
+            yield from _changes(request)
+
+
+def _waterfall(request: RequestCalls) -> Grid:
+    whole, rows = max(one.end_ms for one in request.calls) or 1.0, list[Row]()
+    for number, one in enumerate(request.calls, 1):
+        begin = min(_BAR - 1, round(_BAR * one.begin_ms / whole))
+        bar = " " * begin + "━" * max(1, round(_BAR * one.end_ms / whole) - begin)
+        name, result = f"{one.call.caller} → {one.call.callee}: {one.call.name}", _result(one)
+        name = name if len(name) <= _NAME else name.replace(": ", ":\n", 1)
+        rows.append([f"{number}{'*' * (result.tone == 'bad')}", name, Cell(bar, "bar"), result])
+    return Grid(f"A fault at each call of {request.request}", ["", "", "", ""], rows, words=True)
+
+
+def _result(call: CallResult) -> Cell:
+    odd = [one for one in call.struck if one.outcome in (*WRONG, *UNJUDGED)]
+    text = "\n".join(dict.fromkeys(f"{AT_A_CALL[one.fault].label}: {one.outcome}" for one in odd))
+    if any(one.outcome in WRONG for one in odd):
+        return Cell(text, "bad")
+    return Cell("fine", "good") if call.struck and not odd else Cell(text or "not tried", "quiet")
+
+
+def _changes(request: RequestCalls) -> Iterator[Grid]:
+    """A column for each of the first different changes."""
+    columns: dict[tuple[Difference, ...], str] = {}
+    for number, call in enumerate(request.calls, 1):
+        for one in call.struck:
+            if one.outcome in WRONG and one.changes and len(columns) < _CHANGES:
+                columns.setdefault(one.changes, f"call {number}, {one.outcome}")
+    rows: list[Row] = []
+    for figure, usual in {one.figure: one.usual for column in columns for one in column}.items():
+        seen = [next((one.observed for one in column if one.figure == figure), None) for column in columns]
+        rows.append([figure, _signed(usual), *(Cell(_signed(n), "" if n == usual else "bad") for n in seen)])
+    if rows:
+        yield Grid("", ["change in the stores", "usually", *columns.values()], rows, words=True)
+
+
+def _signed(change: float | None) -> str:
+    return "" if change is None else f"{change:+g}" if change else "0"

@@ -1,0 +1,143 @@
+"""Names of calls, the change in the stores, and its judgement."""
+
+import json
+from collections import Counter
+
+import pytest
+
+import polyarch as pa
+from polyarch.components.call_faults import REQUEST, Conversation, Orders, Point, Watch
+from polyarch.components.call_names import SESSION, Namer, may_write
+from polyarch.diagnosis.caches import has_refilled
+from polyarch.diagnosis.calls.aims import Call, parse_call
+from polyarch.diagnosis.calls.figures import Figure, change_between
+from polyarch.diagnosis.calls.outcomes import Effect
+from polyarch.diagnosis.rows import EXPIRING, Row
+from polyarch.diagnosis.stores import Contents
+
+POSTGRESQL = b"\0\0\0\x08\x04\xd2\x16\x2f"
+
+
+def packet(kind, body):
+    return kind + (len(body) + 4).to_bytes(4) + body
+
+
+@pytest.mark.parametrize(
+    ("opening", "data", "name", "writes"),
+    [
+        (b"", b"POST /v1/pay/17/ada@example.org?token=x HTTP/1.1\r\n", "POST /v1/pay/*/*", True),
+        (b"", b"*2\r\n$3\r\nGET\r\n$9\r\nuser:anna\r\n", "GET user:*", False),
+        (b"", b"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$3\r\na:7\r\n", "INCR a:*", True),
+        (b"", b"*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n", SESSION, True),
+        (POSTGRESQL, packet(b"Q", b'SELECT a FROM "stock" FOR UPDATE\0'), "SELECT FROM stock", False),
+        (POSTGRESQL, packet(b"Q", b"update stock set n = 1\0"), "UPDATE stock", True),
+        (POSTGRESQL, packet(b"p", b"secret\0"), SESSION, True),
+        (b"AMQP", b"\x01\0\x01\0\0\0\x0d\0\x3c\0\x50", "basic.ack", True),
+        (b"\x16\x03\x01", b"\x17\x03\x03abc", "TLS message", True),
+    ],
+)
+def test_a_call_is_named_without_its_values(opening, data, name, writes):
+    assert Namer(opening or data).request(data, new_turn=True) == name
+    assert may_write(name) == writes
+
+
+def test_prepared_statements_and_commits_are_named_by_their_text():
+    namer = Namer(POSTGRESQL)
+    namer.prepare(packet(b"P", b"s1\0INSERT INTO orders VALUES ($1)\0\0\0"))
+    assert namer.request(packet(b"B", b"\0s1\0\0\0"), new_turn=True) == "INSERT INTO orders"
+    assert namer.request(packet(b"Q", b"COMMIT\0"), new_turn=True) == "COMMIT of INSERT INTO orders"
+
+
+def test_a_fault_waits_for_the_poll_that_brings_work_and_strikes_once():
+    poll, talk = ("worker", "redis", "SMEMBERS jobs"), Conversation(Namer(b""))
+    idle, faults = frozenset({(*poll, REQUEST), (*poll, 3)}), ((Point(*poll, True, 1), "drop"),)
+    watch, actions = Watch(Orders(services={"w": "worker", "r": "redis"}, idle=idle, faults=faults)), []
+    for reply in b"*0\r\n", b"*1\r\n$1\r\na\r\n", b"*1\r\n$1\r\na\r\n":
+        watch.passing(talk, 1, ("w", "r"), b"SMEMBERS jobs\r\n", False, 0.0)
+        actions.append(watch.passing(talk, 1, ("w", "r"), reply, True, 0.0))
+    assert actions == [None, "drop", None]
+
+
+def row(table, **columns):
+    return Row(table, "row", json.dumps(columns).encode())
+
+
+def change(*rows, credit=100):
+    before, after = [row("users", id=1, credit=100)], [row("users", id=1, credit=credit), *rows]
+    return change_between(*(Counter(("db", one) for one in rows) for rows in (before, after)))
+
+
+def order(status, number=9):
+    return row("orders", id=number, status=status, at=1_800_000_000 + number // 5)
+
+
+@pytest.mark.parametrize(
+    ("observed", "confirmed", "outcome"),
+    [
+        (change(order("paid"), credit=95), False, "once"),
+        (change(order("paid"), Row("page:1", EXPIRING), credit=95), True, "once"),
+        (change(order("failed", 8), order("paid"), credit=95), True, "once"),
+        (change(), False, "nothing"),
+        (change(order("cancelled")), False, "nothing"),
+        (change(), True, "lost"),
+        (change(order("paid"), credit=90), True, "twice"),
+        (change(order("pending"), credit=95), False, "partial"),
+        (change(order("failed"), credit=95), False, "partial"),
+        (change(row("errors", id=1), credit=95), False, "partial"),
+        (change(order("pending"), row("outbox", id=1)), True, "late"),
+        (change(row("refunds", id=1), credit=95), False, "unclear"),
+    ],
+)
+def test_the_outcome_follows_from_the_change_and_the_answer(observed, confirmed, outcome):
+    effect = Effect([change(order("paid", number), credit=95) for number in (1, 2, 3)])
+    assert effect.outcome(observed, confirmed=confirmed) == outcome
+
+
+def test_half_a_transfer_within_one_table_is_partial():
+    def accounts(*balances):
+        return Counter(("db", row("accounts", id=at, balance=n)) for at, n in enumerate(balances))
+
+    effect = Effect([change_between(accounts(50, 50), accounts(45, 55))])
+    assert effect.outcome(change_between(accounts(50, 50), accounts(45, 50)), confirmed=False) == "partial"
+
+
+def test_ignore_names_stores_tables_columns_and_keys():
+    column, key = Figure("db", "users", "sum", "views"), Figure("redis", "stats:*", "sum")
+    assert all(map(column.matches, ["db", "users", "users.views", "db.users", "*.views"]))
+    assert all(map(key.matches, ["stats:*", "stats:7", "stat*"]))
+    assert not any(map(column.matches, ["users.credit", "user", "redis"]))
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "refilled"),
+    [
+        ({"0 page:1": 1, "0 page:2": 1}, {"0 page:2": 1}, True),
+        ({"0 session:1": 1}, {"0 session:2": 1}, False),
+        ({"0 hits": 90}, {"0 hits": 7}, False),
+        ({"0 page": 1, "0 order:1": 1}, {"0 page": 1}, False),
+    ],
+)
+def test_only_keys_that_come_back_are_a_cache(before, now, refilled):
+    assert has_refilled(Contents("key", before), Contents("key", now), named=False) == refilled
+
+
+def test_a_call_is_read_as_it_is_written():
+    call = Call("POST /a:b", "web", "db-1", "COMMIT of UPDATE stock", 2)
+    assert parse_call(str(call)) == call
+
+
+@pytest.mark.parametrize(
+    ("settings", "call", "words"),
+    [
+        ("ignore: {a: b}", None, "polyarch.yaml:2: ignore takes a list"),
+        ("invariants: [SELECT 1]", None, "needs PostgreSQL or MySQL"),
+        ("invariants: [{run: x}]", None, "unknown field 'run' of an invariant"),
+        ("invariants: [{name: x}]", None, "needs either sql or command"),
+        ("", "7", "call: '7' is not a call"),
+    ],
+)
+def test_mistakes_are_refused_before_anything_starts(tmp_path, settings, call, words):
+    (tmp_path / "Procfile").write_text("web: sleep 9\n")
+    (tmp_path / "polyarch.yaml").write_text(f"ask: [GET /]\n{settings}\n")
+    with pytest.raises(ValueError, match=words):
+        pa.run(tmp_path / "Procfile", on="local", call=call)
