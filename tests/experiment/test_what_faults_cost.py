@@ -86,3 +86,13 @@ def test_words_of_textbooks_lead_to_their_topics():
     assert catalogue.architecture("BitTorrent").name == "swarm"
     with pytest.raises(catalogue.UnknownName, match="polyarch answer isolation"):
         catalogue.architecture("containers")
+
+
+def test_an_outage_from_the_very_start_is_measured():
+    run = pa.run("single_server", "kv", faults="pause:server@0-2", duration=5)
+    assert run.outage_s == pytest.approx(2.0, abs=0.05)
+
+
+def test_a_load_that_nearly_stops_resumes_when_that_ends():
+    run = pa.run("single_server", "kv", faults="load:0.001x@2-3")
+    assert run.operations.attempted == pytest.approx(900, abs=60)

@@ -17,6 +17,7 @@ import contextvars
 import http.client
 import importlib
 import importlib.machinery
+import inspect
 import io
 import json
 import os
@@ -71,7 +72,7 @@ class Service:
     def answer(self, method: str, target: str, headers: list[tuple[str, str]], body: bytes) -> Answer:
         """Its answer to a request."""
         call = self.application
-        is_asgi = asyncio.iscoroutinefunction(call) or asyncio.iscoroutinefunction(type(call).__call__)
+        is_asgi = inspect.iscoroutinefunction(call) or inspect.iscoroutinefunction(type(call).__call__)
         before = _current.set(self)
         try:
             return (self._asgi if is_asgi else self._wsgi)(method, target, headers, body)

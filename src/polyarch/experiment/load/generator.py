@@ -36,6 +36,8 @@ _MANY = 1_000_000
 """Maximum number of visits of one load client: its numbers begin at a multiple of this."""
 _INSTANT = 1e-6
 """Seconds that a closed-loop client waits after a visit that took no (virtual) time."""
+_SLOWEST = 0.1
+"""Below this factor of the load, arrivals are thinned out, because a longer gap could outlast the change."""
 _NEXT_TURN = 0.5
 """Seconds after a load in which a worker that runs periodically may finish what is left."""
 _CATCHING_UP = 10
@@ -263,10 +265,12 @@ class LoadClient(Node):
                 left = left if piece else max(left, 1.0)
                 now, at = at, begin  # the next visit is drawn when the last one starts
                 while left >= 0.5 / max(speed := self.speed * load.speed(now), 1.0):
+                    share, speed = speed / _SLOWEST, max(speed, _SLOWEST)
                     coming = max(left * speed / mean, 1.0)
                     at -= (end - at) * math.expm1(-random.exponential(1.0 / coming))
                     visit = next(self.visits)
-                    yield at, visit
+                    if share >= 1 or random.chance(share):
+                        yield at, visit
                     left -= len(visit) / speed
                     now = at
         else:

@@ -123,14 +123,13 @@ def outage_of(history: Sequence[Done], fault: float, load_end: float = math.inf)
     Nobody asks after ``load_end``, so that time does not count."""
     until = min(load_end, max((done.end for done in history), default=0.0))
     good = sorted((d for d in history if d.outcome == "ok" and d.end <= until), key=lambda done: done.end)
-    before = [done for done in good if done.end < fault]
-    if not before:
-        return None
-    pause = max((b.end - a.end for a, b in itertools.pairwise(before)), default=0.0)
-    took = sorted(done.end - done.intended for done in before)
     all_ = [(done.intended, done.end) for done in history]
-    found = silence([done.end for done in good], all_, fault, until)
-    if found is None or found[1] - found[0] <= 2 * pause + took[len(took) // 2]:
+    if (found := silence([done.end for done in good], all_, fault, until)) is None:
+        return None
+    usual = [done for done in good if done.end < fault] or [d for d in good if d.intended >= found[1]]
+    pause = max((b.end - a.end for a, b in itertools.pairwise(usual)), default=0.0)
+    took = sorted(done.end - done.intended for done in usual)
+    if not usual or found[1] - found[0] <= 2 * pause + took[len(took) // 2]:
         return None
     return round(found[1] - found[0], 6)
 
