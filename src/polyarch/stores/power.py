@@ -19,7 +19,8 @@ class PowerCuts:
         self.asked = False
         """Whether the user has named this fault."""
         self.dropped: int | None = None
-        self.untested = ""
+        self._obstacles: dict[str, str] = {}
+        """By service: why none of its cuts was complete; empty if one was."""
         self.verdicts: list[Verdict] = []
         """For a loss that breaks no promise."""
         self._loss = ""
@@ -29,6 +30,11 @@ class PowerCuts:
     def binding(self) -> bool:
         """Whether a loss fails the check."""
         return self.asked or self.settings.durable
+
+    @property
+    def untested(self) -> str:
+        """Why unsynced data may have survived all cuts of some member."""
+        return next((f"at {service}, {why}" for service, why in self._obstacles.items() if why), "")
 
     def excuses(self, done: Round, findings: Sequence[Finding]) -> bool:
         """Take note of a round.  True if it went wrong in a power cut that the store need not survive."""
@@ -40,8 +46,9 @@ class PowerCuts:
         for cut in done.cuts:
             if cut.dropped or not cut.untested:
                 self.dropped = (self.dropped or 0) + cut.dropped
-            if cut.untested and (not self.settings.members or cut.process[:-2] in self.settings.members):
-                self.untested = f"at {cut.process.removesuffix('-0')}, {cut.untested}"
+            service = cut.process.rpartition("-")[0]
+            if self._obstacles.get(service) != "" and service in (self.settings.members or [service]):
+                self._obstacles[service] = cut.untested
         doubt = done.unwell or next((one.doubt for one in findings if one.doubt), "")
         if self.binding or not (worst or doubt):
             return False
@@ -68,5 +75,3 @@ class PowerCuts:
             yield "To fail the check for this, add power to --random."
         if violation is None and self.untested and not self.asked:
             yield f"Durability was not tested: {self.untested}."
-        elif violation is None and self.dropped is None and not self.untested:
-            yield "Durability was not tested, because no round cut the power."

@@ -43,9 +43,7 @@ _SECONDS = 60.0
 """The default time limit."""
 _REPEATS = 3
 _EVIDENCE = {"no-lost-writes": "confirmed writes", "linearizable": "reads"}
-_NO_POWER = (
-    "A crash is SIGKILL, which keeps the page cache: what only a power failure would lose is not found."
-)
+_NO_POWER = "Durability in a power cut was not tested: a crash is SIGKILL, which keeps the page cache."
 _CLOCKS = "Clocks were not disturbed."
 
 
