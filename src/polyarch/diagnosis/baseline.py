@@ -7,13 +7,18 @@ import re
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-from polyarch.diagnosis.record import KINDS, Diagnosis, Finding
+import msgspec
+
+from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Need, Wait
 from polyarch.experiment.results.run import load
 from polyarch.experiment.results.targets import Judged
 
 __all__ = ["expectations", "is_new", "judged", "read_baseline", "unmeasured", "weaker_than"]
 
 _READS = ("GET ", "HEAD ", "OPTIONS ", "tcp:")
+_BY_CAUSE = ("dropped-on-stop", "dead-connections", "shared-threads")
+"""These are new even if requests failed or waited in the same experiment of the baseline."""
+_STOPS = ("fails", "hangs")
 _MANY = 10
 """Fewer writes may be in a queue by chance when a store that is known to lose its data is killed."""
 _TARGET = re.compile(rf"\s*(?:findings\.)?({'|'.join(KINDS)}|findings)\s*(<=|==|=|<)\s*(\d+)\s*")
@@ -34,6 +39,10 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
     place = finding.part, finding.fault
     known = [one for one in baseline.findings or () if (one.part, one.fault) == place]
     card = next((card for card in baseline.failures if (card.role, card.way) == place), None)
+    if finding.call:  # the numbers of calls change with the code
+        return not any(one.kind == finding.kind and one.request == finding.request for one in known)
+    if finding.cause in _BY_CAUSE:
+        return not any(one.cause == finding.cause for one in known)
     if finding.kind == "risk":
         return not any(one.cause == finding.cause or one.kind == "lost" for one in known)
     if finding.kind in ("down", "slow") and card is not None:
@@ -41,6 +50,7 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
         failed = card.lost + card.unknown > 0
         if finding.kind == "slow":
             return not (failed or card.recovery_s != 0 or any(one.kind == "slow" for one in known))
+        failed = failed or any(one.kind == "down" for one in known)
         return not failed or (stopped and finding.fault == "crash" and not card.stopped)
     if (
         finding.kind == "lost"
@@ -50,6 +60,53 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
         return True  # the baseline lost only other data, such as sessions
     service = finding.service if finding.kind == "stuck" else None
     return not any(one.kind == finding.kind and service in (None, one.service) for one in known)
+
+
+def was_examined(finding: Finding, baseline: Diagnosis, *, prolonged: bool, quick: bool) -> bool:
+    """Whether the baseline's run could have had this finding.  A service that it lacked counts as examined.
+    ``prolonged``: whether the fault stayed until timeouts fired, which it did not in earlier releases."""
+    way = "crash" if finding.fault == "replace" else finding.fault
+    if finding.call and baseline.quick:  # it has lost replies besides its kills, and no other fault at a call
+        way = "crash" if quick or way == "mute" else ""
+    if not baseline.examined:
+        longer = prolonged and (way != "crash" or finding.kind in ("down", "slow"))
+        if finding.call or finding.kind == "partial" or longer:
+            return False
+    parts = {*baseline.examined.get(way, ()), *(card.role for card in baseline.failures if card.way == way)}
+    return finding.part in parts or (bool(parts) and all(one.name != finding.part for one in baseline.parts))
+
+
+def is_new_need(need: Need, baseline: Diagnosis) -> bool:
+    """Whether a request stops without a part, and did without it in the baseline."""
+    if need.effect not in _STOPS:
+        return False
+    for one in baseline.needs:
+        if (one.request, one.part, one.fault) == (need.request, need.part, need.fault):
+            return one.effect not in _STOPS
+    if need.fault != "crash":
+        return False
+    for card in (card for card in baseline.failures if (card.role, card.way) == (need.part, "crash")):
+        if need.request in (*card.working, *card.stopped):
+            return need.request in card.working
+    asked = baseline.proof.asked if baseline.proof else ()
+    return any(
+        one.request == need.request and not one.no_verdict and need.part not in one.reaches for one in asked
+    )
+
+
+def compared_timeout(finding: Finding, waits: Sequence[Wait], baseline: Diagnosis) -> Finding:
+    """The finding of a missing timeout, compared with the baseline's measurement for the same request, or
+    else for the same two services."""
+    same = [one for one in baseline.timeouts if (one.caller, one.part) == (finding.service, finding.part)]
+    old = min(same, key=lambda one: (one.request != finding.request, one.timeout_s is not None), default=None)
+    if old is None or old.timeout_s is None:
+        return msgspec.structs.replace(finding, new=old is None)
+    if old.timeout_s > max(wait.waited_s for wait in waits):  # this run has not waited as long
+        return finding
+    lost = f" This call has lost its timeout, which was {old.timeout_s:g} s." * (
+        old.request == finding.request
+    )
+    return msgspec.structs.replace(finding, new=True, evidence=finding.evidence + lost)
 
 
 def weaker_than(found: Diagnosis, baseline: Diagnosis) -> list[str]:

@@ -14,11 +14,13 @@ from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import repeated_writes, service_of
 from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.reach import delivered
+from polyarch.diagnosis.record import Wait
 from polyarch.diagnosis.stores import Contents, Loss, Stores, loss_of
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.ways import WAYS, kills
 from polyarch.experiment.studies.outage import Outage, Repair, break_process, healing
 from polyarch.faults import spec
-from polyarch.faults.kinds import FAULTS
 from polyarch.own_systems.description import Service, members_with
 from polyarch.own_systems.sandbox.messages import Ended
 
@@ -39,6 +41,8 @@ _MEETING = 10.0
 """Seconds in which the replicas of a store catch up, and Sentinel learns of them."""
 _PATIENCE, _HOPE = 40.0, 3.0
 """Seconds for a recovery; the second value: if a service has ended that nothing restarts."""
+BACKING_OFF = 20.0
+"""Seconds within which a consumer must work again."""
 _LATE = 0.3
 """Seconds by which a request must be late to count as slow."""
 
@@ -93,6 +97,21 @@ class Observed:
     """If it stands for a schedule of several faults: each of them."""
     given: spec.Fault | None = None
     """If the user chose its links and its amount: that fault."""
+    prolonged: bool = False
+    """Whether the fault stayed in place for the sake of timeouts."""
+    waits: Sequence[Wait] = ()
+    bystanders: Sequence[str] = ()
+    """The kinds of request that do not call the hanging part."""
+    together: Sequence[str] = ()
+    """The services of a deployment."""
+    interrupted: bool = False
+    """Whether a stop met any work."""
+    dropped: Done | None = None
+    """The request that a stop has cut off."""
+    killed: bool = False
+    """Whether a process outlasted its grace period."""
+    steady: bool = False
+    """Whether no request fails without a fault, so that a single failure is evidence."""
 
 
 class Breaker:
@@ -123,8 +142,8 @@ class Breaker:
         process = min((name for name in self.busy if service_of(name) == part), default=f"{part}-0")
         outage = _Outage(frozenset(), self.usual)
         seen = Observed(part, process, way, outage, peers=self.peers(part), consumers=self.consumers)
-        seen.careless = self.reach.careless(part) if part in self.consumers and way == "crash" else ""
-        self.trial.phase(f"{FAULTS[way].words.doing} {process}")
+        seen.careless = self.reach.careless(part) if part in self.consumers and kills(way) else ""
+        self.trial.phase(f"{WAYS[way].words.doing} {process}")
         self.trial.perform(lambda x: self._experiment(x, seen))
         return seen
 
@@ -153,13 +172,13 @@ class Breaker:
         if repaired := [self._repaired[peer] for peer in seen.peers if peer in self._repaired]:
             # Requests may reach a replica again while one worker of a balancer still avoids it.
             await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
-        seen.reached = seen.process in await self._until_whole(x)
+        seen.reached = seen.process in await self._until_whole(x) or seen.part in self.reach.subscribers
         await self._fault(x, seen)
-        muted = await self._exchanges() if FAULTS[seen.way].answers_only else []
+        muted = await self._exchanges() if WAYS[seen.way].answers_only else []
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
         outage.end = x.now
         if seen.recovered:
-            seen.idle = await self._idle_consumers(x)
+            seen.idle = await self._idle_consumers(x, [one.part for one in seen.faults or [seen]])
         if seen.peers:
             await self._compare(seen)
         await self.users.end(x)
@@ -170,6 +189,9 @@ class Breaker:
         seen.retried = repeated_writes(self.prover.costs, asked, during)
         seen.stay_down = tuple(dict.fromkeys(await self._stay_down()))
         seen.ended = {service_of(one.process): one.cause for one in self._ended}
+        for failed in (one.part for one in seen.faults or [seen] if one.not_back):  # that is no crash
+            seen.ended.pop(failed, None)
+            seen.stay_down = tuple(name for name in seen.stay_down if name != failed)
         if seen.idle or {*seen.ended} & {*self.consumers}:
             seen.waiting = await awaited(self.stores.waiting())
         await self._revive(x, seen)
@@ -193,9 +215,11 @@ class Breaker:
         await self._repair(x, seen, repair)
 
     async def _strike(self, x: Experimenter, seen: Observed) -> Repair:
-        if seen.way == "crash":
+        if kills(seen.way):
             seen.before = await awaited(self.stores.watched(seen.part))
         seen.outage.kill = x.now
+        if kills(seen.way) and self.subject.operations:
+            await awaited(self.subject.operations.withdraw(seen.process))
         if seen.given is None:
             repair = await break_process(x.control, seen.process, seen.way)
         else:
@@ -252,7 +276,7 @@ class Breaker:
         while x.now < outage.struck + limit:
             tried = [done for done in self._recent() if done.intended >= outage.struck]
             failing = (self.prover.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
-            if seen.peers and FAULTS[seen.way].isolates:
+            if seen.peers and WAYS[seen.way].isolates:
                 if not failing:
                     await x.sleep(max(self.usual.values(), default=0.0))  # so that these successes count
                     return
@@ -278,21 +302,26 @@ class Breaker:
         ends = ((service_of(one.process), one.status) for one in self._ended)
         return [name for name, status in ends if not self.subject.services[name].returns_after(status)]
 
-    async def _idle_consumers(self, x: Experimenter) -> list[str]:
+    async def _idle_consumers(self, x: Experimenter, broken: Collection[str]) -> list[str]:
         """The consumers that run, but do not take up their work again."""
         await self._exchanges()
         begin, exchanges, idle = x.now, list[Exchange](), list(self.consumers)
-        while idle and x.now < begin + _REMEMBERED:
+        connections = await awaited(self.subject.connections())
+        while idle and x.now < begin + BACKING_OFF:
             await x.sleep(_LOOK)
             exchanges += await self._exchanges()
-            down = await self._stay_down()
-            idle = [name for name in idle if name not in down and not self.reach.consumes(name, exchanges)]
+            before, connections = connections, await awaited(self.subject.connections())
+            served = {name for name, _ in delivered(before, connections)} & self.reach.subscribers
+            done = {*await self._stay_down(), *served}
+            idle = [
+                name for name in idle if name not in done and not self.reach.consumes(name, exchanges, broken)
+            ]
         return idle
 
     async def _compare(self, seen: Observed) -> None:
         """Compare the contents of a store, or of the one that has taken over, with those before."""
-        if seen.before is None or not seen.before.primary:
-            return
+        if seen.before is None or not seen.before.primary or seen.before.unit == "message":
+            return  # messages leave a broker in any case; see the event ``backlog``
         after = await awaited(self.stores.look(seen.part, seen.before.sizes, _REMEMBERED))
         for peer in seen.peers:
             other = await awaited(self.stores.look(peer, seen.before.sizes))

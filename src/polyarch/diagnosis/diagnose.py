@@ -18,28 +18,31 @@ import msgspec
 
 from polyarch.core import Failure, Verdict
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.baseline import is_new, weaker_than
+from polyarch.diagnosis.baseline import compared_timeout, is_new, is_new_need, was_examined, weaker_than
 from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.caches import Caches
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.consequences import Answers, Work
 from polyarch.diagnosis.costs import service_of
+from polyarch.diagnosis.events import Operator
 from polyarch.diagnosis.findings import Findings, Repeat
 from polyarch.diagnosis.invariants import Invariants
+from polyarch.diagnosis.needs import needs_of
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Stores, held
 from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.users import Scripted, Users
+from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, USUAL, WAYS, kills
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
 from polyarch.experiment.studies.outage import card_of
 from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
-from polyarch.faults.kinds import FAULTS, USUAL_FOR_APPLICATIONS
 from polyarch.own_systems.description import is_dashboard
 from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, Audit, is_confirmed
 from polyarch.runtimes.base import SessionError
@@ -58,7 +61,7 @@ class Scope:
 
     parts: Sequence[str] = ()
     """The services to break; none: all."""
-    ways: Sequence[str] = USUAL_FOR_APPLICATIONS
+    ways: Sequence[str] = USUAL
     quick: bool = False
     """Whether the user has asked for the quick diagnosis."""
     call: str = ""
@@ -67,6 +70,7 @@ class Scope:
     """The pairs of part and way, if not all of them."""
     seconds: float = math.inf
     """After which no further experiment begins."""
+    longest_timeout: float = dataclasses.field(default_factory=longest_timeout)
     traffic: str = ""
     """The command that sends the requests, in place of the job."""
     baseline: Diagnosis | None = None
@@ -78,7 +82,7 @@ def diagnose(
     *,
     quick: bool = False,
     early: Callable[[Costs], None] | None = None,
-    scope: Scope = Scope(),
+    scope: Scope = Scope(longest_timeout=30.0),
 ) -> Diagnosis:
     """Determine what happens to a user's own system when each of its parts fails.  ``quick``: parts are only
     killed.  ``early`` is called with the first results.  ``Interrupted``: Ctrl-C ended it early."""
@@ -102,6 +106,7 @@ class Examiner:
         self.stores = Stores(self.subject)
         self.prover = Prover(trial, users)
         self.observed: list[Observed] = []
+        self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
         self.remarks: list[str] = []
         self.undecided: list[str] = []
@@ -128,7 +133,16 @@ class Examiner:
     def prove(self, early: Callable[[Costs], None] | None) -> None:
         """Learn what the system does without faults."""
         trial, prover = self.trial, self.prover
-        self.proof = prover.run()
+        subject, reach = self.subject, prover.reach
+        before = subject.wait(subject.connections)
+        proof = prover.run()
+        own = [name for name in subject.parts if not subject.services[name].what]
+        reach.subscribe(before, subject.wait(subject.connections), own)
+        self.proof = msgspec.structs.replace(
+            proof,
+            indirect=proof.indirect | {name: reach.indirect[name] for name in sorted(reach.subscribers)},
+            unreached=tuple(name for name in proof.unreached if name not in reach.subscribers),
+        )
         if early is not None:
             early(Costs(system=trial.question.called, requests=tuple(prover.costs), proof=self.proof))
         self.check_machines()
@@ -145,7 +159,9 @@ class Examiner:
                 "each new connection between machines needs a TLS handshake, which counts as time in the "
                 "service that is called"
             )
-        self.breaker = Breaker(prover, self.stores)
+        self.operator = Operator(prover, self.stores, self.scope.longest_timeout)
+        self.operator.chosen = self.scope.parts
+        self.breaker: Breaker = self.operator
         self.findings = Findings(self.subject, self.scope.repeat, list(prover.fronts), prover.links)
 
     def prepare(self) -> bool:
@@ -182,8 +198,9 @@ class Examiner:
             for way in (() if scope.call else scope.ways)
             for part in parts
             if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
-            and (FAULTS[way].process or part in wired)
+            and (WAYS[way].process or part in wired)
             and (way == scope.ways[0] or part in reached or part not in wired)
+            and (way not in EVENTS or self.operator.applies(part, way, named=scope.ways[0] in EVENTS))
         ]  # fmt: skip
 
     def further_series(self) -> list[Series]:
@@ -199,6 +216,12 @@ class Examiner:
         self.series = self.further_series()
         waiting = [experiment for series in self.series for experiment in series.planned()]
         waiting += [Experiment(*one, functools.partial(self.break_one, *one)) for one in self.experiments()]
+        self.untried = waiting
+        if impossible := [way for way in self.scope.ways if way in EVENTS and not self.operator.can(way)]:
+            where = "with --traffic" if self.subject.operations else "on a cluster"
+            self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
+        if not waiting:
+            self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")
         while waiting and self.breaker.usual and time.monotonic() < self.trial.began + self.scope.seconds:
             before, latest = self.breaker.usual, waiting.pop(0)
             latest.run()
@@ -249,15 +272,29 @@ class Examiner:
 
     def may_be_chance(self, seen: Observed) -> bool:
         """Whether an experiment has a finding that the baseline lacks, and that a busy machine can cause."""
-        found = self.compared(self.findings.of(seen, Counter(), 0), seen)
-        return any(one.new and one.kind != "lost" for one in found)
+        new = [one for one in self.compared(self.findings.of(seen, Counter(), 0), seen) if one.new]
+        return any(one.kind != "lost" for one in new) and all(one.cause != "no-timeout" for one in new)
 
     def compared(self, findings: Sequence[Finding], seen: Observed | None, lost: int = 0) -> list[Finding]:
-        """The findings, which say whether they are new if there is a baseline."""
+        """The findings, which say whether they are new if there is a baseline, and the new dependencies."""
         baseline, stopped = self.scope.baseline, bool(seen and seen.outage.dead)
         if baseline is None:
             return list(findings)
-        return [msgspec.structs.replace(one, new=is_new(one, stopped, baseline, lost)) for one in findings]
+        found = []
+        for one in findings:
+            if not was_examined(
+                one, baseline, prolonged=bool(seen and seen.prolonged), quick=self.scope.quick
+            ):
+                found.append(one)
+            elif seen and one.cause == "no-timeout":
+                found.append(compared_timeout(one, seen.waits, baseline))
+            else:
+                found.append(msgspec.structs.replace(one, new=is_new(one, stopped, baseline, lost)))
+        if seen and not any(one.new and one.cause in ("no-timeout", "shared-threads") for one in found):
+            found[:0] = (
+                self.findings.of_need(seen, need) for need in needs_of(seen) if is_new_need(need, baseline)
+            )
+        return found
 
     # -- completed work -----------------------------------------------------------------------------------
 
@@ -306,7 +343,8 @@ class Examiner:
         if self.audit is None:
             return
         self.trial.phase("looking for the confirmed writes")
-        audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=seen.way == "crash"))
+        restarted = kills(seen.way) or seen.way in EVENTS
+        audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=restarted))
         if audit is not None:
             self.audit = audit
             self.work.blame(self.users.history, audit, len(self.observed) - 1, lost=settled)
@@ -382,7 +420,11 @@ class Examiner:
             runtime=q.runtime,
             logs=subject.sandbox.description.logs,
             proof=self.proof,
-            findings=tuple(sorted(findings, key=lambda one: one.rank)),
+            findings=tuple(sorted(findings, key=lambda one: (one.rank, not one.surprises))),
+            needs=tuple(need for s in self.observed if not self.shows_little(s) for need in needs_of(s)),
+            timeouts=tuple(wait for seen in self.observed for wait in seen.waits),
+            examined=self.examined(),
+            quick=self.scope.quick,
             writes_checked=checked,
             stores_checked={s.part: held(s.before) for s in self.observed if s.before and s.compared},
         )
@@ -390,6 +432,14 @@ class Examiner:
             found = series.recorded(found)
         weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
         return msgspec.structs.replace(found, undecided=(*self.undecided, *found.undecided, *weaker))
+
+    def examined(self) -> dict[str, tuple[str, ...]]:
+        """By kind of fault, the chosen parts for which no experiment is left."""
+        left, parts = {one[:2] for one in self.untried}, self.scope.parts or self.subject.parts
+        ways = [
+            way for way in self.scope.ways if self.observed and (way not in EVENTS or self.operator.can(way))
+        ]
+        return {way: tuple(part for part in parts if (part, way) not in left) for way in ways}
 
     def steady_load(
         self, work: dict[int, Counter[str]], checked: int | None, findings: Sequence[Finding]
@@ -419,7 +469,11 @@ class Examiner:
     def card(self, seen: Observed, work: Counter[str]) -> BlastRadius:
         outage = seen.outage
         where = seen.part, seen.process, seen.way
-        card = card_of(self.trial.question, outage, outage.kinds, *where, self.users.rate, seen.seconds)
+        kinds = outage.kinds
+        if seen.way in EVENTS:
+            met_work = seen.interrupted or seen.way not in (DEPLOY, BACKLOG)
+            kinds = {done.name: True for done in outage.hit if done.outcome == "ok" and met_work}
+        card = card_of(self.trial.question, outage, kinds, *where, self.users.rate, seen.seconds)
         consequences = Consequences(
             ended=seen.ended, stay_down=seen.stay_down,
             changed=seen.changed, lasting=tuple(seen.lasting), lost=work["lost"], twice=work["twice"],

@@ -6,11 +6,14 @@ import statistics
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
-from polyarch.diagnosis.breaking import Observed
-from polyarch.diagnosis.record import Finding, Kind
+import msgspec
+
+from polyarch.diagnosis.breaking import BACKING_OFF, Observed
+from polyarch.diagnosis.needs import blocked
+from polyarch.diagnosis.record import Finding, Kind, Need
 from polyarch.diagnosis.stores import counted, held
 from polyarch.diagnosis.subject import Subject
-from polyarch.faults.kinds import FAULTS, OF_PROGRAMS
+from polyarch.diagnosis.ways import DEPLOY, EVENTS, IDLE_RESTART, LATE_START, WAYS, kills
 from polyarch.own_systems.products.known import REMEDIES
 from polyarch.own_systems.products.product import Contents
 
@@ -21,7 +24,7 @@ Repeat = Callable[[str, str], str]
 REPLACE = "replace"
 """In place of a fault: the removal of a container."""
 NOT_TRIED = " (Not tried.)"
-PHRASES = {name: (FAULTS[name].words.present, FAULTS[name].words.past) for name in OF_PROGRAMS}
+PHRASES = {name: (way.words.present, way.words.past) for name, way in WAYS.items()}
 """For each way to break a part, in the present and in the past."""
 _FEW = 3
 """Fewer failed, slow or changed answers are no finding: they were under way when the fault began."""
@@ -46,12 +49,37 @@ _ADVICE = {
     "no-failover": "Nothing took over from {service}: check that its clients turn to its replicas.",
     "failover": "Let the clients of {service} retry on another replica, where that is safe.",
     "single": "Nothing takes over from {service}: run a second one, or let its clients do without it.",
-    "no-timeout": "Requests wait for {service}: give its clients a timeout, and something else to do then.",
+    "no-timeout": "Set a timeout for this call in {service}, and decide what happens when it fires.",
+    "waiting": "Requests waited until {service} was back: check that their timeouts are short enough.",
+    "timeout-fires": "The callers of {service} do give up. A circuit breaker would spare users that wait.",
+    "silent-replica": (
+        "The address of a killed container does not answer at all: give the callers of {service} a short "
+        "timeout for connecting, or a health check."
+    ),
+    "shared-threads": (
+        "Waiting calls use up something that all requests share, such as threads or pooled connections: "
+        "limit the number of calls from {service} that may wait at once, and time them out."
+    ),
+    "new-dependency": "Let this request do without {service} again, or record a new baseline.",
+    "dropped-on-stop": "Let {service} finish the requests in progress when it gets its stop signal.",
+    "ignores-stop": (
+        "Let {service} handle its stop signal. The first process of a container ignores SIGTERM unless it "
+        "has a handler, and a shell does not pass it on."
+    ),
+    "dead-connections": "Let the clients of {service} test a pooled connection before they use it.",
+    "transient-messages": "Declare the queues of {service} as durable, and publish messages as persistent.",
+    "address-in-use": "Let {service} set SO_REUSEADDR before it binds its port.",
     "slow-front": "Users wait for {service} itself: only a second one behind a balancer avoids that.",
     "round-trips": "Every round trip to {service} adds the delay: make fewer, or keep connections open.",
     "other-answers": "Check that users may get this answer, which looks like a success.",
     "no-volume": "Mount a named volume at {folder} of {service}.",
 }
+
+
+_START_ORDER = (
+    "Let {service} retry at its start, set restart: unless-stopped, or let it depend on {part} with the "
+    "condition service_healthy."
+)
 
 
 class Findings:
@@ -66,7 +94,7 @@ class Findings:
     def _finding(
         self, kind: Kind, seen: Observed, evidence: str, cause: str, service: str = "", outlasts: bool = False
     ) -> Finding:
-        service, subject, parts = service or seen.part, self.subject, [seen.part]
+        service, subject, parts = service or seen.part, self.subject, [*seen.together] or [seen.part]
         if kind == "lost" and subject.is_cache(seen.part):  # an earlier kill may be the cause
             parts = [name for name in subject.parts if subject.services[name].what]
         return Finding(
@@ -78,7 +106,66 @@ class Findings:
     def of(self, seen: Observed, work: Counter[str], checked: int) -> list[Finding]:
         """The findings of an experiment.  ``work``: what is wrong with the ``checked`` writes."""
         data, risks = self._data(seen, work, checked), self._risks(seen, work)
-        return [*data, *self._stuck(seen), *self._felt(seen), *risks]
+        felt = self._of_event(seen) if seen.way in EVENTS else self._felt(seen)
+        return [*data, *self._stuck(seen), *self._of_hang(seen), *felt, *risks]
+
+    def of_need(self, seen: Observed, need: Need) -> Finding:
+        """The finding that a request no longer does without a part."""
+        name = self.name(need.part)
+        evidence = (
+            f"{need.request} now needs {name}: it {need.effect} when {self._clauses(seen)[0]}, and did not "
+            "in the baseline."
+        )
+        found = self._finding("down", seen, evidence, "new-dependency")
+        return msgspec.structs.replace(found, request=need.request, new=True)
+
+    def _of_hang(self, seen: Observed) -> Iterator[Finding]:
+        name = self.name(seen.part)
+        if stopped := blocked(seen):
+            (kind, effect), more = next(iter(stopped.items())), len(stopped) - 1
+            evidence = f"When {name} hangs, {kind} {effect} too, although it does not call {name}."
+            evidence += f" The same holds for {counted(more, 'other request')}." if more else ""
+            caller = next((wait.caller for wait in seen.waits if wait.request), self.fronts[0])
+            yield self._finding("down", seen, evidence, "shared-threads", caller)
+        for wait in {(w.caller, w.request): w for w in seen.waits if w.timeout_s is None}.values():
+            purpose = f" for {wait.request}" if wait.request else ""
+            evidence = f"When {name} hangs, the call that {wait.caller} makes{purpose} has {wait.words}."
+            found = self._finding("slow", seen, evidence, "no-timeout", wait.caller)
+            yield msgspec.structs.replace(found, request=wait.request)
+
+    def _of_event(self, seen: Observed) -> Iterator[Finding]:
+        name, bad, services = self.name(seen.part), seen.outage.bad, self.subject.services
+        if done := seen.dropped:
+            evidence = (
+                f"A deployment of {name} cuts off requests in progress: {done.name} failed ({done.code})."
+            )
+            yield self._finding("down", seen, evidence, "dropped-on-stop")
+        if seen.killed:
+            evidence = (
+                f"{name} still runs {services[seen.part].stop_seconds:g} s after its stop signal, so a "
+                "deployment kills it with whatever it is doing."
+            )
+            yield self._finding("risk", seen, evidence, "ignores-stop")
+        if not seen.recovered or len(bad) < (1 if seen.steady else _FEW):
+            return
+        failed = f"{len(bad)} of {len(seen.outage.hit)} requests failed ({bad[0].name}: {bad[0].code})"
+        cause, service = self._why_down(seen, True, False)
+        if seen.way == DEPLOY and seen.peers:
+            when = f"While the replicas of {name} were replaced one after another"
+            proxy = self._proxy() if {done.code for done in bad} == {"http-502"} else ""
+            cause, service = ("fail-timeout", proxy) if proxy else ("failover", seen.part)
+        elif seen.way == IDLE_RESTART:
+            when = f"Although {name} had been back for {seen.seconds:g} s after a restart while idle"
+            if cause != "crash-on-lost-connection":
+                cause, service = "dead-connections", seen.part
+        else:
+            when = f"After {self._clauses(seen)[1]} and was ready"
+        yield self._finding("down", seen, f"{when}, {failed}.", cause, service)
+
+    def _proxy(self) -> str:
+        """The first nginx that calls another service."""
+        services = self.subject.services
+        return next((a for a, _ in sorted(self.links) if a in services and services[a].what == "nginx"), "")
 
     def _clauses(self, seen: Observed) -> tuple[str, str]:
         """The faults in the present and in the past: ``Redis is down``, ``Redis was killed``."""
@@ -118,12 +205,18 @@ class Findings:
             cause = seen.ended[service].rstrip(".")
             evidence = f"{self.name(service)} crashes when {now}, and nothing starts it again: {cause}."
             evidence += waiting if service in seen.consumers else ""
-            yield self._finding("stuck", seen, evidence, "no-restart-policy", service)
+            found = self._finding("stuck", seen, evidence, "no-restart-policy", service)
+            advice = _START_ORDER.format(service=service, part=seen.part) + NOT_TRIED
+            yield msgspec.structs.replace(found, advice=advice) if seen.way == LATE_START else found
         for service in seen.idle:
-            evidence = f"After {then}, {service} still runs, but no longer takes any work.{waiting}"
+            evidence = (
+                f"After {then}, {service} still runs, but no longer takes any work: it finished no job in "
+                f"{BACKING_OFF:g} s.{waiting}"
+            )
             yield self._finding("stuck", seen, evidence, "no-reconnect", service)
         if seen.not_back:
-            yield self._finding("stuck", seen, f"{name} does not start again: {seen.not_back}", "no-start")
+            cause = "address-in-use" if "already in use" in seen.not_back else "no-start"
+            yield self._finding("stuck", seen, f"{name} does not start again: {seen.not_back}", cause)
         elif not seen.recovered and not {*down} - {*seen.consumers}:
             outage = seen.outage
             late = [done for done in outage.bad if done.intended > outage.back] or outage.bad
@@ -138,6 +231,8 @@ class Findings:
         when = f"When {self.name(seen.part)} {PHRASES[seen.way][0]} for {seen.seconds:g} s"
         bad, recovery = outage.bad, outage.recovery if seen.recovered else None
         stopped = [kind for kind in outage.dead if any(done.name == kind for done in bad)]
+        if kills(seen.way) and seen.prolonged:  # they have waited for an address that does not answer
+            stopped = outage.dead
         slow = [d.end - d.intended for d in outage.hit if d.intended < outage.back and outage.stalled(d)]
         if stopped or len(bad) >= _FEW:
             outlasts = recovery is None or recovery > outage.back - outage.kill + _LONG
@@ -157,26 +252,32 @@ class Findings:
         elif len(slow) >= _FEW or (slow and outage.dead):
             usual = statistics.median(outage.usual.values())
             effect = f"{counted(len(slow), 'request')} took up to {max(slow):.2g} s instead of {usual:.2g} s"
-            cause = "round-trips" if FAULTS[seen.way].unit else "no-timeout"
-            yield self._finding(
-                "slow", seen, f"{when}, {effect}.", "slow-front" if seen.part in self.fronts else cause
-            )
+            if all(wait.timeout_s is not None for wait in seen.waits):  # otherwise that is the finding
+                yield self._finding("slow", seen, f"{when}, {effect}.", self._why_slow(seen))
+
+    def _why_slow(self, seen: Observed) -> str:
+        outage = seen.outage
+        if seen.part in self.fronts:
+            return "slow-front"
+        if WAYS[seen.way].unit:
+            return "round-trips"
+        if any(outage.stalled(d) and outage.struck < d.start and d.end < outage.restart for d in outage.hit):
+            return "timeout-fires"
+        return "silent-replica" if seen.peers and kills(seen.way) else "waiting"
 
     def _why_down(self, seen: Observed, outlasts: bool, stopped: bool) -> tuple[str, str]:
-        services = self.subject.services
         crashed = [name for name in seen.ended if name not in seen.consumers and name in seen.exercised]
         if crashed and crashed[0] in seen.stay_down:
             return "no-restart-policy", crashed[0]
         late = {done.code for done in seen.outage.bad if done.intended > seen.outage.back}
-        proxies = [a for a, _ in sorted(self.links) if a in services and services[a].what == "nginx"]
-        if outlasts and proxies and late == {"http-502"}:
-            return "fail-timeout", proxies[0]
+        if outlasts and self._proxy() and late == {"http-502"}:
+            return "fail-timeout", self._proxy()
         if crashed:
             return "crash-on-lost-connection", crashed[0]
         if outlasts and late and (seen.loss or seen.part not in self.fronts):  # not merely a slow start
             return seen.loss.cause if seen.loss else "slow-recovery", seen.part
         if seen.peers:
-            return "no-failover" if stopped and seen.way == "crash" else "failover", seen.part
+            return "no-failover" if stopped and kills(seen.way) else "failover", seen.part
         return "single", seen.part
 
     def _risks(self, seen: Observed, work: Counter[str]) -> Iterator[Finding]:

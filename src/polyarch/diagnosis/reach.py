@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Sequence
 from polyarch.components.ledger import Exchange
 from polyarch.diagnosis.costs import service_of
 from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.sandbox.operations import Connection
 
 __all__ = ["Reach"]
 
@@ -18,10 +19,16 @@ Call = tuple[str, str, str]
 _MARGIN, _SEVERAL = 1.2, 3
 _POPS = {"BLPOP", "BRPOP", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "LPOP", "RPOP", "LMPOP", "SPOP"}
 _TAKES = {*_POPS, "BLMOVE", "BRPOPLPUSH", "XREAD", "XREADGROUP"}
+_POLLS = {*_TAKES, "LMOVE", "RPOPLPUSH", "ZPOPMIN", "LINDEX", "SELECT", "UPDATE", "DELETE"}
+_READS = {"GET", "MGET", "HGET", "HMGET", "HGETALL", "EXISTS", "HEAD", "SELECT"}
+_GREETINGS = {"LOG", "AUTH", "HELLO", "CLIENT", "PING"}
+_NOTHING, _HEARTBEAT, _MESSAGE = 5, 8, 30
+"""Bytes of Redis's empty answer, of a heartbeat of AMQP, and of the shortest delivery to a subscriber."""
 _VALUES = re.compile(r"[\w-]{16,}|[\w-]*\d[\w-]*")
 
 
-def _call(exchange: Exchange) -> Call:
+def call_of(exchange: Exchange | Connection) -> Call:
+    """The kind of call that a request is."""
     shape = _VALUES.sub("*", exchange.what) or str(exchange.port)
     return service_of(exchange.source), service_of(exchange.target), shape
 
@@ -30,10 +37,18 @@ class Reach:
     """The calls that requests cause."""
 
     def __init__(self, idle: Sequence[Exchange], seconds: float) -> None:
-        self._idle = Counter(map(_call, idle))
+        self._idle = Counter(map(call_of, idle))
         self._rests = [(self._idle, seconds)]
         """The calls and the seconds of each time without requests."""
+        self._empty = {call_of(e): e.received for e in sorted(idle, key=lambda e: e.received)}
+        """The largest answer to each call while there is no work."""
+        self._lately: set[Call] = set()
+        """The calls at the end of the load, when caches are warm."""
         self.caused: set[Call] = set()
+        self.awaited: set[tuple[str, str]] = set()
+        """The pairs of services between which most calls are answered."""
+        self.subscribers: set[str] = set()
+        """The services whose only visible work is that they receive messages."""
         self.direct: dict[str, list[str]] = {}
         """By kind of request: the services that work on it before it is answered."""
         self.indirect: dict[str, str] = {}
@@ -47,16 +62,16 @@ class Reach:
     def own(self, samples: Sequence[Sequence[Exchange]]) -> list[list[Exchange]]:
         """Of the exchanges during each request of a kind, those that belong to it."""
         chains = [_chain(sample) for sample in samples]
-        times = Counter(call for chain in chains for call in set(map(_call, chain)))
+        times = Counter(call for chain in chains for call in set(map(call_of, chain)))
         usual = {call for call, n in times.items() if call not in self._idle or 2 * n > len(chains)}
-        return [_chain(e for e in chain if e.source == CLIENT or _call(e) in usual) for chain in chains]
+        return [_chain(e for e in chain if e.source == CLIENT or call_of(e) in usual) for chain in chains]
 
     def learn(self, kind: str, samples: Sequence[Sequence[Exchange]]) -> None:
         """Learn from the exchanges that belong to requests.  A single call may be a coincidence."""
         times = Counter(name for one in samples for name in dict.fromkeys(service_of(e.target) for e in one))
         least = max(min(2, len(samples)), len(samples) // 20)
         self.direct[kind] = reached = [name for name, n in times.items() if n >= least]
-        self.caused |= {call for one in samples for call in map(_call, one) if call[1] in reached}
+        self.caused |= {call for one in samples for call in map(call_of, one) if call[1] in reached}
 
     def follow(
         self,
@@ -69,8 +84,13 @@ class Reach:
         """Learn from a load which other services it keeps busy.  Without ``from_all``, the load has requests
         that do not count, so the further calls of directly reached services prove nothing.  ``links``: the
         pairs of caller and called service that have ever talked."""
-        counts = Counter(_call(e) for e in exchanges if e.source != CLIENT)
+        counts = Counter(call_of(e) for e in exchanges if e.source != CLIENT)
         driven = [call for call, n in counts.items() if n > _MARGIN * self._idle_rate(call) * seconds]
+        fetched = Counter(call_of(e) for e in exchanges if self._fetches(e))
+        driven += [call for call, n in fetched.items() if n >= _SEVERAL and call not in driven]
+        self._lately = set(map(call_of, exchanges[len(exchanges) * 2 // 3 :]))
+        answered = Counter((call_of(e)[:2], bool(e.received) and e.protocol != "AMQP") for e in exchanges)
+        self.awaited = {pair for pair, _ in answered if answered[pair, True] > answered[pair, False]}
         # A worker's queue is what it waits at, or what it polls while it is idle.
         driven.sort(key=lambda call: (call[2].partition(" ")[0] not in _TAKES, call not in self._idle))
         while True:
@@ -87,6 +107,29 @@ class Reach:
                 break
         self.caused |= {call for call in driven if {*call[:2]} <= self.services}
 
+    def _fetches(self, exchange: Exchange) -> bool:
+        """Whether a poll has returned work."""
+        call = call_of(exchange)
+        polls = call in self._empty and _verb(call) in _POLLS
+        return polls and exchange.received > _MARGIN * max(_NOTHING, self._empty[call])
+
+    def subscribe(
+        self, before: Sequence[Connection], after: Sequence[Connection], own: Collection[str]
+    ) -> None:
+        """Learn which of the user's ``own`` programs were sent messages by a broker during a load."""
+        for (name, broker), size in delivered(before, after).items():
+            if (
+                size >= _SEVERAL * _MESSAGE
+                and name in {*own} - self.services
+                and broker in self.services - {*own}
+            ):
+                self.indirect[name] = broker
+                self.subscribers.add(name)
+
+    def is_background(self, call: Call) -> bool:
+        """Whether a call is a timer's, or that of a worker to its queue."""
+        return (call in self._idle and call not in self.caused) or self.indirect.get(call[0]) == call[1]
+
     def _idle_rate(self, call: Call) -> float:
         """The highest rate at which a timer can make a call, given how seldom it came without requests."""
         return min((calls[call] + 1) / seconds for calls, seconds in self._rests)
@@ -94,18 +137,18 @@ class Reach:
     def doubt(self, exchanges: Sequence[Exchange], seconds: float) -> float:
         """Seconds without requests that would show whether a timer or the load has caused the rare calls of
         unreached services; 0 if there are none."""
-        counts, reached = Counter(_call(e) for e in exchanges if e.source != CLIENT), self.services
+        counts, reached = Counter(call_of(e) for e in exchanges if e.source != CLIENT), self.services
         rare = [n for call, n in counts.items() if call[0] not in reached and call not in self._idle]
         return 1.5 * _MARGIN * seconds / max(rare) if max(rare, default=0) >= _SEVERAL else 0.0
 
     def rested(self, exchanges: Sequence[Exchange], seconds: float) -> None:
         """Learn from a further time without requests."""
-        self._rests.append((Counter(map(_call, exchanges)), seconds))
+        self._rests.append((Counter(map(call_of, exchanges)), seconds))
 
     def busy(self, exchanges: Iterable[Exchange]) -> set[str]:
         """The processes that take part in calls such as requests cause."""
         pairs = {call[:2] for call in self.caused}
-        calls = ((_call(e), e) for e in exchanges)
+        calls = ((call_of(e), e) for e in exchanges)
         own = (
             e for call, e in calls if call in self.caused or (call[:2] in pairs and call not in self._idle)
         )
@@ -124,12 +167,35 @@ class Reach:
             return f"removes jobs from {queue} with {pops[0]} before it does them"
         return "" if calls else f"gets jobs from {queue} and never acknowledges them"
 
-    def consumes(self, service: str, exchanges: Iterable[Exchange]) -> bool:
-        """Whether a consumer makes most of the calls that it made for its work before."""
-        usual = {call for call in self.caused if call[0] == service}
-        wanted = {call[2] for call in usual - set(self._idle) or usual}
-        made = {_call(e)[2] for e in exchanges if service_of(e.source) == service and e.received}
-        return 2 * len(wanted & made) > len(wanted)
+    def consumes(self, service: str, exchanges: Sequence[Exchange], broken: Collection[str] = ()) -> bool:
+        """Whether a consumer does jobs, and writes to those of the ``broken`` services to which it wrote
+        before.  Its reads prove nothing, because a cache may have replaced them."""
+        usual = {call for call in self.caused if call[0] == service and _verb(call) not in _GREETINGS}
+        answered = (e for e in exchanges if e.received and (e.protocol, e.sent) != ("AMQP", _HEARTBEAT))
+        made = {call_of(e) for e in answered if call_of(e) not in self._idle or self._fetches(e)} & usual
+        writes = {
+            call
+            for call in usual & self._lately
+            if call not in self._idle and _verb(call) not in _TAKES | _READS
+        }
+        wanted, written = {call[1] for call in writes}, {call[1] for call in made & writes}
+        if not wanted and not any(call not in self._idle or _verb(call) in _POLLS for call in usual):
+            return any(call_of(e) in usual and e.received for e in exchanges)  # its jobs look like its polls
+        return bool(written if wanted else made) and wanted & {*broken} <= written
+
+
+def delivered(before: Sequence[Connection], after: Sequence[Connection]) -> Counter[tuple[str, str]]:
+    """By client and server, the bytes of messages that have arrived without being asked for."""
+    earlier, found = {(one.number, one.what): one.received for one in before}, Counter[tuple[str, str]]()
+    for one in after:
+        size = one.received - (earlier.get((one.number, one.what)) or one.received)
+        if size >= _MESSAGE and _verb(call_of(one)) not in _POLLS | _READS | {"INFO"}:
+            found[call_of(one)[:2]] += size
+    return found
+
+
+def _verb(call: Call) -> str:
+    return call[2].partition(" ")[0].upper()
 
 
 def _chain(exchanges: Iterable[Exchange]) -> list[Exchange]:

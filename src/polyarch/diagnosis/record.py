@@ -31,6 +31,45 @@ KINDS: tuple[Kind, ...] = get_args(Kind)
 """The worst first."""
 
 
+Effect = Literal["works", "degrades", "fails", "hangs"]
+_EXPECTED = ("single", "slow-front", "round-trips", "waiting", "timeout-fires")
+_NUMBERS = {1: "one attempt", 2: "two attempts", 3: "three attempts", 4: "four attempts", 5: "five attempts"}
+
+
+class Need(Record, frozen=True, kw_only=True):
+    """What a kind of request does while a part is down (``crash``) or hangs (``pause``)."""
+
+    request: str
+    part: str
+    fault: str
+    effect: Effect
+
+
+class Wait(Record, frozen=True, kw_only=True):
+    """How long a caller waits for a part that hangs."""
+
+    caller: str
+    """Of several services with the same code, the first."""
+    part: str
+    request: str
+    """Empty if the call belongs to no known request, such as a worker's."""
+    timeout_s: float | None
+    """The length of its first attempt; None if that did not end."""
+    attempts: int | None
+    """None if a retry cannot be told from the next job."""
+    waited_s: float
+    """For all attempts together, as far as they were watched."""
+    gave_up: bool
+
+    @property
+    def words(self) -> str:
+        """``gives up after 2 s, three attempts``"""
+        if self.timeout_s is None:
+            return f"no timeout within {self.waited_s:.0f} s"
+        attempts = f", {_NUMBERS.get(self.attempts, f'{self.attempts} attempts')}" if self.attempts else ""
+        return f"gives up after {self.timeout_s:g} s{attempts}{'' if self.gave_up else ' and still trying'}"
+
+
 class Asked(Record, frozen=True, kw_only=True, omit_defaults=True):
     """A kind of request while all parts were in order."""
 
@@ -61,7 +100,7 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     part: str
     """The service that was broken."""
     fault: str
-    """How: ``crash``, ``pause``, ``delay``, ``partition`` or ``mute``; ``replace`` if a volume lacks."""
+    """How: a name of ``--fault-kinds``; ``replace`` if a volume lacks."""
     evidence: str
     repeat: str
     """The command that repeats the experiment."""
@@ -77,7 +116,12 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     outlasts: bool = False
     """Whether users are affected long after the repair."""
     new: bool | None = None
-    """Whether the baseline lacks it; None without a baseline."""
+    """Whether the baseline lacks it; None without a baseline, or if that never looked for it."""
+
+    @property
+    def surprises(self) -> bool:
+        """Whether it says more than that requests need the part."""
+        return bool(self.new) or self.cause not in _EXPECTED
 
     @property
     def rank(self) -> tuple[int, bool]:
@@ -179,6 +223,11 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     fix: Fix | None = None
     calls: Calls | None = None
     """The faults at single calls; None if none was wanted."""
+    needs: tuple[Need, ...] = ()
+    timeouts: tuple[Wait, ...] = ()
+    examined: dict[str, tuple[str, ...]] = {}
+    """By kind of fault: the parts that got it, or did not need it.  Empty in records of earlier releases."""
+    quick: bool = False
 
     @property
     def exit_code(self) -> int:

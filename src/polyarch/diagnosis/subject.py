@@ -13,6 +13,7 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import service_of
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.sandbox.interface import Sandbox
+from polyarch.own_systems.sandbox.operations import Connection, Operations
 from polyarch.own_systems.system import OwnSystem, RunningProgram
 from polyarch.own_systems.workload.job import Requests
 from polyarch.runtimes.local.session import LocalSession
@@ -30,6 +31,7 @@ class Subject:
         self.job = cast("Requests", trial.question.job)
         self.session = cast("LocalSession", trial.session)
         self.sandbox: Sandbox = self.session.wires
+        self.operations = None if trial.question.runtime == "cluster" else cast("Operations", self.sandbox)
         self.programs = cast("dict[str, RunningProgram]", self.session.components)
         """By process."""
         self.epoch = self.session.process.epoch * 1e-9
@@ -53,6 +55,10 @@ class Subject:
         """Whether it is memcached, or a Redis that is called a cache."""
         what = self.services[service].what
         return what == "memcached" or (what == "Redis" and "cache" in service)
+
+    async def connections(self) -> list[Connection]:
+        """The open connections, if the sandbox can list them."""
+        return await self.operations.connections() if self.operations else []
 
     async def restart(self, x: Experimenter, services: Collection[str]) -> None:
         """Kill the processes of these services, and start them again."""

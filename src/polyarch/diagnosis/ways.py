@@ -1,10 +1,29 @@
-"""The ways in which a diagnosis breaks a part."""
+"""The ways in which a diagnosis breaks a part: faults, and the events of everyday operation."""
 
 from __future__ import annotations
 
-from polyarch.faults.kinds import FAULTS, OF_PROGRAMS, USUAL_FOR_APPLICATIONS
+from polyarch.faults.kinds import FAULTS, OF_PROGRAMS, USUAL_FOR_APPLICATIONS, Kind, Words
 
-USUAL = USUAL_FOR_APPLICATIONS
+DEPLOY, IDLE_RESTART, LATE_START, BACKLOG = "deploy", "idle-restart", "late-start", "backlog"
+EVENTS = {
+    DEPLOY: Words("deployed", "deploying", "is deployed", "was deployed"),
+    IDLE_RESTART: Words("restarted while idle", "restarting", "restarts while idle", "restarted while idle"),
+    LATE_START: Words("started late", "delaying the start of", "starts late", "started late"),
+    BACKLOG: Words(
+        "restarted with a backlog",
+        "filling and restarting",
+        "restarts with a backlog",
+        "restarted with a backlog",
+    ),
+}
+USUAL = (*USUAL_FOR_APPLICATIONS, *EVENTS)
 """Those that are tried unless the user names others, in their order."""
-WAYS = {name: FAULTS[name] for name in (*USUAL, *OF_PROGRAMS)}
+WAYS = {name: FAULTS[name] for name in (*USUAL_FOR_APPLICATIONS, *OF_PROGRAMS)} | {
+    name: Kind(name, name, places=("programs",), random=False, words=words) for name, words in EVENTS.items()
+}
 """All that ``--fault-kinds`` takes."""
+
+
+def kills(way: str) -> bool:
+    """Whether the process ends without any warning."""
+    return WAYS[way].process == "kill"

@@ -8,18 +8,25 @@ from collections.abc import Iterator, Sequence
 from polyarch.diagnosis.costs import RequestCost
 from polyarch.diagnosis.findings import PHRASES
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
+from polyarch.diagnosis.ways import EVENTS, LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.faults.kinds import FAULTS
+from polyarch.report.dependencies import needs_grid, timeouts_grid
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
 from polyarch.report.service_map import service_map
 from polyarch.report.verdict import targets
 
 _GRAVE = {"lost": "data lost", "twice": "done twice", "partial": "half done", "stuck": "stuck"}
+_CAUSES = {
+    "dropped-on-stop": "drops requests",
+    "ignores-stop": "does not stop",
+    "shared-threads": "blocks others",
+    "no-timeout": "no timeout",
+}
 _BAR = 28
 _LINE = 68
 """Characters for the four columns of a request's steps in a terminal of 80 columns."""
-_SHOWN = 6
+_SHOWN = 8
 """Number of findings that are shown without ``--full``."""
 
 
@@ -41,14 +48,17 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         return
     if not found.run.operations.ok:
         yield "No request succeeded even without faults, so nothing can be said about failures."
+        yield from (f"Undecided: {reason}." for reason in found.undecided)
         return
     new = [one for one in found.findings if one.new]
-    yield from (one.evidence for one in (new or found.findings)[:1])
+    yield from (one.evidence for one in _surprises_first(found.findings)[:1])
     if found.failures and not found.findings and not found.undecided:
         yield "No experiment showed a weakness."
     if found.baseline:
         some = f"{len(new)} findings are" if new[1:] else "1 finding is" if new else "Nothing is"
         yield f"{some} new or worse than in {found.baseline}."
+        if unknown := sum(one.new is None for one in found.findings):
+            yield f"That run never examined what led to {counted(unknown, 'finding')}: record it again."
     single = [_name(card.role, found) for card in found.failures if card.way == "crash" and card.stopped]
     if single:
         yield f"{several(single)} {'are single points' if single[1:] else 'is a single point'} of failure."
@@ -68,6 +78,10 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
     for verdict in found.run.verdicts:
         if verdict.broken and verdict.name != CONFIRMED:
             yield f"Violated: {verdict.name}: {verdict.detail}."
+
+
+def _surprises_first(findings: Sequence[Finding]) -> list[Finding]:
+    return sorted(findings, key=lambda one: (not one.new, not one.surprises))
 
 
 def _asides(found: Diagnosis) -> Iterator[str]:
@@ -134,23 +148,30 @@ def diagnosis_document(found: Diagnosis) -> Document:
     """The conclusion, the costs, and the effects of each failure."""
     answer, findings = list(conclusion(found)), found.findings or ()
     rest = [line for line in found.sentences if line not in {*answer, *(one.evidence for one in findings)}]
-    ordered = sorted(findings, key=lambda one: not one.new)
+    ordered = _surprises_first(findings)
     distinct = list({_gist(one): one for one in reversed(ordered)}.values())
-    shown = [one for one in ordered if one in distinct][:_SHOWN]
+    shown = [one for one in ordered if one in distinct and one.surprises][:_SHOWN]
     others = [one for one in ordered if one not in shown]
-    more = f"{len(others)} more are minor or similar; only --full lists them" if others else ""
+    more = f"--full lists {len(others)} more: similar, minor or to be expected." if others else ""
     return Document(
         title=f"{found.system}: what breaks it{', and what a request costs' if found.requests else ''}",
         answer=(*targets({found.system: (*found.run.targets, *found.expected)}), *answer, *_fixed(found.fix)),
         warnings=found.remarks,
         opening=service_map(found, outcome),
         brief=[
-            *(_proof(found.proof) if found.requests else ()),
-            *map(_cost, found.requests),
-            failures_grid(found),
-            Grid("", [""], [[line] for line in rest]),
-            _findings("Findings, the worst first", shown, more),
-            *_fix(found.fix),
+            grid
+            for grid in (
+                _findings("Findings, the worst first", shown, more),
+                *_fix(found.fix),
+                needs_grid(found),
+                timeouts_grid(found),
+                failures_grid(found),
+                events_grid(found),
+                Grid("Other observations", [""], [[line] for line in rest]),
+                *(_proof(found.proof) if found.requests else ()),
+                *map(_cost, found.requests),
+            )
+            if grid.rows
         ],
         details=[_findings("Further findings", others)],
         notes=(*found.notes, *([f"The services' logs are in {found.logs}"] if found.logs else [])),
@@ -159,8 +180,9 @@ def diagnosis_document(found: Diagnosis) -> Document:
 
 def _gist(finding: Finding) -> tuple[str, ...]:
     """What findings have in common if one of them can stand for all."""
-    general = finding.kind == "slow" or finding.cause == "single"
-    return finding.kind, "" if general else finding.cause, "" if general else finding.service
+    of_the_part = finding.cause == "no-timeout" or finding.fault == LATE_START
+    request = finding.request if finding.call or finding.new else ""
+    return finding.kind, finding.cause, finding.service, finding.part * of_the_part, request
 
 
 def _proof(proof: Proof | None) -> Iterator[Grid]:
@@ -172,11 +194,12 @@ def _proof(proof: Proof | None) -> Iterator[Grid]:
         reaches = (
             Cell(f"no verdict: {asked.no_verdict}", "bad") if asked.no_verdict else ", ".join(asked.reaches)
         )
-        rows.append([_short(asked.request), statuses, reaches])
+        rows.append([_short(asked.request, 120), statuses, reaches])
     told = [f"{name} gets work through {other}" for name, other in proof.indirect.items()]
     told += [f"not exercised: {', '.join(proof.unreached)}"] if proof.unreached else []
-    title = "\n".join(f"Requests go to {name}, because {why}" for name, why in proof.fronts.items())
-    yield Grid(title, ["request", "answers", "reaches"], rows, words=True, note="\n".join(told))
+    told[:0] = (f"Requests go to {name}, because {why}" for name, why in proof.fronts.items())
+    names = ["request", "answers", "services reached"]
+    yield Grid("What the requests exercise", names, rows, words=True, note="\n".join(told))
 
 
 def _short(text: str, most: int = 36) -> str:
@@ -203,27 +226,39 @@ def _cost(cost: RequestCost) -> Grid:
     told += [*cost.hints, *(f"not counted: {line}" for line in cost.unseen)]
     trips = "1 round trip" if cost.round_trips == 1 else f"{cost.round_trips:.3g} round trips"
     title = f"{cost.request}: {cost.latency_ms:.3g} ms, {trips}, {cost.bytes:,.0f} bytes"
-    return Grid(title, ["", "", "", ""], rows, words=True, note="\n".join(told))
+    return Grid(title, ["service", "timeline", "own time", "call"], rows, words=True, note="\n".join(told))
 
 
 def failures_grid(found: Diagnosis) -> Grid:
-    """The outcome of each experiment."""
-    ways = dict.fromkeys(card.way for card in found.failures)
+    """The outcome of each fault."""
+    title = f"What happens when a part is broken, at {found.run.rate_per_s or 0.0:.3g} requests/s"
+    return _outcomes(title, [card for card in found.failures if card.way not in EVENTS], found)
+
+
+def events_grid(found: Diagnosis) -> Grid:
+    """The outcome of each everyday event."""
+    cards = [card for card in found.failures if card.way in EVENTS]
+    return _outcomes("What happens in everyday operation", cards, found)
+
+
+def _outcomes(title: str, cards: Sequence[BlastRadius], found: Diagnosis) -> Grid:
+    ways = dict.fromkeys(card.way for card in cards)
     rows: list[Row] = []
-    for role in dict.fromkeys(card.role for card in found.failures):
-        cells = {card.way: outcome(card, found) for card in found.failures if card.role == role}
+    for role in dict.fromkeys(card.role for card in cards):
+        cells = {card.way: outcome(card, found) for card in cards if card.role == role}
         rows.append([role, *(cells.get(way, Cell("-", "quiet")) for way in ways)])
-    rate = found.run.rate_per_s or 0.0
-    title = f"What happens when a part is broken for {found.down_s:g} s, at {rate:.3g} requests/s"
-    return Grid(title, ["part", *(FAULTS[way].words.label for way in ways)], rows, words=True)
+    return Grid(title, ["part", *(WAYS[way].words.label for way in ways)], rows, words=True)
 
 
 def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
     """A failure in two or three words."""
-    kinds = [one.kind for one in found.findings or () if (one.part, one.fault) == (card.role, card.way)]
+    own = [one for one in found.findings or () if (one.part, one.fault) == (card.role, card.way)]
+    kinds = [one.kind for one in own]
     bad = card.lost + card.unknown
     if kinds and kinds[0] in _GRAVE:
         return Cell(_GRAVE[kinds[0]], "bad")
+    if words := next((_CAUSES[one.cause] for one in own if one.cause in _CAUSES), ""):
+        return Cell(words, "bad")
     if any(part.name == card.role and part.exercised is False for part in found.parts):
         return Cell("not exercised", "quiet")
     if not card.attempted or not (card.stopped or card.working or bad or card.recovery_s):
@@ -232,7 +267,7 @@ def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
         return Cell("other answers", "bad")
     if card.recovery_s is None:
         return Cell(f"down > {card.window_s or 0.0:.2g} s", "bad")
-    if bad:
+    if bad or (card.stopped and "down" in kinds):
         return Cell(f"down {card.recovery_s:.2g} s", "bad") if card.stopped else Cell(f"{bad} failed")
     if card.recovery_s:
         return Cell(f"slow {card.recovery_s:.2g} s")
@@ -266,7 +301,12 @@ def _fix(fix: Fix | None) -> Iterator[Grid]:
         [*place, kinds(fix.before, place) or "nothing", kinds(fix.after, place) or "nothing"]
         for place in places
     ]
-    yield Grid("", ["part", "fault", "before", "after"], [] if fix.obstacle else rows, words=True)
+    yield Grid(
+        "What the override changes",
+        ["part", "fault", "before", "after"],
+        [] if fix.obstacle else rows,
+        words=True,
+    )
 
 
 def _fixed(fix: Fix | None) -> Iterator[str]:

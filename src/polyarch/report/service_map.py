@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Callable, Iterator
 from html import escape
 from typing import NamedTuple
 
 from polyarch.diagnosis.record import Diagnosis, Finding, Part
+from polyarch.diagnosis.ways import WAYS
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.faults.kinds import FAULTS
 from polyarch.report import wiring
 from polyarch.report.charts import drawing, text
 from polyarch.report.document import Cell, Picture
 
 _USERS = "(users)"  # no service can have this name
-_HEIGHT, _LETTERS, _IN_A_ROW = 44, 22, 5
+_HEIGHT, _LETTERS, _IN_A_ROW = 50, 22, 5
 _COLOURS = {
     "lost": "var(--bad, #b3261e)", "twice": "var(--bad, #b3261e)", "stuck": "var(--bad, #b3261e)",
     "down": "var(--warn, #c25e00)", "slow": "var(--mild, #8f7a00)", "risk": "var(--mild, #8f7a00)",
@@ -24,7 +25,7 @@ _EFFECTS = {
     "lost": "data lost", "twice": "done twice", "stuck": "stuck", "down": "errors", "slow": "slow",
     "risk": "at risk", "partial": "half done",
 }  # fmt: skip
-_FAULTS = {name: kind.words.label for name, kind in FAULTS.items()}
+_FAULTS = {name: kind.words.label for name, kind in WAYS.items()}
 _FAULTS |= {"replace": "replaced", "delay": "delayed"}  # "slow" is an effect here
 _KEY = (
     "Each service shows its worst finding. Red: data is lost or duplicated, or the system does not recover. "
@@ -118,8 +119,11 @@ def _box(part: Part, state: State, x: float, y: float) -> Iterator[str]:
         f'<rect x="{x}" y="{y - _HEIGHT / 2}" width="{wiring.BOX}" height="{_HEIGHT}" rx="7" '
         f'style="fill: {colour}; stroke: {colour}" stroke-width="2" {outline}/>'
     )
-    yield text(middle, y - 3, _fitted(name, _LETTERS - 4), "middle", 'font-size="13" font-weight="600"')
-    yield text(middle, y + 13, _fitted(state.words, _LETTERS), "middle")
+    lines = textwrap.wrap(state.words, _LETTERS, max_lines=2, placeholder="…")
+    name, top = _fitted(name, _LETTERS + 8), y + 4 - 7 * len(lines)
+    size = min(13.0, 13 * (_LETTERS - 4) / len(name))
+    yield text(middle, top, name, "middle", f'font-size="{size:.3g}" font-weight="600"')
+    yield from (text(middle, top + 14 * at, line, "middle") for at, line in enumerate(lines, 1))
     yield "</g>"
 
 

@@ -17,10 +17,13 @@ class Connection(Record, frozen=True, array_like=True):
     number: int
     source: str
     target: str
+    port: int
     what: str
     """The latest request, as in an ``Exchange``."""
     waits: float | None
     """Seconds for which the client has waited for an answer or a greeting; None if it has got one."""
+    received: int
+    """The bytes that the server has sent since that request."""
 
 
 class Operations(Protocol):
@@ -48,6 +51,8 @@ def connections_of(wires: Wires) -> list[Connection]:
         if end.client and end.link is not None and not end.closed_read:
             latest = told(end.exchange) if end.exchange else None
             waits = now - end.moved if latest is None else None if latest.received else now - latest.start
-            what = latest.what if latest else ""
-            found.append(Connection(end.number, end.link.source, end.link.target, what, waits))
+            what, received = (latest.what, latest.received) if latest else ("", 0)
+            found.append(
+                Connection(end.number, end.link.source, end.link.target, end.port, what, waits, received)
+            )
     return found

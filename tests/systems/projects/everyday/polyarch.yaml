@@ -1,0 +1,3 @@
+visits:
+  browse: [GET /home]
+  order: [GET /cart, "POST /orders/{unique}"]
