@@ -1,6 +1,6 @@
 # A correct application.  BUGS names the bugs that it gets: see tests/systems/everyday_bugs.py.
 x-app: &app
-  image: python:3.11-slim
+  image: python:3-slim
   working_dir: /app
   volumes: [".:/app"]
   environment: {BUGS: "${BUGS:-}"}
