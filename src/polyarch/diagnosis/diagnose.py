@@ -22,6 +22,7 @@ from polyarch.diagnosis.baseline import compared_timeout, is_new, is_new_need, w
 from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.caches import Caches
 from polyarch.diagnosis.calls.series import CallFaults, Choice
+from polyarch.diagnosis.caveats import Caveats
 from polyarch.diagnosis.consequences import Answers, Work
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.events import Operator
@@ -116,6 +117,7 @@ class Examiner:
         self.audit_failure = ""
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
+        self.prover.allow_writes(self.scope.baseline)
         self.prove(early)
         try:
             if self.prepare():
@@ -136,6 +138,7 @@ class Examiner:
         subject, reach = self.subject, prover.reach
         before = subject.wait(subject.connections)
         proof = prover.run()
+        self.caveats = Caveats(prover)
         own = [name for name in subject.parts if not subject.services[name].what]
         reach.subscribe(before, subject.wait(subject.connections), own)
         self.proof = msgspec.structs.replace(
@@ -210,7 +213,7 @@ class Examiner:
         invariants = Invariants(self.trial, self.stores, scope.repeat)
         choice = Choice(scope.ways, scope.parts, scope.quick, scope.only, scope.call, scope.repeat)
         calls = CallFaults(self.breaker, invariants, choice, audited=self.audit is not None)
-        return [invariants, calls, Caches(self.stores, self.observed)]
+        return [invariants, calls, Caches(self.stores, self.observed), self.caveats]
 
     def break_all(self) -> None:
         self.series = self.further_series()
@@ -407,6 +410,7 @@ class Examiner:
             if self.shows_little(s) and s.part in exercised
         ]
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
+        judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]
         found = Diagnosis(
             system=q.called,
             front=prover.members[0],
@@ -421,8 +425,8 @@ class Examiner:
             logs=subject.sandbox.description.logs,
             proof=self.proof,
             findings=tuple(sorted(findings, key=lambda one: (one.rank, not one.surprises))),
-            needs=tuple(need for s in self.observed if not self.shows_little(s) for need in needs_of(s)),
-            timeouts=tuple(wait for seen in self.observed for wait in seen.waits),
+            needs=tuple(need for seen in judged if not self.shows_little(seen) for need in needs_of(seen)),
+            timeouts=tuple(wait for seen in judged for wait in seen.waits),
             examined=self.examined(),
             quick=self.scope.quick,
             writes_checked=checked,
@@ -431,11 +435,15 @@ class Examiner:
         for series in self.series:
             found = series.recorded(found)
         weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
-        return msgspec.structs.replace(found, undecided=(*self.undecided, *found.undecided, *weaker))
+        undecided = *self.undecided, *found.undecided, *weaker
+        return self.caveats.applied(msgspec.structs.replace(found, undecided=undecided))
 
     def examined(self) -> dict[str, tuple[str, ...]]:
         """By kind of fault, the chosen parts for which no experiment is left."""
-        left, parts = {one[:2] for one in self.untried}, self.scope.parts or self.subject.parts
+        left, parts = (
+            {*(one[:2] for one in self.untried), *self.caveats.spoilt},
+            self.scope.parts or self.subject.parts,
+        )
         ways = [
             way for way in self.scope.ways if self.observed and (way not in EVENTS or self.operator.can(way))
         ]

@@ -32,7 +32,7 @@ def needs_grid(found: Diagnosis) -> Grid:
     degrades = any(Cell("degrades") in row for row in rows)
     note = "A request degrades if it is slower, has another answer, or fails only at times." * degrades
     names = ["request", "dependency", *(_WHEN[way] for way in ways)]
-    return Grid("What each request does without a dependency", names, rows, words=True, note=note)
+    return Grid("What each request does without a dependency", names, rows, words=True, folds=True, note=note)
 
 
 def timeouts_grid(found: Diagnosis) -> Grid:

@@ -23,9 +23,7 @@ _CAUSES = {
     "shared-threads": "blocks others",
     "no-timeout": "no timeout",
 }
-_BAR = 28
-_LINE = 68
-"""Characters for the four columns of a request's steps in a terminal of 80 columns."""
+_BAR = 20
 _SHOWN = 8
 """Number of findings that are shown without ``--full``."""
 
@@ -194,15 +192,15 @@ def _proof(proof: Proof | None) -> Iterator[Grid]:
         reaches = (
             Cell(f"no verdict: {asked.no_verdict}", "bad") if asked.no_verdict else ", ".join(asked.reaches)
         )
-        rows.append([_short(asked.request, 120), statuses, reaches])
+        rows.append([_short(asked.request), statuses, reaches])
     told = [f"{name} gets work through {other}" for name, other in proof.indirect.items()]
     told += [f"not exercised: {', '.join(proof.unreached)}"] if proof.unreached else []
     told[:0] = (f"Requests go to {name}, because {why}" for name, why in proof.fronts.items())
     names = ["request", "answers", "services reached"]
-    yield Grid("What the requests exercise", names, rows, words=True, note="\n".join(told))
+    yield Grid("What the requests exercise", names, rows, words=True, folds=True, note="\n".join(told))
 
 
-def _short(text: str, most: int = 36) -> str:
+def _short(text: str, most: int = 120) -> str:
     return text if len(text) <= most else f"{text[: most - 1]}…"
 
 
@@ -218,9 +216,7 @@ def _cost(cost: RequestCost) -> Grid:
         bar = Cell(f"{' ' * begin}{'━' * length}", "bar")
         times = f"{len(steps)} × " if steps[1:] else ""  # noqa: RUF001
         own = f"{sum(step.own_ms for step in steps):.2f} ms"
-        rows.append(["\u00a0" * 2 * depth + target, bar, own, times + what])
-    room = max(12, _LINE - _BAR - sum(max((len(row[at]) for row in rows), default=0) for at in (0, 2)))
-    rows = [[*row[:3], _short(str(row[3]), room)] for row in rows]
+        rows.append(["\u00a0" * 2 * depth + target, bar, own, times + _short(what)])
     spent = ", ".join(f"{name} {ms:.2g} ms" for name, ms in cost.processor_ms.items())
     told = [f"processor time: {spent}"] if spent else []
     told += [*cost.hints, *(f"not counted: {line}" for line in cost.unseen)]
