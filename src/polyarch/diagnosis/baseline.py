@@ -65,6 +65,8 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
 def was_examined(finding: Finding, baseline: Diagnosis, *, prolonged: bool, quick: bool) -> bool:
     """Whether the baseline's run could have had this finding.  A service that it lacked counts as examined.
     ``prolonged``: whether the fault stayed until timeouts fired, which it did not in earlier releases."""
+    if finding.cause == "invariant":
+        return True
     way = "crash" if finding.fault == "replace" else finding.fault
     if finding.call and baseline.quick:  # it has lost replies besides its kills, and no other fault at a call
         way = "crash" if quick or way == "mute" else ""
@@ -131,12 +133,16 @@ def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
 
 def unmeasured(found: Diagnosis) -> set[str]:
     """The kinds of findings that a run could not have noticed."""
+    if found.calls and found.calls.judged:
+        return set()
     if not found.failures:
         return {*KINDS, "findings"}
     asked = found.proof.asked if found.proof else ()
-    if found.writes_checked or all(one.no_verdict or one.request.startswith(_READS) for one in asked):
+    if all(one.no_verdict or one.request.startswith(_READS) for one in asked):
         return set()
-    return {"twice"} if found.stores_checked else {"lost", "twice"}
+    if found.writes_checked:
+        return {"partial"}
+    return {"partial", "twice"} if found.stores_checked else {"partial", "lost", "twice"}
 
 
 def judged(
@@ -150,5 +156,6 @@ def judged(
         name = kind if kind == "findings" else f"findings.{kind}"
         target, unseen = f"{name}{relation}{number}", kind in unknown and not n
         why = "no write was read back" if kind in ("lost", "twice") else "no part was broken"
+        why = "no fault at a call was judged" if kind == "partial" else why
         found.append(Judged(target, None, reason=why) if unseen else Judged(target, met, float(n)))
     return tuple(found)

@@ -218,12 +218,13 @@ class Examiner:
     def break_all(self) -> None:
         self.series = self.further_series()
         waiting = [experiment for series in self.series for experiment in series.planned()]
+        self.caller_was_killed = any(one.way == "crash" for one in waiting)
         waiting += [Experiment(*one, functools.partial(self.break_one, *one)) for one in self.experiments()]
         self.untried = waiting
         if impossible := [way for way in self.scope.ways if way in EVENTS and not self.operator.can(way)]:
             where = "with --traffic" if self.subject.operations else "on a cluster"
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
-        if not waiting:
+        if not waiting and not self.scope.call:
             self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")
         while waiting and self.breaker.usual and time.monotonic() < self.trial.began + self.scope.seconds:
             before, latest = self.breaker.usual, waiting.pop(0)
@@ -244,6 +245,11 @@ class Examiner:
 
     def break_one(self, part: str, way: str) -> None:
         """Break a whole part, and repeat that if a new finding may be chance."""
+        if self.audit is not None and self.caller_was_killed and not self.observed:
+            audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=True))
+            self.work.blame(
+                self.users.history, audit or self.audit, -1, lost=settled
+            )  # not this part's doing
         self.observed.append(seen := self.broken(part, way))
         self.look_for_work(seen)
         for _ in range(_REPETITIONS):
@@ -460,7 +466,7 @@ class Examiner:
         verdicts = [Verdict(ACCEPTED, bool(prover.usual) or None, refused)]
         if checked is not None:
             total = sum(work.values(), Counter[str]())
-            known = all(one.new is False for one in findings if one.kind == "lost")
+            known = all(self.scope.baseline and not one.new for one in findings if one.kind == "lost")
             said = f"{total['lost']} of {checked} confirmed writes are missing"
             verdicts.append(
                 Verdict(CONFIRMED, not total["lost"], said, promised=not (total["lost"] and known))

@@ -10,6 +10,7 @@ from polyarch.diagnosis.findings import PHRASES
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
 from polyarch.diagnosis.ways import EVENTS, LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius
+from polyarch.report.calls import call_grids, coverage_sentences
 from polyarch.report.dependencies import needs_grid, timeouts_grid
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
@@ -49,8 +50,9 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         yield from (f"Undecided: {reason}." for reason in found.undecided)
         return
     new = [one for one in found.findings if one.new]
-    yield from (one.evidence for one in _surprises_first(found.findings)[:1])
-    if found.failures and not found.findings and not found.undecided:
+    worst = [one.evidence for one in _surprises_first(found.findings)[:1]]
+    yield from worst
+    if (found.failures or (found.calls and found.calls.hit)) and not found.findings and not found.undecided:
         yield "No experiment showed a weakness."
     if found.baseline:
         some = f"{len(new)} findings are" if new[1:] else "1 finding is" if new else "Nothing is"
@@ -67,14 +69,15 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
     if found.writes_checked:
         lost = sum(card.consequences.lost for card in found.failures if card.consequences)
         some = f"{lost} were" if lost > 1 else f"{lost or 'none'} was"
-        yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost."
+        if lost or not any(one.kind == "lost" and one.call for one in found.findings):
+            yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost."
     elif found.failures and found.writes_checked is None and not found.undecided:
         yield "No write was read back."
     yield from (f"Undecided: {reason}." for reason in found.undecided)
     if found.undecided and found.proof and all(one.no_verdict for one in found.proof.asked):
         yield "Say what users do with --ask, or draft a polyarch.yaml with polyarch init."
     for verdict in found.run.verdicts:
-        if verdict.broken and verdict.name != CONFIRMED:
+        if verdict.broken and verdict.name != CONFIRMED and f"{verdict.detail.rstrip('.')}." not in worst:
             yield f"Violated: {verdict.name}: {verdict.detail}."
 
 
@@ -87,6 +90,7 @@ def _asides(found: Diagnosis) -> Iterator[str]:
     for asked in found.proof.asked if found.proof else ():
         if asked.no_verdict:
             yield f"{asked.request} gives no verdict: {asked.no_verdict}."
+    yield from coverage_sentences(found.calls)
     yield from _side_effects(found)
     if harmless := _harmless(found):
         yield f"Users notice nothing when {several(harmless, 'or')} is killed."
@@ -132,7 +136,8 @@ def _name(role: str, found: Diagnosis) -> str:
 
 def _harmless(found: Diagnosis) -> list[str]:
     """The exercised parts whose kill has no effect."""
-    kills = (card for card in found.failures if card.way == "crash")
+    harmful = {one.part for one in found.findings or () if one.fault == "crash"}
+    kills = (card for card in found.failures if card.way == "crash" and card.role not in harmful)
     return [_name(card.role, found) for card in kills if outcome(card, found).text == "fine"]
 
 
@@ -160,6 +165,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
             grid
             for grid in (
                 _findings("Findings, the worst first", shown, more),
+                *call_grids(found.calls, wrong=True),
                 *_fix(found.fix),
                 needs_grid(found),
                 timeouts_grid(found),
@@ -171,7 +177,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
             )
             if grid.rows
         ],
-        details=[_findings("Further findings", others)],
+        details=[_findings("Further findings", others), *call_grids(found.calls, wrong=False)],
         notes=(*found.notes, *([f"The services' logs are in {found.logs}"] if found.logs else [])),
     )
 
@@ -249,6 +255,7 @@ def _outcomes(title: str, cards: Sequence[BlastRadius], found: Diagnosis) -> Gri
 def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
     """A failure in two or three words."""
     own = [one for one in found.findings or () if (one.part, one.fault) == (card.role, card.way)]
+    own = [one for one in own if not one.call]
     kinds = [one.kind for one in own]
     bad = card.lost + card.unknown
     if kinds and kinds[0] in _GRAVE:
