@@ -57,8 +57,10 @@ class Performance:
             await together(self._inject(fault, measure) for fault in faults)
             await self.nemesis.until_started(_RESTART)
             await asyncio.sleep(max(_CALM, seconds - self.now))
-            until = self.now + _RESTART
-            while workload.lacks_transactions and self.now < until:
+            healed = self.now  # a server may listen long before it has recovered
+            while workload.lacks_transactions and self.now < min(
+                workload.first_commit(healed) + _RESTART, healed + RECOVERY / 2
+            ):
                 await asyncio.sleep(0.2)
             workload.stopping = True
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from random import Random
@@ -128,6 +129,12 @@ class Workload:
         """Whether there are transactions, and too few have committed."""
         committed = sum(one.outcome == "ok" for one in self.transactions)
         return bool(self.transactions) and committed < FEWEST_TRANSACTIONS
+
+    def first_commit(self, after: float) -> float:
+        """When the first transaction committed that began after a time; infinity if none has."""
+        return next(
+            (one.end for one in self.transactions if one.outcome == "ok" and one.start > after), math.inf
+        )
 
     def writing_again(self, after: float, without: Sequence[str]) -> list[float | None]:
         """For each client that wrote before a time, at any but these members: since when all its later writes
