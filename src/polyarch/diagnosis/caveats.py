@@ -10,6 +10,8 @@ from polyarch.diagnosis.series import Experiment, Series
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE
 from polyarch.own_systems.workload.statuses import NO_VERDICT
 
+_OF_WRITES = ("lost writes", "confirmed writes")
+"""In the reasons why the search for writes is undecided."""
 _FEW = 3
 """Fewer requests that were set aside do not spoil an experiment, if most of its requests count."""
 
@@ -53,9 +55,8 @@ class Caveats(Series):
             times = "once" if self.renewals == 1 else f"{self.renewals} times"
             remarks.append(f"the login of the setup had expired or was forgotten, and was renewed {times}")
         if self.prover.subject.job.guessed_writes:
-            unchecked = [
-                why for why in undecided if why.startswith("lost writes cannot") or "writes could not" in why
-            ]
+            writes = [kind for kind in self.prover.subject.job.kinds if not kind.startswith("GET ")]
+            unchecked = [why for why in undecided if any(words in why for words in (*writes, *_OF_WRITES))]
             remarks, undecided = remarks + unchecked, [why for why in undecided if why not in unchecked]
             verdicts = (
                 replace(v, promised=False) if v.name in (CONFIRMED, ONCE) else v for v in found.run.verdicts

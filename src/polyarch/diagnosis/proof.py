@@ -88,7 +88,8 @@ class Prover:
         self._given = list(users.scripts) if isinstance(users, Scripted) else []
         self.may_write = False
         """Whether guessed writes are sent, where that is safe."""
-        self._ends = Counter[str]()
+        self._ends: dict[str, str] = {}
+        """All that have ended, with the latest causes."""
         self.reach = Reach(*self._rest(_IDLE))
 
     def _rest(self, seconds: float) -> tuple[list[Exchange], float]:
@@ -115,14 +116,28 @@ class Prover:
         ends = await awaited(self.subject.sandbox.ended())
         for name, one in {service_of(one.process): one for one in ends}.items():
             cause, returns = one.cause.rstrip("."), self.subject.services[name].returns_after(one.status)
-            self._ends[name] += 1
+            has_failed = one.status or self.subject.programs[one.process].started.ports
             # One that is restarted may only have waited for another, unless it still ends under the load.
-            if one.status and (not returns or (self.calm and self._ends[name] > 1)):
+            if has_failed and (not returns or (self.calm and name in self._ends)):
                 self.ended[name] = cause
-            elif self._ends[name] == 1:
-                self.remarks.append(
-                    f"{name} ended without any fault{', and was restarted' * returns}: {cause}"
-                )
+            self._ends[name] = cause
+
+    def _explain_failures(self, history: Sequence[Done]) -> None:
+        """Name the services that have ended, or else a front that never speaks HTTP."""
+        self.trial.perform(self._look_for_ends)
+        if not any(done.outcome == "ok" for done in history):
+            self.ended = self._ends
+        self.remarks += [
+            f"{name} ended without any fault: {cause}"
+            for name, cause in self._ends.items()
+            if name not in self.ended
+        ]
+        unanswered = [d for d in history if d.code in ("broken", "timeout") and not d.name.startswith(TCP)]
+        if history and not self.ended and len(unanswered) == len(history):
+            self.remarks.append(
+                f"{self.members[0]} gave no answer in HTTP; if it speaks another protocol, send it a line "
+                "with --ask 'tcp: …'"
+            )
 
     def run(self) -> Proof:
         """Send the requests, one at a time and then steadily."""
@@ -131,17 +146,8 @@ class Prover:
         else:
             assert isinstance(self.users, Scripted)
             exchanges, seconds = self._scripted(self.users)
-        self.trial.perform(self._look_for_ends)
         history = self.users.history[self.first :]
-        if (
-            history
-            and not self.ended
-            and all(d.code in ("broken", "timeout") and d.name[:4] != TCP for d in history)
-        ):
-            self.remarks.append(
-                f"{self.members[0]} gave no answer in HTTP; if it speaks another protocol, send it a line "
-                "with --ask 'tcp: …'"
-            )
+        self._explain_failures(history)
         by_kind: dict[str, list[Done]] = {kind: [] for kind in self._kinds()}
         for done in history:
             by_kind.setdefault(done.name, []).append(done)
@@ -225,7 +231,7 @@ class Prover:
             steady = self._steady(users.rate, max(_CALM, _FEWEST * len(self._kinds()) / users.rate))
             if not self.hindrance:
                 self.remarks.append(f"a rate limit refused requests (429), so the load is {users.rate:g}/s")
-        if not given and users.rate > _GENTLE and (failing := self.failing(_SHAKY)):
+        if not given and not self.ended and users.rate > _GENTLE and (failing := self.failing(_SHAKY)):
             self.remarks.append(f"at {users.rate:.3g} requests/s, {failing}, so the load is {_GENTLE:g}/s")
             trial.perform(lambda x: self._begin_again(x, users))
             self.exchanges()
@@ -265,7 +271,9 @@ class Prover:
         """Undo what too much load has done to the user's own programs."""
         subject, kept = self.subject, len(users.history)
         await self._look_for_ends(x)
-        await subject.restart(x, [name for name in subject.parts if not subject.services[name].what])
+        own = [name for name in subject.parts if not subject.services[name].what]
+        self.ended = {name: cause for name, cause in self.ended.items() if name not in own}
+        await subject.restart(x, own)
         await subject.set_up_again(x)
         await self._warm_up(x, users)
         del users.history[kept:]

@@ -85,10 +85,23 @@ def read(
     if _PROCFILE.fullmatch(path.name):
         from polyarch.own_systems.readers.procfile import read_procfile
 
-        return _renamed(read_procfile(path, environment))
+        return _renamed(_with_requests(read_procfile(path, environment), path, environment))
     from polyarch.own_systems.readers.compose import read_compose
 
     return _renamed(read_compose(path, environment, overrides))
+
+
+def _with_requests(found: Description, path: Path, environment: Mapping[str, str]) -> Description:
+    """A Procfile's system with what the settings beside it say about its users."""
+    from polyarch.own_systems.settings import read_settings, texts
+
+    settings, names = read_settings(path, environment), [service.name for service in found.services]
+    front, audit = (str(settings.get(key) or "") for key in ("front", "audit"))
+    if front and front not in names and front.removesuffix("-service") not in names:
+        raise ValueError(f"{settings.at('front')}: unknown front {front!r}; choose from {', '.join(names)}")
+    return msgspec.structs.replace(
+        found, front=front or found.front, ask=texts(settings.get("ask")), audit=audit
+    )
 
 
 def _renamed(found: Description) -> Description:

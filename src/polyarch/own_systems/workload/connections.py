@@ -52,6 +52,20 @@ class _Connector(aiohttp.BaseConnector):
         return protocol
 
 
+class _Answer(aiohttp.ClientResponse):
+    """Ends its connection after a server's error.  uvicorn does so without notice, which would make the next
+    request fail."""
+
+    async def start(self, connection: aiohttp.connector.Connection) -> aiohttp.ClientResponse:
+        protocol = connection.protocol
+        await super().start(connection)
+        if self.status >= 500 and protocol is not None:
+            protocol.force_close()
+            if self.connection is None:  # it is back in the pool already
+                protocol.close()
+        return self
+
+
 async def _once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
     """Keep aiohttp from repeating a request whose connection was lost."""
     try:
@@ -120,7 +134,7 @@ class Door:
     async def _attempt(self, request: Request, until: Until) -> Response:
         self._client = client = self._client or aiohttp.ClientSession(
             connector=_Connector(self), cookie_jar=aiohttp.DummyCookieJar(), middlewares=(_once,),
-            timeout=aiohttp.ClientTimeout(), trust_env=False, max_field_size=1 << 16,
+            timeout=aiohttp.ClientTimeout(), trust_env=False, max_field_size=1 << 16, response_class=_Answer,
             skip_auto_headers=("content-type", "accept-encoding"), headers={"user-agent": "polyarch"},
         )  # fmt: skip
         headers = {n: _as_text(v) for n, v in request.headers.items() if n not in _OF_THE_CONNECTION}
@@ -145,8 +159,10 @@ class Door:
             if self.tls is None and re.search("status line|HTTP/", error.message):
                 raise failure_from_wire(NOT_HTTP, TCP_HINT, False) from None
             raise Broken(f"the answer cannot be read: {' '.join(error.message.split())[:100]}") from None
-        except (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError):
+        except (aiohttp.ClientPayloadError, aiohttp.http.HttpProcessingError):
             raise Broken("the answer is incomplete or damaged") from None
+        except (aiohttp.ClientError, OSError):
+            raise Broken("the server closed the connection") from None
         except ValueError as error:
             raise BadArguments(f"http: {error}") from None
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from polyarch.own_systems.description import WEB_SERVERS, Description, Service, front_of
 from polyarch.own_systems.workload import express
-from polyarch.own_systems.workload.bodies import Body, of_python
+from polyarch.own_systems.workload.bodies import Body, of_python, value_for
 from polyarch.own_systems.workload.proxies import configuration, mounts_of, through
 from polyarch.own_systems.workload.writes import ID, Write
 
@@ -47,7 +47,7 @@ def guessed_writes(description: Description, name: str = "") -> list[Write]:
     found = []
     for method, route, body in _offered(description, name):
         path, question, query = route.partition("?")
-        path = _PARAMETER.sub(lambda one: ID if _is_id(one) else "{unique}", path)
+        path = _PARAMETER.sub(_new_value, path)
         write = Write(method, path + question + query.replace("{word}", "{unique}"), body)
         found += [write] if write.is_harmless and "*" not in path and write not in found else []
     return found
@@ -90,6 +90,11 @@ def _offered(description: Description, name: str) -> list[_Route]:
         if not any(r.path.startswith(one) for r in found)
     ]
     return [*(_Route("GET", path) for path in ("/", *locations)), *found]
+
+
+def _new_value(parameter: re.Match[str]) -> str:
+    name = parameter["flask"] or parameter["fast"] or parameter["express"]
+    return ID if _is_id(parameter) else "1" if value_for(name) == 1 else "{unique}"
 
 
 def _is_id(parameter: re.Match[str]) -> bool:
@@ -237,6 +242,8 @@ def _python(
                         routes.append(
                             _Route(verb, whole, Body() if verb == "GET" else of_python(node, classes))
                         )
+        elif isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and len(node.args) > 1:
+            routes += _of_resource(node.func.attr, node.args, included, classes)
         elif isinstance(node, ast.Call) and (document := _keyword(node, "openapi_url")):
             routes.append(_Route("DOCUMENT", document))
         elif isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "path":
@@ -244,6 +251,19 @@ def _python(
             if len(node.args) > 1 and "include" not in ast.unparse(node.args[1]) and "admin" not in route:
                 routes.append(_Route("GET", f"/{included}{route}"))
     return routes
+
+
+def _of_resource(
+    function: str, arguments: list[ast.expr], included: str, classes: dict[str, ast.ClassDef]
+) -> Iterator[_Route]:
+    """A resource of Flask-RESTful, or a view set of Django's REST framework."""
+    if function == "register" and _text(arguments[0]) and "View" in ast.unparse(arguments[1]):
+        path = f"/{included}{_text(arguments[0])}/"
+        yield from (_Route("GET", path), _Route("POST", path), _Route("GET", f"{path}<pk>/"))
+    elif function == "add_resource" and (resource := classes.get(ast.unparse(arguments[0]))):
+        for method in (one for one in resource.body if isinstance(one, ast.FunctionDef)):
+            for path in filter(None, map(_text, arguments[1:])):
+                yield _Route(method.name.upper(), path, of_python(method, classes))
 
 
 def _typed(route: str, function: ast.FunctionDef | ast.AsyncFunctionDef) -> str:

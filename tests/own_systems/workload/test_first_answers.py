@@ -1,0 +1,156 @@
+"""What a diagnosis makes of requests: guessed writes, rate limits, and systems that fail by themselves."""
+
+import contextlib
+import sys
+
+import pytest
+
+import polyarch as pa
+from polyarch.diagnosis.caveats import Caveats
+from polyarch.diagnosis.guessing import Guesser
+from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.series import Experiment
+from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.users import Scripted
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.job import Requests
+
+pytestmark = [pytest.mark.local, pytest.mark.slow, pytest.mark.usefixtures("namespaces")]
+
+SERVER = """
+import json, os, time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers.get("content-length", 0))).decode()
+        status, value, *headers = answer(f"{self.command} {self.path}", body, self.headers)
+        self.send_response(status)
+        for header in ("content-type", "text/html"), *headers:
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write((value if isinstance(value, str) else json.dumps(value)).encode())
+    do_POST = do_GET
+
+ThreadingHTTPServer(("127.0.0.1", 7000), Handler).serve_forever()
+"""
+
+
+def system(folder, **programs):
+    for name, code in programs.items():
+        (folder / f"{name}.py").write_text(code)
+    (folder / "Procfile").write_text("".join(f"{name}: {sys.executable} {name}.py\n" for name in programs))
+    return str(folder / "Procfile")
+
+
+def started(file, ask=""):
+    question = Question(architecture=OwnSystem(file=file), job=Requests(file=file, ask=ask), runtime="local")
+    return contextlib.closing(Trial(question))
+
+
+FORGETFUL = """
+notes = []
+
+def takes(*names):
+    return {"post": {"requestBody": {"content": {"application/json": {"schema": {"required": names}}}}}}
+
+def answer(request, body, headers):
+    if request == "GET /openapi.json":
+        account = takes("email", "password")
+        return 200, {"paths": {"/signup": account, "/login": account, "/notes": takes("text")}}
+    if request in ("POST /signup", "POST /login"):
+        return 200, {"access_token": "opaque"}
+    if headers["authorization"] != "Bearer opaque":
+        return 401, "who?"
+    if request == "POST /notes":
+        notes.append(body)
+        return 201, {"id": notes.index(body)}
+    known = {f"GET /notes/{at}": note for at, note in enumerate(notes)}
+    return (200, known[request]) if request in known else (404, "")
+"""
+
+
+def test_a_guessed_write_behind_a_login_shows_a_loss_and_leaves_the_exit_code_alone(tmp_path):
+    found = pa.run(system(tmp_path, web=FORGETFUL + SERVER), fault_kinds="crash")
+    assert [one.request for one in found.proof.asked] == ['POST /notes {"text": "{unique}"}']
+    assert (found.findings[0].kind, found.exit_code) == ("lost", 0)
+
+
+FORMS = """
+F = "<form method=post action=/%s><input type=hidden name=csrf value=0123456789abcdef><input name=t></form>"
+posts = {"fatal": [], "all": [], "latest": [], "reset": []}
+
+def answer(request, body, _):
+    method, name = request.split(" /")
+    if name not in posts:
+        return (404, "") if name else (200, "".join(F % name for name in posts))
+    if method == "GET":
+        return 200, posts[name][-20 * (name == "latest"):]
+    if name == "fatal":
+        os._exit(1)
+    posts[name].append(body)
+    return (303, "", ("location", "/")) if "abcdef" in body else (403, "")
+"""
+
+
+def test_forms_are_filled_in_and_only_a_complete_listing_is_a_read_back(tmp_path):
+    with started(system(tmp_path, web=FORMS + SERVER)) as trial:
+        users = Scripted(trial)
+        remarks = trial.perform(lambda x: Guesser(Subject(trial), users, x).run("web", may_write=True))
+    writes = [step for script in users.scripts for step in script.steps if step.request.method == "POST"]
+    assert {step.request.target: bool(step.read_back) for step in writes} == {"/all": True, "/latest": False}
+    assert remarks[0].startswith("web ended after the guess POST /fatal")
+
+
+LIMITED = """
+seen = []
+
+def answer(request, *_):
+    if request == "POST /use-up":
+        seen.extend([float("inf")] * 9)
+    if sum(at > time.time() - 1 for at in seen) >= 8:
+        return 429, "", ("retry-after", 900 if seen[-1] > time.time() else 1)
+    seen.append(time.time())
+    return 200, "tea"
+"""
+
+
+def test_users_slow_down_for_a_rate_limit_or_else_there_is_no_verdict(tmp_path):
+    with started(system(tmp_path, web=LIMITED + SERVER), "GET /") as trial:
+        prover = Prover(trial, users := Scripted(trial))
+        assert prover.run().asked[0].statuses.keys() == {"200"}
+        assert (users.rate <= 8, prover.unsteady) == (True, "")
+        caveats = Caveats(prover)
+        trial.perform(lambda x: users.visit(x, *prover.subject.job.scripts_for(["POST /use-up"])))
+        caveats.after(Experiment("web", "crash", print))
+    assert caveats.spoilt == {("web", "crash"): "a rate limit refused requests (429)"}
+
+
+def test_a_service_that_ends_after_opening_its_port_is_named_and_no_part_is_blamed(tmp_path):
+    mailer = """
+import os, socket, time
+port = socket.create_server(("127.0.0.1", 7001))
+while not os.path.exists("asked"):
+    time.sleep(0.05)
+import mail_templates
+"""
+    web = "def answer(*_): return 200, open('asked', 'w').name" + SERVER
+    found = pa.run(system(tmp_path, web=web, mailer=mailer), ask="GET /", quick=True)
+    assert (found.findings, found.exit_code) == ((), 3)
+    assert found.undecided[0].startswith("mailer ended without any fault (ModuleNotFoundError")
+
+
+def test_a_server_of_another_protocol_gets_a_hint(tmp_path):
+    greeter = """
+import socket
+port = socket.create_server(("127.0.0.1", 7000))
+while True:
+    with port.accept()[0] as guest:
+        guest.recv(9999) and guest.send(b"hello")
+"""
+    with started(system(tmp_path, web=greeter)) as trial:
+        users = Scripted(trial)
+        (done,) = trial.perform(lambda x: users.visit(x, users.scripts[0]))
+    assert "--ask 'tcp: …'" in done.detail
