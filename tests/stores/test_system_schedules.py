@@ -79,7 +79,7 @@ def test_lost_writes_are_found_shrunk_saved_and_found_again(system, tmp_path, mo
 def test_downtime_breaks_no_promise_and_no_schedule_begins_after_the_time(system):
     found = pa.check(system("durable"), on="local", time=0.01)
     assert (found.exit_code, found.schedules, found.file) == (0, 1, None), found.text()
-    assert [verdict.holds for verdict in found.verdicts] == [True, True, True]
+    assert [verdict.holds for verdict in found.verdicts] == [True, None, True]  # a status cannot count writes
 
 
 @pytest.mark.slow

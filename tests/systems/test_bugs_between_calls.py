@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 from pathlib import Path
 
@@ -15,6 +16,14 @@ pytestmark = [pytest.mark.systems, pytest.mark.slow]
 
 PROJECT = Path(__file__).with_name("projects") / "calls"
 BUGS = json.loads((PROJECT / "bugs.json").read_text())
+
+
+@pytest.fixture(autouse=True)
+def _no_slow_workers(monkeypatch):
+    """These programs have no backoffs or timers to wait for.  The benchmark keeps the usual patience."""
+    monkeypatch.setattr("polyarch.diagnosis.calls.series._PATIENT", 1.0)
+    monkeypatch.setattr("polyarch.diagnosis.calls.learning._WORKERS", 0.5)
+    monkeypatch.setattr("polyarch.diagnosis.calls.striking._RECOVERY", 5.0)
 
 
 @pytest.fixture
@@ -57,3 +66,38 @@ def test_the_twins_raise_no_alarm(diagnosed):
     for request in found.calls.requests:
         outcomes = {one.outcome for call in request.calls for one in call.struck}
         assert set() < outcomes <= {"nothing", "once"}, request
+
+
+def test_a_saved_pair_of_faults_strikes_a_call_and_its_retry(namespaces, tmp_path, monkeypatch):
+    monkeypatch.setattr("polyarch.api.stores._RUNS", 1)
+    ask = "POST /retried_counter/{unique}"
+    fault = {"process": "redis-0", "way": "mute", "start": 0, "seconds": 0}
+    saved = {
+        "polyarch": "system check 1", "promise": "no-duplicates", "headline": "", "seed": 0, "rate": 5,
+        "faults": [{**fault, "call": f"{ask}: web>redis INCRBY credit{n}"} for n in ("", " #2")],
+        "on": "local",
+    }  # fmt: skip
+    (file := tmp_path / "saved.json").write_text(json.dumps(saved))
+    found = pa.replay(file, PROJECT / "compose.yaml", ask=ask)
+    assert (found.exit_code, found.broke) == (1, 1)
+    assert "the user sees an error, but the work is done twice" in found.violation.finding.evidence
+    assert "done twice" in found.report(tmp_path / "page").read_text()
+
+
+def test_an_invariant_fails_the_run_although_its_data_is_ignored(namespaces, tmp_path):
+    folder = shutil.copytree(PROJECT, tmp_path / "calls")
+    get = "$(redis-cli -p $POLYARCH_PORT_REDIS get account:{})".format
+    invariants = {"balanced": f"test {get('ada')} = -{get('bob')}", "easy": "true", "absent": "./none"}
+    settings = {"ask": "POST /two_commits/1", "ignore": ["account:*"], "invariants": invariants}
+    (folder / "polyarch.yaml").write_text(json.dumps(settings))
+    call = "POST /two_commits/1: web>redis INCRBY account:bob"
+    found = pa.run(folder / "compose.yaml", on="local", call=call, fault_kinds="mute,partition")
+    (finding,) = found.findings
+    assert (found.exit_code, finding.cause, finding.fault, found.failures) == (
+        1,
+        "invariant",
+        "partition",
+        (),
+    )
+    assert shlex.split(finding.repeat).count(call) == 1
+    assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [False, True, None]

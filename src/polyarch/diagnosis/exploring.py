@@ -7,6 +7,7 @@ single visits get one or two faults at their calls.
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import secrets
 import time
@@ -18,7 +19,8 @@ from typing import Any, Literal, NamedTuple, cast
 
 import msgspec
 
-from polyarch.core import Done, Verdict
+from polyarch.core import Done, Failure, Verdict
+from polyarch.core.control import Experimenter
 from polyarch.core.records import Record
 from polyarch.diagnosis.breaking import Observed
 from polyarch.diagnosis.caches import Caches
@@ -46,6 +48,7 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.faults.kinds import FAULTS
 from polyarch.own_systems.invariants import ignored_in, invariants_in
 from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.job import is_confirmed
 
 __all__ = ["Plan", "Request", "SystemCheck", "Violation", "explore"]
 
@@ -189,6 +192,7 @@ class _Explorer(Examiner):
         """The planned faults of each experiment."""
         self.blamed: dict[int, Counter[str]] = {}
         self.checked = 0
+        self.audit_counts = False
 
     # -- experiments --------------------------------------------------------------------------------------
 
@@ -201,6 +205,17 @@ class _Explorer(Examiner):
         given = {fault.process for fault in self.plan.given if FAULTS[fault.way].process}
         programs = [process for process in self.subject.programs if self.plan.ways and process not in given]
         return [(process, way) for part, way in pairs for process in programs if service_of(process) == part]
+
+    async def prove_the_audit(self, x: Experimenter) -> None:
+        """Also learn whether it can see repeated work: an answer must name the write, and not by its id."""
+        await super().prove_the_audit(x)
+        self.audit_counts = self.subject.job.listing is not None
+        for how in {
+            done.name: done.arguments[4] for done in self.users.history if is_confirmed(done)
+        }.values():
+            if (back := how.get("read_back")) and "{" not in back[1]:
+                with contextlib.suppress(Failure):
+                    self.audit_counts |= how["unique"] in await x.client.whole(*back)
 
     def strike_calls(self, faults: Sequence[Fault]) -> None:
         aims, at = [Aim(parse_call(fault.call), fault.way) for fault in faults], _AIMED + len(self.aimed)
@@ -265,11 +280,12 @@ class _Explorer(Examiner):
         if promise == "invariants":
             every = self.invariants.verdicts() or [Verdict(promise, None, "polyarch.yaml lists none")]
             worst = min(every, key=lambda one: (not one.broken, bool(one.holds)))
-            return Verdict(promise, worst.holds, worst.detail)
+            return Verdict(promise, worst.holds, worst.detail, worst.undecided)
         if promise == "recovers":
             return Verdict(promise, bool(self.schedules) or None, counted(len(self.schedules), "schedule"))
         judged = [one for one in self.aimed.values() if one.outcome not in UNJUDGED]
-        judged = [one for one in judged if one.request.effect.usual or promise != "all-or-nothing"]
+        audit_sees = promise == "no-lost-writes" or (promise == "no-duplicates" and self.audit_counts)
+        judged = [one for one in judged if one.request.effect.usual or (audit_sees and one.found is not None)]
         evidence = [f"{counted(len(judged), 'visit')} with faults at calls"] if judged else []
         if promise == "all-or-nothing":
             return Verdict(
@@ -280,7 +296,9 @@ class _Explorer(Examiner):
         )
         if self.checked and not evidence and not any(interrupts):
             return Verdict(promise, None, "no fault interrupted a request")
-        evidence += [counted(self.checked, "confirmed write")] if self.checked else []
+        if self.checked and not evidence and not audit_sees:
+            return Verdict(promise, None, "no read-back can tell one write from two")
+        evidence += [counted(self.checked, "confirmed write")] if self.checked and audit_sees else []
         if promise == "no-lost-writes":
             kills = (one for seen in self.observed for one in seen.faults if one.compared)
             stores = {one.part: held(one.before) for one in kills if one.before and not is_cache(one)}
@@ -324,7 +342,9 @@ class _Explorer(Examiner):
             f"{verdict.name} could not be tested: {verdict.detail}"
             for verdict in verdicts
             if verdict.holds is None
-            and verdict.name in ((plan.saved.promise,) if plan.saved else (*plan.promises, "invariants"))
+            and (
+                verdict.undecided or verdict.name in ((plan.saved.promise,) if plan.saved else plan.promises)
+            )
         ]
         if not undecided and not hits and not any(seen.reached or seen.outage.bad for seen in self.observed):
             undecided.append("no fault struck a service that requests reached")

@@ -1,4 +1,4 @@
-"""Evaluates the user's invariants before any fault, after each recovery, and at the end."""
+"""Evaluates the user's invariants before any fault and after each recovery."""
 
 from __future__ import annotations
 
@@ -39,6 +39,8 @@ class _State:
     output: str = ""
     breaches: list[tuple[int, Finding]] = dataclasses.field(default_factory=list)
     """Each with the number of its experiment, or -1 if no fault came before."""
+    final: int = 0
+    """The number of breaches that can no longer be withdrawn."""
     recoveries: int = 0
     error: str = ""
 
@@ -50,6 +52,8 @@ class Invariants(Series):
         self.trial, self.stores, self.subject, self.repeat = trial, stores, stores.subject, repeat
         self.states = [_State(one) for one in invariants_in(self.subject.description)]
         self.variables: dict[str, str] = {}
+        self.written = {*stores.names}
+        """The stores that requests may change."""
         self._looked = False
 
     def planned(self) -> tuple[()]:
@@ -76,6 +80,7 @@ class Invariants(Series):
         self._looked = True
         for state in self.states:
             self.trial.phase("checking the invariants")
+            was_wrong = bool(state.wrong)
             new = self.subject.session.outside(self._newly_wrong(state))
             state.recoveries += experiment >= 0 and not state.error
             if new:
@@ -84,10 +89,10 @@ class Invariants(Series):
                 advice = "Make the writes that it relates atomic, or let a later step complete or undo them."
                 found = replace(blamed, kind="partial", cause=CAUSE, evidence=evidence, advice=advice)
                 state.breaches.append((experiment, found))
-            elif not state.wrong and not (
-                blamed.fault in ("crash", "power") and blamed.part in self.stores.names
-            ):
-                state.breaches.clear()  # the work was only late; a killed store may have lost the evidence
+            elif not state.wrong:  # the work was only late, unless a broken store has lost the evidence
+                if blamed.part in self.stores.names and not blamed.call and was_wrong:
+                    state.final = len(state.breaches)
+                del state.breaches[state.final :]
 
     async def _newly_wrong(self, state: _State) -> Counter[str]:
         begin = progress = time.monotonic()
@@ -173,15 +178,21 @@ class Invariants(Series):
                 found.append(Verdict(name, False, state.breaches[0][1].evidence))
             elif state.error or not state.recoveries:
                 found.append(Verdict(name, None, state.error or "no fault was injected", bool(state.error)))
+            elif state.invariant.sql and not self.written & {*state.invariant.services}:
+                found.append(Verdict(name, None, "no request writes to its database"))
             else:
                 found.append(Verdict(name, True, f"checked after {checks}"))
         return found
 
     def recorded(self, found: Diagnosis) -> Diagnosis:
         verdicts = self.verdicts()
-        untested = (f"the {one.name} was not tested: {one.detail}" for one in verdicts if one.holds is None)
+        untested = {
+            f"the {one.name} was not tested: {one.detail}": one for one in verdicts if one.holds is None
+        }
+        undecided = (*found.undecided, *(text for text, one in untested.items() if one.undecided))
+        remarks = (*found.remarks, *(text for text in untested if text not in undecided))
         run = replace(found.run, verdicts=(*found.run.verdicts, *verdicts))
-        return replace(found, run=run, undecided=(*found.undecided, *untested))
+        return replace(found, run=run, undecided=undecided, remarks=remarks)
 
 
 def _printable(text: str) -> str:

@@ -53,7 +53,7 @@ class Figure(NamedTuple):
 
     def told(self, usual: float, observed: float) -> str:
         """A clause about its change: ``credit rises by 10 instead of 5``."""
-        place = f"the key {self.place} in {self.store}" if self.group == "*" else self.place
+        place = f"{self.column or 'a key'} in {self.store}" if self.group == "*" else self.place
         size, rises = abs(observed), (observed or usual) > 0
         instead = f" instead of {usual if rises else -usual:g}" if usual and usual != observed else ""
         if self.measure in ("sum", "fall"):

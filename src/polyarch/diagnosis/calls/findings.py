@@ -86,7 +86,10 @@ def _consequence(result: Result) -> str:
         }.get(result.cure, "later visits fail or stay undone, even after the programs are restarted")
     told = "the user sees a success" if result.confirmed else "the user sees an error"
     work = {"twice": "is done twice", "lost": "is lost"}.get(result.outcome, "is only partly done")
-    changes = sorted(result.request.effect.differences(result.change).items(), key=lambda one: not one[1][0])
+    every = sorted(result.request.effect.differences(result.change).items(), key=lambda one: -one[1][0])
+    changes = [  # one clause says enough about a column's labels
+        one for at, one in enumerate(every) if all(one[0][:4] != other[:4] for other, _ in every[:at])
+    ]
     right = [f.told(*pair) for f, pair in changes if pair[0] == pair[1] and result.outcome == "partial"]
     wrong = [f.told(*pair) for f, pair in changes if pair[0] != pair[1]]
     wrong = wrong or [f"the read-back {'finds it twice' if result.found else 'does not find it'}"]

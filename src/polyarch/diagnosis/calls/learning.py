@@ -24,8 +24,9 @@ from polyarch.own_systems.workload.visits import Script
 
 _IDLE, _DRAINING = 2.2, 60.0
 """Seconds for which the idle system is watched, and in which it must work off the load before."""
-_FIRST, _QUEUED = 0.5, 6.0
-"""Seconds of silence that end the first request of a kind; the second value: while a queue has grown."""
+_FIRST, _WORKERS, _QUEUED = 0.5, 2.2, 6.0
+"""Seconds of silence that end the first request of a kind: as a rule, if there are workers, and while a
+queue has grown."""
 QUIET, VISITS = 0.1, 3
 _RANDOM = re.compile(r"\{(?:\d+-\d+|[\w.@+-]+(?:,[\w.@+-]+)+)\}")
 
@@ -202,4 +203,4 @@ class Learner:
             return _QUEUED
         if request.samples and len(calls_in("", self.visitor.messages)) >= len(request.calls):
             return 0.0
-        return _IDLE if works_later else _FIRST
+        return _WORKERS if works_later else _FIRST

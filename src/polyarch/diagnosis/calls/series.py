@@ -63,6 +63,7 @@ class CallFaults(Series):
         self.results: list[Result] = []
         self.undecided: list[str] = []
         self.is_learned = False
+        invariants.written &= breaker.reach.services
 
     def _perform(self, work: Callable[[Experimenter], Awaitable[object]]) -> None:
         async def guarded(x: Experimenter) -> None:
@@ -110,8 +111,10 @@ class CallFaults(Series):
 
     async def _learn(self, x: Experimenter) -> None:
         visitor, learner, self.is_learned = self.visitor, self.learner, True
-        scripts = [one for one in visitor.users.scripts if label(one.steps[-1].request) in self.breaker.usual]
+        usual = self.breaker.usual
+        scripts = [one for one in visitor.users.scripts if any(label(s.request) in usual for s in one.steps)]
         if not (scripts := [one for one in scripts if not await learner.only_reads(x, one)]):
+            self.invariants.written.clear()
             return
         await awaited(visitor.find_stores())
         if not visitor.readers and not learner.audited and not self.invariants.states:

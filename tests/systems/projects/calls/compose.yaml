@@ -1,5 +1,5 @@
 x-app: &app
-  image: python:3.12-slim
+  image: python:3-slim
   working_dir: /app
   volumes: [".:/app"]
   environment: {SOUND: "${SOUND:-}"}

@@ -1,0 +1,24 @@
+"""Faults at single calls on a container engine."""
+
+import shutil
+
+import pytest
+from running import ROOT
+
+import polyarch as pa
+
+pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
+
+
+def test_all_four_faults_strike_between_containers(tmp_path):
+    folder = shutil.copytree(ROOT / "tests/systems/projects/calls", tmp_path / "calls")
+    (folder / "polyarch.yaml").write_text('invariants: ["redis-cli -p $POLYARCH_PORT_REDIS ping"]')
+    ask = "POST /retried_counter/1"
+    found = pa.run(folder / "compose.yaml", on="docker", ask=ask, call=f"{ask}: web>redis INCRBY credit")
+    assert {one.fault: (one.outcome, one.confirmed) for one in found.calls.requests[0].calls[0].struck} == {
+        "mute": ("twice", True),
+        "partition": ("once", True),
+        "pause": ("twice", True),
+        "crash": ("once", False),
+    }
+    assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [True]
