@@ -120,6 +120,7 @@ MAY_IMPORT = {
     # Applications that are described in YAML, and the architectures that are generated for them
     "applications": [
         "core",
+        "runtimes.sim.costs",
         "jobs",
         "blocks",
         "architectures",

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from polyarch.api.background import Progress
 from polyarch.applications.description import Application, Machine
-from polyarch.applications.generated import Deployed
+from polyarch.applications.generated import OTHER_PROFILE, Deployed
 from polyarch.applications.layout import Layout
 from polyarch.applications.model.demands import Model
 from polyarch.applications.model.planner import Planner
@@ -19,6 +19,7 @@ from polyarch.applications.reader import overridden
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.choice import Choice
+from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import MOST_OPERATIONS, Chosen, word
@@ -41,7 +42,7 @@ def needs_of(
     most_cores: int | None,
 ) -> Needs:
     """The question, from the description and the options that override it."""
-    for name in ("profile", "handler_cost", "bandwidth"):
+    for name in ("handler_cost", "bandwidth"):
         if getattr(conditions, name) is not None:
             raise BadUse(
                 f"--{name.replace('_', '-')} does not apply to a description, which states its own costs"
@@ -54,7 +55,9 @@ def needs_of(
     options = conditions.session("sim", job.kind)
     if (link := getattr(options["network"].latency, "seconds", None)) is None or link > 0.1:
         raise BadUse("--latency takes the time within a region, up to 100ms; name regions under users")
-    model = Model(application, link, options.get("disk_sync", 0.001))
+    if "profile" in options:
+        raise BadUse(OTHER_PROFILE)
+    model = Model(application.with_costs(options["costs"]), link, options.get("disk_sync", 0.001))
     given = contestants(job.kind, architectures)
     values, _ = resolve.values_of({n: v for n, v in parameters.items() if n not in machine}, given, job)
     candidates = []
@@ -74,14 +77,14 @@ def choose_for(job: Chosen[Any], needs: Needs, progress: Progress | None) -> Cho
     choice, rows = search_all(needs, progress or (lambda *_: None))
     drawn = [replace(row.sized, wires=_wires(needs.model, row.layout)) for row in rows]
     enough, application = [one for one in drawn if not one.limit], needs.model.application
-    assumed = any(name.startswith("overheads.") for name in application.defaults)
+    source = source_of_costs(needs.conditions.session("sim", job.kind), job.kind)
     links = {"latency": needs.model.link, "disk-sync": needs.model.flush}
     choice = replace(
         choice,
         best=enough[0] if enough else None,
         runners_up=tuple(enough[1:]),
         others=tuple(one for one in drawn if one.limit),
-        costs=f"The times come from {job.file}{'; the overheads are assumed, not measured' * assumed}.",
+        costs=source.replace("the description", job.file or "the description"),
         defaults=application.defaults
         | {
             f"options.--{n}": f"{1e3 * s:g}ms"
@@ -124,7 +127,7 @@ def _commands(file: str, written: Application, needs: Needs, winner: Found) -> t
 
     load = {
         "rate": conditions.rate, "duration": best.duration_s, "seed": conditions.seed or None,
-        "latency": conditions.latency, "disk-sync": conditions.disk_sync,
+        "latency": conditions.latency, "disk-sync": conditions.disk_sync, "profile": conditions.profile,
     }  # fmt: skip
     run = line("run", winner.failover, load)
     return (run,) if best.architecture == "functions" else (run, line("export", used.machine.failover, {}))

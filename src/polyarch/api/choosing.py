@@ -17,6 +17,7 @@ from polyarch.core.system import Architecture
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.choice import Choice
+from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.applications import described_job
 from polyarch.experiment.settings.options import Conditions, integer
@@ -28,7 +29,6 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import is_system
 from polyarch.report.choosing import choice_answer
-from polyarch.report.predicting import ASSUMED
 
 
 class _Default(int):
@@ -130,7 +130,9 @@ def choose(
         files = {one.kind.name: one.file for one in given}
         named = work.file or work.kind.name
         commands = _commands(choice, named, {**work.settings, **job_values}, conditions, files)
-        costs = ASSUMED if profile is None else f"Costs were measured: they come from {profile}."
+        costs = source_of_costs(wanted.question.options, wanted.question.job)
+        if profile is not None:
+            costs = f"Costs were measured: they come from {profile}."
         return msgspec.structs.replace(choice, answer=choice_answer(choice), costs=costs, commands=commands)
 
     with spread_over(computing):

@@ -156,7 +156,7 @@ def _warning_of_escapes(question: Question) -> Iterator[None]:
 
 
 def calibrate(
-    architecture: str | Path | type[Architecture] | Architecture,
+    architecture: str | Path | type[Architecture] | Architecture | None = None,
     job: str | Path | type[Job] | Job | None = None,
     *,
     seed: int = 0,
@@ -168,6 +168,7 @@ def calibrate(
 ) -> Profile:
     """Measure a system's costs live on this machine: a profile with which simulations predict live runs.
 
+    Without a system, it measures each kind of work, and the profile serves all architectures.
     It takes about a minute, and should run alone on the machine: ``busy`` allows other programs.
     ``Profile.save`` writes the profile; ``run``, ``compare`` and ``scale`` accept it as ``profile``.
     ``describe``: a new YAML file that describes your own system as an application, for ``choose``.
@@ -175,9 +176,18 @@ def calibrate(
     from polyarch.diagnosis.calibrate import OwnCalibration
     from polyarch.diagnosis.describe import check_describable, write_description
     from polyarch.experiment.studies import calibration
+    from polyarch.experiment.studies.work_costs import measure_costs
 
     with one_line():
         conditions = Conditions(on="local", seed=seed, per_process=per_process)
+    if architecture is None:
+        with one_line():
+            if job or describe or parameters or per_process != 1:
+                raise ValueError("a job, parameters and --describe require a system: name the one to measure")
+            if not busy:
+                calibration.check_quiet()
+        return performed(lambda tell: measure_costs(conditions.seed, tell), "local", progress)
+    with one_line():
         question = resolve.question(architecture, job, conditions, parameters)
         if describe is not None:
             check_describable(describe, is_own=resolve.is_own(question.architecture))

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from polyarch.core import Record
 from polyarch.jobs.workload.durations import Distribution
+from polyarch.runtimes.sim.costs import WorkCosts, default_costs
 
 YEAR = 365.25 * 86_400
 
@@ -78,14 +79,14 @@ class Machine(Record, frozen=True):
 
 
 class Overheads(Record, frozen=True):
-    """The processor time that an architecture adds to the steps.  The defaults are assumptions."""
+    """The processor time that an architecture adds to the steps."""
 
-    request: float = 100e-6
+    request: float = default_costs().request
     """For an HTTP request, at each switch and server that handles it."""
-    call: float = 50e-6
+    call: float = default_costs().query
     """For a call to a database, a cache, a queue or a service, at the caller; a cache needs as much."""
     replay: float = 0.5
-    """The fraction of a write's time that each further copy needs to apply it."""
+    """The fraction of a write's time that each further copy needs to apply it; an assumption."""
 
 
 class Provider(Record, frozen=True):
@@ -125,6 +126,13 @@ class Application(Record, frozen=True, kw_only=True):
         steps = (steps for kind in self.requests for steps in (kind.steps, kind.later))
         factor = {"hyperexponential": 100}
         return max(2.0, *(sum(factor.get(s.distribution, 20) * s.mean for s in some) for some in steps))
+
+    def with_costs(self, costs: WorkCosts) -> Application:
+        """The same application, with these costs for the overheads that its file leaves out."""
+        both = {"request": costs.request, "call": costs.query}
+        used = {name: cost for name, cost in both.items() if f"overheads.{name}" in self.defaults}
+        shown = {f"overheads.{name}": f"{1e6 * cost:g}us" for name, cost in used.items()}
+        return replace(self, overheads=replace(self.overheads, **used), defaults=self.defaults | shown)
 
     def slowed(self, factor: float) -> Application:
         """The same application, with the time of every step multiplied."""

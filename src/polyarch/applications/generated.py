@@ -35,6 +35,9 @@ from polyarch.core import (
     settle,
 )
 from polyarch.jobs.workload.popularity import Popularity
+from polyarch.runtimes.sim.costs import WorkCosts
+
+OTHER_PROFILE = "the --profile of one system does not apply to a description: run polyarch calibrate alone"
 
 
 class DescribedJob(Job):
@@ -84,9 +87,7 @@ class Deployed(Architecture):
 
     def modelled(self, job: Any, profile: Any) -> tuple[Architecture, Any]:
         if profile is not None:
-            raise ValueError(
-                "--profile does not apply to a described application, which states its own costs"
-            )
+            raise ValueError(OTHER_PROFILE)
         return self, job
 
     async def ready(self, x: Any) -> None:
@@ -127,6 +128,14 @@ class Candidate(Deployed):
         model, layout, parameters = _planned(description, style, given)
         vars(self).update(parameters)
         super().__init__(model, layout, model.application.rate)
+        self._given = values
+
+    def with_costs(self, costs: WorkCosts) -> Candidate:
+        """The same candidate, sized for these costs."""
+        application = self._model.application.with_costs(costs)
+        if application.overheads == self._model.application.overheads:
+            return self
+        return type(self)(msgspec.json.encode(application).decode(), self.layout.style, **self._given)
 
 
 @functools.lru_cache(64)

@@ -33,7 +33,7 @@ class Needs:
     ] = None
     latency: Annotated[str | None, Option(help="One-way network latency.  [default: 0.5ms]")] = None
     bandwidth: Annotated[str | None, Option(help="Link bandwidth in MB/s.")] = None
-    handler_cost: Annotated[str | None, Option(help="CPU time per message.  [default: 2us]")] = None
+    handler_cost: Annotated[str | None, Option(help="CPU time per message.  [default: measured]")] = None
     disk_sync: Annotated[str | None, Option(help="Disk flush time.  [default: 1ms]")] = None
     profile: Annotated[Path | None, Option(help="Costs measured by polyarch calibrate.")] = None
     workers: options.Workers = None

@@ -103,7 +103,7 @@ class Place:
             "origin=10,peer=1/8 (by role).  [default: the architecture's]"
         ),
     ] = None
-    handler_cost: Annotated[str | None, Option(help="sim: CPU time per message.  [default: 2us]")] = None
+    handler_cost: Annotated[str | None, Option(help="sim: CPU time per message.  [default: measured]")] = None
     disk_sync: Annotated[str | None, Option(help="sim: disk flush time.  [default: 1ms]")] = None
     per_process: Annotated[
         int, _Int, Option(help="Number of nodes that share a process and crash together.")
@@ -124,7 +124,7 @@ class Place:
     ] = None
     profile: Annotated[
         Path | None,
-        Option(help="sim: costs measured by polyarch calibrate, so that figures predict those of live runs."),
+        Option(help="sim: costs measured by polyarch calibrate, instead of the defaults."),
     ] = None
 
 
@@ -204,7 +204,7 @@ class Sizes(Place):
         _Int,
         Option(help="Number of clients used to saturate the system.  [default: as many as needed]"),
     ] = None
-    handler_cost: Annotated[str | None, Option(help="sim: CPU time per message.  [default: 20us]")] = None
+    handler_cost: Annotated[str | None, Option(help="sim: CPU time per message.  [default: measured]")] = None
     rounds: Annotated[int, _Int, Option(help="Number of rounds, each with its own deployment and seed.")] = 3
     nodes: Annotated[
         str | None,

@@ -147,7 +147,7 @@ def run_(
 
 
 def calibrate_(
-    architecture: options.Arch,
+    architecture: options.Arch | None = None,
     job: options.JobName | None = None,
     /,
     *,
@@ -162,14 +162,17 @@ def calibrate_(
     ] = None,
     **parameters: options.Parameters,
 ) -> int:
-    """Measure what a system costs on this machine, so that simulations predict live runs.
+    """Measure processor costs on this machine, for ``--profile FILE`` in simulations.
 
-    It runs live for a minute.  Then ``--profile FILE`` makes simulations cost the same, and they say by how
-    much they may be off: ``polyarch compare kv raft,chain --on sim --profile raft-kv.profile.json``.
+    Without arguments, it measures each kind of work, such as an HTTP request or a query, and writes
+    costs.profile.json.  That profile serves all architectures.  Given a system, it measures that one more
+    precisely, and its profile applies only to that system.  Either runs live for up to a minute.
     """
-    chosen = resolve.architecture(architecture, job)
-    wanted = resolve.job_of(chosen.kind, job)
-    called = Path(chosen.name).stem if "file" in chosen.settings else f"{chosen.kind.name}-{wanted.kind.name}"
+    called = "costs"
+    if architecture is not None:
+        chosen = resolve.architecture(architecture, job)
+        names = f"{chosen.kind.name}-{resolve.job_of(chosen.kind, job).kind.name}"
+        called = Path(chosen.name).stem if "file" in chosen.settings else names
     file = output or Path(f"{called}.profile.json")
     if file.exists():
         read_profile(file)  # replace an existing file only if it is a profile

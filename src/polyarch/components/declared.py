@@ -18,6 +18,7 @@ from polyarch.blocks.ports.tables import DeclaredTables, Tables, Transaction
 from polyarch.blocks.stores.distributed_tables import Decision, DistributedTables, copy_of
 from polyarch.blocks.traffic.connections import Connections
 from polyarch.blocks.traffic.switch import Policy, Switch
+from polyarch.components.simulated_driver import Driver, cost_in
 from polyarch.components.simulated_queue import Broker, SimQueue
 from polyarch.components.simulated_tables import Database, SimTables
 from polyarch.core import Component, Env, Http, Node, Overloaded
@@ -67,7 +68,10 @@ class PostgreSQL(Component, DeclaredTables):
 
     def attach(self, env: Env) -> Tables:
         database = schema_of(Database)
-        servers = [SimTables(database.reference(env, address), env) for address in self.addresses]
+        references: list[Any] = [database.reference(env, address) for address in self.addresses]
+        if seconds := cost_in(env, "query"):
+            references = [Driver(reference, env, seconds) for reference in references]
+        servers = [SimTables(reference, env) for reference in references]
         return servers[0] if self.servers == 1 else DistributedTables(servers, env, copies=self.copies)
 
     def attach_live(self, env: Env, addresses: Mapping[str, str]) -> Tables:
@@ -151,7 +155,10 @@ class SQLite(Attachable, DeclaredTables):
         database = self._databases.get(process)
         if database is None or not database._env.up:
             declared = Database(
-                statement_seconds=STATEMENT, row_seconds=ROW, time_limit=self.time_limit, one_writer=True
+                statement_seconds=STATEMENT + cost_in(env, "embedded"),
+                row_seconds=ROW,
+                time_limit=self.time_limit,
+                one_writer=True,
             )
             database = self._databases[process] = bind(declared, env, lambda wire: wire)
             database.open()

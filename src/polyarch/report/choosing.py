@@ -10,7 +10,7 @@ from polyarch.report.applications import application_document
 from polyarch.report.charts import Bar, bars
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, number, percent, several
-from polyarch.report.predicting import ASSUMED, errors_of
+from polyarch.report.predicting import errors_of
 
 _SIZE = 18
 """Width of the column of sizes, so that the table fits 80 characters."""
@@ -90,7 +90,7 @@ def choice_document(choice: Choice) -> Document:
         about=f"seed {choice.seed}; each process has its own machine; no part may be 90 % busy",
         answer=[
             *(choice.answer or choice_answer(choice)),
-            *[choice.costs] * (choice.costs == ASSUMED),
+            *filter(None, [choice.costs]),
             *errors_of(
                 [one.predicted for one in (*enough, *choice.others) if one.predicted][:1], choice.targets
             ),

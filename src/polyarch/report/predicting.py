@@ -5,20 +5,34 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from polyarch.experiment.results.profile import Profile
+from polyarch.experiment.results.profile import Profile, default_costs
 from polyarch.experiment.results.run import Prediction, RunRecord
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import number, percent, several
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
+_WORK = {
+    "call": "a call between nodes",
+    "request": "an HTTP request",
+    "query": "a query, at its client",
+    "statement": "a query's overhead at the server",
+    "embedded": "an embedded query's overhead",
+    "commit": "a commit to the disk",
+    "wake": "waking a function",
+}
 UNKNOWN = "the possible error is unknown"
-ASSUMED = "Costs are assumed, and real ones may be far higher: see polyarch calibrate."
 UNPREDICTED = "p99 is not predicted: it differs by 40 % between live runs."
 
 
+def sources(runs: Sequence[RunRecord]) -> list[str]:
+    """Where the costs of compared simulations come from; empty if that is what was varied."""
+    found = {run.costs for run in runs} - {""}
+    return list(found) if len(found) == 1 < len(runs) else []
+
+
 def predictions(runs: Sequence[RunRecord]) -> list[str]:
-    """The expected figures of live runs, with their errors; empty if no costs were measured."""
+    """The expected figures of live runs, with their errors; otherwise the ``sources``."""
     told, made = [], [run.predicted for run in runs if run.predicted is not None]
     for run in runs:
         if run.predicted is None:
@@ -41,7 +55,7 @@ def predictions(runs: Sequence[RunRecord]) -> list[str]:
             figures = figures or [UNKNOWN]
             told.append((f"{run.architecture}: " if len(runs) > 1 else "") + ", ".join(figures))
     targets = (one.target for run in runs for one in run.targets)
-    return [f"Predicted: {'; '.join(told)} ({_basis(made)}).", _tail(targets)] if told else []
+    return [f"Predicted: {'; '.join(told)} ({_basis(made)}).", _tail(targets)] if told else sources(runs)
 
 
 def errors_of(made: Sequence[Prediction], targets: Iterable[str] = ()) -> list[str]:
@@ -69,8 +83,25 @@ def _basis(made: Sequence[Prediction]) -> str:
     return "; ".join(dict.fromkeys([*notes, *(beyond for one in made for beyond in one.beyond)]))
 
 
+def _work_document(made: Profile) -> Document:
+    rows = [
+        (words, *(number(1e6 * getattr(costs, kind)) for costs in (made.work, default_costs())))
+        for kind, words in _WORK.items()
+    ]
+    busy = number(made.other_programs_percent or 0)
+    return Document(
+        title="The processor time of each kind of work",
+        about=f"{made.date}; other programs used {busy} % of the processors",
+        answer=["With --profile, simulations of every architecture use these costs instead of the defaults."],
+        brief=[Grid("", ["work", "this machine (µs)", "default (µs)"], rows)],
+        notes=[f"A flush takes {number(1e3 * made.machine.flush)} ms."],
+    )
+
+
 def profile_document(made: Profile) -> Document:
     """The costs of each role, and the errors of simulations based on them."""
+    if made.work is not None:
+        return _work_document(made)
     machine = made.machine
     errors = [f"{_FIGURES[figure]} within {percent(error)}" for figure, error in made.errors.items()]
     if made.requests:

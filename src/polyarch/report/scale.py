@@ -161,6 +161,7 @@ def scale_document(scale: Scale) -> Document:
         answer=[
             *targets({_counted(p.size, scale): p.targets for p in scale.points}),
             scale.sentence or scale_sentence(scale),
+            *filter(None, [scale.costs]),
             *errors_of(scale.predicted, (one.target for p in scale.points for one in p.targets)),
         ],
         brief=[Grid("Throughput by size", names, rows, texts=0)],

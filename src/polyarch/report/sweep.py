@@ -42,7 +42,7 @@ from polyarch.report.figures import (
     unsustained,
     warnings,
 )
-from polyarch.report.predicting import errors_of
+from polyarch.report.predicting import errors_of, sources
 from polyarch.report.verdict import inconclusive, targets
 
 _SURE = 0.95
@@ -359,7 +359,7 @@ def sweep_document(sweep: Sweep) -> Document:
             *filter(None, [sweep.placement]),
         ]),
         answer=(*wrong[:3], *met, *lost, *judged[:2], *behind[:3],
-                *unsure[:3], *errors_of(predicted, aims)),
+                *unsure[:3], *errors_of(predicted, aims), *sources([p.runs[0] for p in sweep.points])),
         warnings=warnings([run for point in sweep.points for run in point.runs]),
         brief=[figures_grid(sweep, main[: 5 if own else 3])] if main else [],
         pictures=sweep_pictures(sweep),

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from pathlib import Path
-from typing import ClassVar, Literal
+from typing import Any, ClassVar, Literal
 
 import msgspec
 
@@ -15,6 +16,8 @@ from polyarch.experiment.results.run import Environment, Prediction
 from polyarch.experiment.results.stored import PROFILE, Format
 from polyarch.measure.machine import BUSY
 from polyarch.runtimes.sim.calibrated import Machine
+from polyarch.runtimes.sim.costs import WorkCosts
+from polyarch.runtimes.sim.costs import default_costs as default_costs
 
 LIVE = 0.12
 """Median difference between two identical live runs: no prediction claims a smaller error."""
@@ -91,6 +94,8 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
     machine: Machine
     requests: tuple[Learned, ...] = ()
     """For a user's own system: its users' requests, and the work that they cause."""
+    work: WorkCosts | None = None
+    """If no system was named: the cost of each kind of work, which applies to all architectures."""
     checked: tuple[Checked, ...]
     other_programs_percent: float | None = None
     date: str
@@ -126,6 +131,23 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
         if (busy := self.other_programs_percent or 0.0) > BUSY:
             beyond.append(f"other programs used {busy:.0f} % of the processors meanwhile")
         return Prediction(measured=self.architecture, date=self.date, errors=errors, beyond=tuple(beyond))
+
+
+def source_of_costs(options: Mapping[str, Any], job: object) -> str:
+    """A sentence that says where the costs of a simulation with these options come from.  It is empty for
+    live runs, and for the profile of one system, which has its ``Prediction``."""
+    costs, source = options.get("costs"), "Processor costs"
+    if application := getattr(job, "application", None) if hasattr(job, "generated_from") else None:
+        if costs is None or not {"overheads.request", "overheads.call"} & application.defaults.keys():
+            return "The times come from the description." * ("network" in options)
+        source = "The times come from the description. The default overheads"
+    if costs == default_costs():
+        return f"{source} were measured for Python on a reference machine; polyarch calibrate measures yours."
+    if costs is not None:
+        return f"{source} were measured by polyarch calibrate (--profile)."
+    if (each := options.get("handler_cost")) is not None:
+        return f"Each message is assumed to take {1e6 * each:g} us of a core (--handler-cost)."
+    return ""
 
 
 def read(file: str | Path) -> Profile:

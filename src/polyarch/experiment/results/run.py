@@ -370,6 +370,8 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     (``benchmarks/restarts.py``)."""
     predicted: Prediction | None = None
     """With ``--profile``: the possible difference between these figures and those of a live run."""
+    costs: str = ""
+    """On ``sim``: where its processor costs come from, unless ``predicted`` says so."""
     faults: tuple[str, ...]
     """The faults in order, in the format of ``--fault``."""
     outage_s: float | None = None

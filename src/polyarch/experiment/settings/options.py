@@ -22,8 +22,9 @@ from polyarch.experiment.settings.checks import integer as integer
 from polyarch.experiment.settings.paths import check_readable
 from polyarch.runtimes import RUNTIMES
 from polyarch.runtimes.hints import say
+from polyarch.runtimes.sim.costs import default_costs
 from polyarch.runtimes.sim.network import Network
-from polyarch.runtimes.sim.options import HANDLER_COST, parse_bandwidth, parse_latency, parse_seconds
+from polyarch.runtimes.sim.options import parse_bandwidth, parse_latency, parse_seconds
 
 MOST_CLIENTS = 100_000
 
@@ -120,14 +121,19 @@ class Conditions:
                 raise BadUse(f"--{next(iter(given))} applies only to simulations: use --on sim")
             return {**options, "bandwidth": bandwidth}
         network = options["network"] = Network(bandwidth=bandwidth)
-        options["handler_cost"] = HANDLER_COST
         if self.profile is not None:
-            for name in ("handler-cost", "disk-sync"):
+            measured = profile(given.pop("profile"))
+            for name in ("handler-cost",) if measured.work else ("handler-cost", "disk-sync"):
                 if name in given:
                     raise BadUse(f"--{name} cannot be combined with --profile, which already sets it")
-            options["profile"] = profile(given.pop("profile"))
-            if self.place is None and self.latency is None:  # as it was measured
-                options["placement"] = Placement("one", together=True)
+            if measured.work:
+                options.update(costs=measured.work, disk_sync=measured.machine.flush)
+            else:
+                options["profile"] = measured
+                if self.place is None and self.latency is None:  # as it was measured
+                    options["placement"] = Placement("one", together=True)
+        elif self.handler_cost is None:
+            options["costs"] = default_costs()
         for name, value in given.items():
             text = str(value)
             if name == "latency":

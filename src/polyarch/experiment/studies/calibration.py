@@ -113,7 +113,7 @@ def calibrate(question: Question, kind: type[Calibration] = Calibration) -> Prof
         learned, checked = _loads(capacity, *LEARNED), _loads(capacity, *CHECKED)
         with steps.watching(trial):
             rounds = [
-                [_seen(trial, load, steps.overhead) for load in (*learned, *checked)] for _ in range(ROUNDS)
+                [observe(trial, load, steps.overhead) for load in (*learned, *checked)] for _ in range(ROUNDS)
             ]
         restarts = steps.restarts(trial)
     live = list(map(_median, zip(*rounds)))
@@ -217,7 +217,7 @@ def _compared(
             )
 
 
-def _seen(trial: Trial, load: Load, overhead: Callable[[Trial], dict[str, float]] = lambda _: {}) -> _Seen:
+def observe(trial: Trial, load: Load, overhead: Callable[[Trial], dict[str, float]] = lambda _: {}) -> _Seen:
     """Put a system under load, and measure its roles' processor time."""
     roles = {name: role.name for role in trial.system.roles.values() for name in role.process_names()}
     kernel = getattr(trial.session, "kernel", None)
@@ -252,7 +252,7 @@ def _simulated(question: Question, machine: Machine, loads: Sequence[Load]) -> l
     def simulate(load: Load) -> _Seen:
         asked = dataclasses.replace(question, runtime="sim", options=dict(options), progress=lambda *_: None)
         with no_collector(), contextlib.closing(Trial(asked)) as trial:
-            return _seen(trial, load)
+            return observe(trial, load)
 
     found = dict(spread_out(simulate, loads))
     return [found[at] for at in range(len(loads))]

@@ -274,11 +274,6 @@ def axis_of(name: str, values: Sequence[str], unit: str = "") -> Axis:
 _SIZES = {"sim": (1, 2, 4, 8, 16), "local": (1, 2, 4, 8)}
 
 
-SCALED_COST = "20us"
-"""Core time of a message in saturated systems: with less, most would need thousands of clients, and only the
-absolute figures would differ."""
-
-
 def scaling(
     given: Any,
     job: Any,
@@ -297,8 +292,6 @@ def scaling(
     if name in {option.replace("-", "_") for option in parameters} or not chosen.varies(name):
         raise BadUse(f"--{name} is the scaled parameter: give its values with --nodes")
     (values,), job_values = resolve.values_of(parameters, [chosen], wanted, c.on)
-    if runtime == "sim" and c.handler_cost is None and c.profile is None:
-        c = dataclasses.replace(c, handler_cost="0" if described_job(wanted.kind) else SCALED_COST)
     session, made = c.session(runtime, wanted.kind), wanted.make(job_values)
     questions = {
         size: Question(

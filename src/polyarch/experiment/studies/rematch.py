@@ -1,7 +1,7 @@
 """Tests whether the leader of a simulated comparison leads only because of its cores, or of an assumption.
 
 The simulator gives each process its own machine, so an architecture with more processes has more cores.  It
-also assumes how long a disk flush and a message take.  For each of these, the rival that stands to gain most
+also assumes how long a disk flush takes.  For each of these, the rival that stands to gain most
 is saturated again.  A rival that cannot catch up, by the utilisation of its cores, is not simulated.
 """
 
@@ -23,12 +23,9 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import spread_out
 from polyarch.runtimes.base import SessionError
-from polyarch.runtimes.sim.options import HANDLER_COST
 
 _FAST_DISK = 0.0001
 """Seconds for a flush of a disk whose cache survives a power failure."""
-_SLOW_MESSAGE = 0.00005
-"""Core seconds for a message in an interpreted language."""
 
 
 class Entrant(NamedTuple):
@@ -104,14 +101,6 @@ def _pairings(entrants: Sequence[Entrant]) -> Iterator[_Pairing]:
         rival = max(waiting, key=lambda one: getattr(fullest(one.utilisation), "part", "") == "writer")
         change = f"disks that flush in {1e3 * _FAST_DISK:g} ms"
         yield _both(change, leader, rival, disk_sync=_FAST_DISK)
-    roles = leader.question.architecture.system().roles.values()
-    handling = [leader.utilisation.get(r.name, {}).get("cores", 0) for r in roles if r.cost is None]
-    if (
-        options.get("handler_cost") == HANDLER_COST
-        and max(handling, default=0) > HANDLER_COST / _SLOW_MESSAGE
-    ):
-        change = f"{1e6 * _SLOW_MESSAGE:g} us of processor time for each message"
-        yield _both(change, leader, rivals[0], handler_cost=_SLOW_MESSAGE)
 
 
 def _equal_cores(leader: Entrant, rivals: Sequence[Entrant]) -> Iterator[_Pairing]:

@@ -26,6 +26,7 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.results.run import (
     Cost,
     Environment,
@@ -161,6 +162,8 @@ class Scale(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """As in a ``Comparison``."""
     predicted: tuple[Prediction, ...] = ()
     """The known errors of simulations with measured costs, by size."""
+    costs: str = ""
+    """As in a ``RunRecord``."""
     sentence: str = ""
     environment: Environment
     interrupted: bool = False
@@ -214,9 +217,9 @@ def scale(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, 
     if profile := question.options.get("profile"):
         about["placement"] = placement("sim", question.placement.together).partition(";")[0]
         about["predicted"] = tuple(profile.prediction(ask(size).architecture.system()) for size in sizes)
-    elif cost := question.options.get("handler_cost"):
-        own = placement(question.runtime, question.placement.together).partition(";")[0]
-        about["placement"] = f"{own}, of which each message takes {1e6 * cost:g} us of a core"
+    elif costs := source_of_costs(question.options, question.job):
+        about["placement"] = placement("sim", question.placement.together).partition(";")[0]
+        about["costs"] = costs
     result = fitted(
         found,
         **about,

@@ -61,6 +61,8 @@ class Question:
     def __post_init__(self) -> None:
         """In a simulation, replace real programs by their model.  ``ValueError`` if the profile belongs to
         another system."""
+        if "costs" in self.options and hasattr(self.architecture, "with_costs"):
+            self.architecture = self.architecture.with_costs(self.options["costs"])
         real, profile = self.architecture, self.options.get("profile")
         if profile is not None and profile.requests and profile.job != self.job.name:
             raise ValueError(f"--profile: this was measured for {profile.architecture}, not for {real.name}")

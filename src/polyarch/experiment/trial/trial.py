@@ -25,6 +25,7 @@ from polyarch.experiment.load.partition_clients import is_store, sides_of
 from polyarch.experiment.recording.live import LiveRecorder, recorder_of, recording_of
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.backlog import Backlog
+from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate, waiting
@@ -576,6 +577,7 @@ def record_of(
         memory_by_role_mb=trial.memory_by_role,
         other_programs_percent=trial.elsewhere.percent,
         restart_s=trial.restarts,
+        costs=source_of_costs(q.options, q.job),
         regions=dict(trial.session.regions),
         predicted=None if trial.profile is None else trial.profile.prediction(trial.system),
         machines=trial.session.hosts(),

@@ -19,8 +19,9 @@ their order unless a fault reorders them, and so do answers.  Nothing that a cra
 do has any effect.
 
 In a trial, a restart takes the time that was measured live for that kind of part (``restarts``, from
-``benchmarks/restarts.py``), and so does starting a process of a pool.  With ``--profile``, processes have
-their measured costs (``calibrated``).  Each is one thread that needs a fixed time for an event, and more
+``benchmarks/restarts.py``), and so does starting a process of a pool.  Each kind of work takes its
+measured processor time (``costs``).  With the profile of one system, processes instead have
+their own measured costs (``calibrated``).  Each is one thread that needs a fixed time for an event, and more
 if it must wake up first.  It sends its messages after handling the events that it found waiting.
 
 ``make install`` compiles these modules and parts of ``core`` with the types in ``compiled/*.pxd``.  The

@@ -9,7 +9,7 @@ from polyarch.runtimes.base import Rates
 from polyarch.runtimes.sim.network import Constant, Exponential, Latency, LogNormal, Regional, Uniform
 
 HANDLER_COST = 2e-6
-"""Core seconds for handling a message, unless the user specifies another value.  Measured: the processor time
+"""Core seconds for handling a message at best; ``costs`` has the defaults.  Measured: the processor time
 of a server process for each call on the local runtime, with 32 and 256 in flight, is 1.7 to 2.1 us (the
 system of benchmarks/rpc.py, 2026-11-20).  The handler's own work is added: ``self.work``."""
 

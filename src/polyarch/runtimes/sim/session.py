@@ -16,6 +16,7 @@ from polyarch.core.placement import Placement
 from polyarch.runtimes.base import EXPERIMENTER, Rates, Rule, Session, describe_bug, given, resolve
 from polyarch.runtimes.sim.agenda import no_collector, ns
 from polyarch.runtimes.sim.calibrated import CalibratedProcess, Machine
+from polyarch.runtimes.sim.costs import WorkCosts, charged
 from polyarch.runtimes.sim.events import Until
 from polyarch.runtimes.sim.host import Host
 from polyarch.runtimes.sim.kernel import Kernel
@@ -198,6 +199,7 @@ class SimSession(Session):
         placement: Placement = Placement(),
         machine: Machine | None = None,
         hold_starts: bool = False,
+        costs: WorkCosts | None = None,
     ) -> None:
         """``per_process``: number of instances of a role that share a process, for roles with one node.
         ``beside_clients``: additional nodes of the clients' process (the load).  ``clients``: processes of
@@ -207,7 +209,8 @@ class SimSession(Session):
         regions, there are clients in each region that ``placement`` specifies (``clients_of``). ``machine``:
         measurements that replace ``handler_cost`` and ``disk_sync``.  ``more_clients``: addresses of clients
         beside the first, each in a process of that name, so that faults can separate them.
-        ``hold_starts``: the caller resumes the nodes' ``starts``."""
+        ``hold_starts``: the caller resumes the nodes' ``starts``.  ``costs``: replace ``handler_cost``,
+        unless all roles have a cost of 0, which means that their nodes declare all their work."""
         if isinstance(architecture, System):
             system = architecture
             system.check()
@@ -234,6 +237,10 @@ class SimSession(Session):
         if machine is not None:
             largest = machine.cores
         rates = {name: Rates() if together else Rates(r.up, r.down) for name, r in system.roles.items()}
+        if all(role.cost == 0 for role in system.roles.values()):
+            costs = None
+        paying = {name: charged(costs.of_role(r)) for name, r in system.roles.items()} if costs else {}
+        each = {name: kind.costs.of_message(system.roles[name]) for name, kind in paying.items()}
         host: Host | None = None
         for process in system.processes():
             role = process.role
@@ -245,12 +252,14 @@ class SimSession(Session):
             if machine is not None:
                 component = role.component is not None
                 where["make"] = partial(CalibratedProcess, machine=machine, component=component)
+            elif paying:
+                where["make"] = paying[role.name]
             added = kernel.add_process(
                 process.name,
                 process.nodes,
                 role=role.name,
                 cores=cores,
-                cost=role.cost,
+                cost=each.get(role.name, role.cost),
                 rates=rates[role.name],
                 **where,
             )
