@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -16,6 +15,7 @@ from polyarch.applications.layout import Layout
 from polyarch.applications.model.demands import Model
 from polyarch.applications.model.planner import Planner
 from polyarch.applications.reader import overridden
+from polyarch.core.suggestions import shell_line
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.choice import Choice
@@ -120,10 +120,8 @@ def _commands(file: str, written: Application, needs: Needs, winner: Found) -> t
             **{name: new for name, (new, old) in changed.items() if new != old},
             **more,
         }
-        options = [
-            (f"--{n}", word(value).removesuffix(".0")) for n, value in values.items() if value is not None
-        ]
-        return shlex.join(["polyarch", verb, best.architecture, file, *(text for o in options for text in o)])
+        options = {n: word(value).removesuffix(".0") for n, value in values.items() if value is not None}
+        return shell_line(verb, best.architecture, file, options=options)
 
     load = {
         "rate": conditions.rate, "duration": best.duration_s, "seed": conditions.seed or None,

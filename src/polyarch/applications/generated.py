@@ -85,6 +85,22 @@ class Deployed(Architecture):
         )
         return 1.5 * self._model.application.machine.failover * spare
 
+    def outage_share(self, role: str, rate: float) -> float:
+        """The part of a rate that shows what the loss of one of this role's machines does.  It is the whole
+        rate if any machine could then be too busy, and otherwise enough for the rarest kind of request."""
+        application = self._model.application
+        model, layouts = Model(replace(application, rate=rate)), [self.layout]
+        for tier, count in self.layout.sizes:
+            if tier.name != role:
+                continue
+            if count > 1 or tier.kind == "cache":
+                layouts.append(self.layout.resized({tier: count - 1}))
+            elif len(self.layout.regions) > 1 or self.layout[Tier("replica")]:
+                return 1.0  # other roles inherit its work
+        if any(busy >= application.machine.busy for one in layouts for busy in model.utilisation(one).values()):
+            return 1.0
+        return min(1.0, max(100.0, 10 / min(kind.share for kind in application.requests)) / rate)
+
     def modelled(self, job: Any, profile: Any) -> tuple[Architecture, Any]:
         if profile is not None:
             raise ValueError(OTHER_PROFILE)

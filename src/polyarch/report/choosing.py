@@ -56,6 +56,9 @@ def choice_answer(choice: Choice) -> tuple[str, ...]:
     elif choice.runners_up:
         second = choice.runners_up[0]
         said.insert(at, f"The next, {second.architecture}, needs {counted(second.cores, 'core')}.")
+    enough = (best, *choice.runners_up)
+    if left := [s.unsearched_from for s in enough if s.unsearched_from and s.unsearched_from < best.cores]:
+        said.append(f"Not every size from {min(left):,} cores on was simulated; --duration tries them all.")
     if best.close:
         said.append("The winner's latency is close to the target: confirm it with a longer --duration.")
     return tuple(said)
@@ -96,8 +99,8 @@ def choice_document(choice: Choice) -> Document:
             ),
         ],
         brief=[
-            Grid("", names, [_row(one, one is choice.best) for one in enough], texts=2, note=note),
-            Grid("", ["not enough", "because"], others, words=True),
+            Grid("The smallest size that is enough", names, [_row(one, one is choice.best) for one in enough], texts=2, note=note),
+            Grid("Not enough", ["architecture", "because"], others, words=True),
         ],
         pictures=[bars("Cores needed", "Less is better.", given)] if len(given) > 1 else [],
         commands=choice.commands,

@@ -90,10 +90,10 @@ def _work_document(made: Profile) -> Document:
     ]
     busy = number(made.other_programs_percent or 0)
     return Document(
-        title="The processor time of each kind of work",
+        title="What each kind of work costs on this machine",
         about=f"{made.date}; other programs used {busy} % of the processors",
         answer=["With --profile, simulations of every architecture use these costs instead of the defaults."],
-        brief=[Grid("", ["work", "this machine (µs)", "default (µs)"], rows)],
+        brief=[Grid("Processor time", ["work", "this machine (µs)", "default (µs)"], rows)],
         notes=[f"A flush takes {number(1e3 * made.machine.flush)} ms."],
     )
 
@@ -107,7 +107,7 @@ def profile_document(made: Profile) -> Document:
     if made.requests:
         parts = [(one.request, *part) for one in made.requests for part in one.span.parts()]
         costs = Grid(
-            "", ["request", "service", "computes (ms)", "waits (ms)"],
+            "Time for each request", ["request", "service", "computes (ms)", "waits (ms)"],
             [
                 (name, service, number(1e3 * work * machine.costs(service).work), number(1e3 * wait))
                 for name, service, work, wait in parts
@@ -115,7 +115,7 @@ def profile_document(made: Profile) -> Document:
         )  # fmt: skip
     else:
         costs = Grid(
-            "", ["role", "event (µs)", "wake-up (µs)"],
+            "Processor time of each role", ["role", "event (µs)", "wake-up (µs)"],
             [
                 (role, *((number(1e6 * one.event), number(1e6 * one.wake)) if one.event else ("", "")))
                 for role, one in machine.roles.items()
@@ -132,7 +132,7 @@ def profile_document(made: Profile) -> Document:
         answer=[f"Simulations with it predict {' and '.join(errors)}.", UNPREDICTED],
         brief=[
             costs,
-            Grid("", ["validated figure", "load", "simulated", "live", "error"], checked),
+            Grid("Simulated and live", ["validated figure", "load", "simulated", "live", "error"], checked),
         ],
         notes=[
             f"A message takes {number(1e6 * machine.latency)} µs, a flush {number(1e3 * machine.flush)} ms."

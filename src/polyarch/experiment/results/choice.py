@@ -44,6 +44,8 @@ class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     if_silent: str = ""
     """With ``--survive any``: its limit, if it fails only when a lost machine falls silent, and does not
     refuse connections."""
+    unsearched_from: int | None = None
+    """If the size was computed from service demands: the cores from which others were not all tried."""
     close: bool = False
     """Whether it met a latency target so narrowly that another seed may miss it."""
 

@@ -23,6 +23,7 @@ from typing import Any
 
 import msgspec
 
+from polyarch.core.system import Role
 from polyarch.experiment.interrupts import InEvent, Interrupted
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results import structure
@@ -430,8 +431,15 @@ def _kill(entry: _Entry, pace: Pace) -> None:
     pace = pace.for_takeover(trial.question.architecture.takeover)
     # Live, the front comes first: the work that it leaves unfinished is repaired during the other kills.
     step = 1 if trial.question.runtime == "sim" else -1
+    share = getattr(trial.question.architecture, "outage_share", lambda role, rate: 1.0)
+    rate = pace.load * (trial.question.rate or trial.question.job.rate)
+
+    def paced(role: Role) -> Pace:
+        part = share(role.name, rate) if pace.takeover else 1.0  # only the wait for a takeover is long
+        return dataclasses.replace(pace.for_role(role.count), load=pace.load * part)
+
     entry.killed = [
-        max((kill(role.name, name, pace.for_role(role.count)) for name in names), key=damage)
+        max((kill(role.name, name, paced(role)) for name in names), key=damage)
         for role in [*trial.system.roles.values()][::step]
         if (names := role.process_names()[: pace.replicas])
     ][::step]

@@ -102,6 +102,24 @@ class Tester:
         finally:
             self._close(trial)
 
+    def service_demands(self, question: Question, sized: Sized) -> Tested:
+        """The utilisation of the cores that the rate requires, which may exceed 1, from the processor time of
+        a short load.  It is empty if operations failed, because retries then add to the work."""
+        load, trial = load_of(question), Trial(question)
+        try:
+            before = trial.perform(lambda x: x.control.resources())
+            result = trial.load(load)
+            after = trial.perform(lambda x: x.control.resources())
+            if outcomes_of([result], question.job.expected_refusals).lost:
+                return Tested(sized)
+            needed = {}
+            for role in trial.system.roles.values():
+                most = max((after[n]["cpu_s"] - before[n]["cpu_s"] for n in role.process_names()), default=0)
+                needed[role.name] = {"cores": round(most / role.cores / load.duration, 3)}
+            return Tested(msgspec.structs.replace(sized, utilisation=needed))
+        finally:
+            self._close(trial)
+
     def _judged(self, run: RunRecord, sized: Sized) -> Tested:
         judged = targets.judge(self.expected, run)
         sized = msgspec.structs.replace(sized, targets=judged, predicted=run.predicted)

@@ -7,7 +7,9 @@ of their cores, so the first that is enough is the smallest.  Most need no simul
 * A parameter stops growing if doubling it brought no relief.
 * A size is skipped if the work that a smaller one was seen to do would overload it (the utilisation law).
 * The architecture also runs with plenty of cores.  If it fails even then, no number of cores helps.
-* A long search ends when it needs more cores than an architecture that is enough.
+* Before a long load, a short one measures the service demands, and so shows most overloads.
+* If a search is long, the cores are computed from the demands, and only that size and its neighbours run.
+* Any other long search ends when it needs more cores than an architecture that is enough.
 """
 
 from __future__ import annotations
@@ -148,7 +150,7 @@ class Search:
         self.asked = self.loads = 0
         self.operations = 0.0
         self.outdone = False
-        """Whether it ended only because of ``rival``."""
+        """Whether it ended early, so that it can be continued with another ``rival``."""
         self.least = size_parameters(chosen)
         if wanted.question.job.of_a_group:  # a group of one would always win
             self.least.pop("nodes", None)
@@ -167,6 +169,8 @@ class Search:
         """The sizes that were simulated and were not enough."""
         self.saturating: dict[str, float] = {}
         """By role, the least predicted utilisation from ``FULL`` on that a simulation has confirmed."""
+        self.missed: set[str] = set()
+        """The processes without which some size was overloaded."""
         self.tried = self.pool_tried = False
         self.silence_hurts = False
         """Whether a size failed only because of a silent machine; from then on that is tested first."""
@@ -202,22 +206,42 @@ class Search:
             size = dict(zip(self.least, values))
             if cores > self.wanted.most_cores:
                 return self._too_large(last or self.sized(size))
-            outdone = cores > rival and self.loads >= _LONG[0] and self.operations >= _LONG[1]
-            if last and self.wanted.duration is None and (outdone or self.tester.messages > _EFFORT):
-                self.outdone = self.tester.messages <= _EFFORT
+            is_long = self.loads >= _LONG[0] and self.operations >= _LONG[1]
+            spent = self.tester.messages > _EFFORT
+            if last and self.wanted.duration is None and (spent or (is_long and cores > rival)):
+                if rival and cores <= rival and (computed := self._computed(cores)):
+                    return computed
+                self.outdone = True
                 limit = f"not searched from {cores:,} cores on ({last.limit})"
                 return msgspec.structs.replace(self.sized(size), limit=limit, undecided=True)
-            tested = self.test(size)
+            tested = self._confirmed(size)
             last = tested.sized
-            if not last.limit and self.wanted.survive:
-                tested = self._silenced(size, last)
-                last = tested.sized
             if not last.limit or tested.hopeless:
                 return last
             for larger in self.larger(size, tested):
                 add(larger)
         assert last is not None
         return last
+
+    def _confirmed(self, size: Size) -> Tested:
+        """All tests of a size."""
+        tested = self.test(size)
+        return self._silenced(size, tested.sized) if self.wanted.survive and not tested.sized.limit else tested
+
+    def _computed(self, least: int) -> Sized | None:
+        """Take the processes that were enough with plenty of cores, and find the fewest cores for them.  The
+        demands rule out too few without a simulation.  ``least``: all smaller systems have failed."""
+        roomy = next((one.sized for one in self.roomy.values() if not one.sized.limit), None)
+        if roomy is None:
+            return None
+        size = {name: roomy.parameters[name] for name in self.least}
+        sizes = (larger for n in range(1, self.wanted.most_cores + 1) if self.system(larger := size | {"cores": n}))
+        for one in sizes:
+            if least <= self.sized(one).cores <= self.wanted.most_cores:
+                found = self._confirmed(one).sized
+                if not found.limit:
+                    return msgspec.structs.replace(found, unsearched_from=least)
+        return None
 
     def _too_large(self, last: Sized) -> Sized:
         limit = f"needs more than {self.wanted.most_cores:,} cores" + f" ({last.limit})" * bool(last.limit)
@@ -287,7 +311,10 @@ class Search:
         if full and (full.share > _OVERLOADED or full.share >= self.saturating.get(full.role, math.inf)):
             limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
             return Tested(msgspec.structs.replace(sized, limit=limit, utilisation=predicted))
-        tested = first or self.measured(size)
+        if self.wanted.survive and (lost := self._indispensable(size, predicted)):
+            limit = f"overloaded without {lost}"
+            return Tested(msgspec.structs.replace(sized, limit=limit, utilisation=predicted), short_of=lost)
+        tested = first or self._overloaded(size) or self.measured(size)
         if full and min(full.share, tested.sized.utilisation.get(full.role, {}).get("cores", 0.0)) >= FULL:
             self.saturating[full.role] = full.share
         if tested.sized.limit and not tested.short_of:
@@ -296,6 +323,30 @@ class Search:
             limit = f"{largest.sized.limit}, even with {largest.sized.cores} cores"
             return Tested(msgspec.structs.replace(largest.sized, limit=limit), hopeless=True)
         return tested
+
+    def _indispensable(self, size: Size, predicted: Utilisation) -> str:
+        """A process whose work would overload the others of its role; empty if there is none.  Only roles
+        that a simulation has shown to inherit the work count: replicas that all do the same work do not."""
+        system = self.system(size)
+        assert system is not None
+        for role, parts in predicted.items():
+            first, *rest = system.roles[role].process_names()
+            if first in self.missed and rest and parts["cores"] * (1 + 1 / len(rest)) > 1:
+                return first
+        return ""
+
+    def _overloaded(self, size: Size) -> Tested | None:
+        """The result, if the load is long and the service demands of a short one already exceed the cores."""
+        if self.wanted.rate * self.seconds < 2 * _OPERATIONS[1]:
+            return None
+        question = self.question(size, _OPERATIONS[1] / self.wanted.rate)
+        sized = self._simulated(partial(self.tester.service_demands, question, self.sized(size))).sized
+        full = fullest(sized.utilisation)
+        if full is None or full.share <= 1:
+            return None
+        self.work.append((question.architecture.system(), sized.utilisation))
+        limit = f"limited by {in_words(full.role, full.part, sized.nodes)}"
+        return Tested(msgspec.structs.replace(sized, limit=limit), self.wanted.rate / full.share)
 
     def _silenced(self, size: Size, sized: Sized) -> Tested:
         """Lose machines, which fall silent, instead of processes, which refuse connections."""
@@ -321,6 +372,7 @@ class Search:
             tested = self._loaded(size, round(longer, 6))
         if not tested.sized.limit and wanted.survive:
             tested = self._simulated(partial(self.tester.one_short, self.question(size), tested.sized))
+            self.missed.add(tested.short_of)
         return tested
 
     def _loaded(self, size: Size, seconds: float | None = None) -> Tested:
@@ -373,8 +425,9 @@ class Search:
                 yield self._up_to(size, name, int(value * times)) or larger
 
     def _futile(self, size: Size, name: str, parts: Sequence[tuple[str, str]]) -> bool:
-        """Whether half of this parameter carried as much, and kept these parts no busier."""
-        now, half = (self.failed.get(tuple(s.values())) for s in (size, {**size, name: size[name] // 2}))
+        """Whether at most half of this parameter carried as much, and kept these parts no busier."""
+        smaller = (self.failed.get(tuple({**size, name: n}.values())) for n in range(size[name] // 2, 0, -1))
+        now, half = self.failed.get(tuple(size.values())), next(filter(None, smaller), None)
         if now is None or half is None or size[name] < _FUTILE:
             return False
         shares = ([t.sized.utilisation.get(role, {}).get(part) for t in (now, half)] for role, part in parts)
