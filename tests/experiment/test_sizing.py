@@ -360,3 +360,22 @@ def test_a_backlog_that_cannot_be_read_is_no_evidence_of_keeping_up(monkeypatch)
     found = pa.choose("shop", "highly_available", most_cores=7, **given)
     assert found.best is None
     assert "overloaded without" in found.others[0].limit
+
+
+def test_a_search_without_any_budget_left_computes_the_size(monkeypatch):
+    """1,900 operations/s take about 3.9 cores in front."""
+    monkeypatch.setattr(sizing, "_EFFORT", 0)
+    monkeypatch.setattr(sizing, "_OPERATIONS", (1000, 1000))
+    found = pa.choose(Draw, Tiers, rate=1900, workers=1)
+    assert (found.exit_code, found.best.parameters) == (0, {"cores": 5, "fronts": 1, "stores": 1})
+    assert found.answer[-1].startswith("Not every size from 3 cores on was simulated")
+
+
+def test_only_the_size_that_the_service_demands_allow_gets_the_whole_load(monkeypatch):
+    """800 operations/s take 6.4 cores."""
+    monkeypatch.setattr(sizing, "_OPERATIONS", (200, 200))
+    monkeypatch.setattr(sizing, "_LIGHT", 0)
+    tried, under_load = [], sizing.Tester.under_load
+    monkeypatch.setattr(sizing.Tester, "under_load", lambda *a: tried.append(a[2].cores) or under_load(*a))
+    assert pa.choose(Draw, Pool, rate=800, duration=2, workers=1).best.cores == 8
+    assert tried == [7, 8]

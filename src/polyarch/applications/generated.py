@@ -97,7 +97,9 @@ class Deployed(Architecture):
                 layouts.append(self.layout.resized({tier: count - 1}))
             elif len(self.layout.regions) > 1 or self.layout[Tier("replica")]:
                 return 1.0  # other roles inherit its work
-        if any(busy >= application.machine.busy for one in layouts for busy in model.utilisation(one).values()):
+        if any(
+            busy >= application.machine.busy for one in layouts for busy in model.utilisation(one).values()
+        ):
             return 1.0
         return min(1.0, max(100.0, 10 / min(kind.share for kind in application.requests)) / rate)
 

@@ -107,7 +107,12 @@ def application_document(choice: Choice) -> Document:
         about=f"seed {choice.seed}; sizes are computed from the steps, then simulated",
         answer=choice.answer or application_answer(choice),
         brief=[
-            Grid("The cheapest size of each architecture", names, [_row(one, p99(one), one is choice.best) for one in rows], note=note),
+            Grid(
+                "The cheapest size of each architecture",
+                names,
+                [_row(one, p99(one), one is choice.best) for one in rows],
+                note=note,
+            ),
             Grid(
                 "Machines and failures",
                 ["architecture", "machines", "what stops with one lost machine"],

@@ -99,7 +99,13 @@ def choice_document(choice: Choice) -> Document:
             ),
         ],
         brief=[
-            Grid("The smallest size that is enough", names, [_row(one, one is choice.best) for one in enough], texts=2, note=note),
+            Grid(
+                "The smallest size that is enough",
+                names,
+                [_row(one, one is choice.best) for one in enough],
+                texts=2,
+                note=note,
+            ),
             Grid("Not enough", ["architecture", "because"], others, words=True),
         ],
         pictures=[bars("Cores needed", "Less is better.", given)] if len(given) > 1 else [],

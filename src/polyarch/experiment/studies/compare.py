@@ -36,7 +36,8 @@ from polyarch.experiment.results.run import (
     Spread,
     placement,
 )
-from polyarch.experiment.results.utilisation import MACHINE, averaged
+from polyarch.experiment.results.utilisation import FULL, MACHINE, averaged, fullest
+from polyarch.experiment.settings.applications import described_job
 from polyarch.experiment.studies.demands import hardware
 from polyarch.experiment.studies.outage import broken, damage
 from polyarch.experiment.studies.rematch import Entrant, rematches
@@ -292,7 +293,9 @@ def _long_enough(question: Question, pace: Pace) -> float:
     return seconds
 
 
-def _effort(pace: Pace) -> Effort:
+def _effort(pace: Pace, question: Question) -> Effort:
+    if described_job(question.job):  # its users may be far away, so it takes many to keep it busy
+        return Effort(clients=pace.clients)
     return Effort(operations=1000, clients=pace.clients, most_clients=_CROWD)
 
 
@@ -351,7 +354,7 @@ def _simulate(
         if saturates and pace.rounds > 1:
             loaded = [entry for entry in entries if entry.saturation]
             entrants = [Entrant.of(e.trial.question, e.found, e.saturation) for e in loaded if e.found]
-            again.extend(rematches(entrants, _effort(pace), steps.spread_out))
+            again.extend(rematches(entrants, _effort(pace, entries[0].trial.question), steps.spread_out))
         steps.wait(crowds + breaks)
 
 
@@ -361,16 +364,17 @@ def _crowded(question: Question, pace: Pace, forked: bool) -> Generator[Any, Non
     takes longer to check than to make."""
     if forked:
         question.progress = lambda *_: None
+    effort = _effort(pace, question)
     with contextlib.closing(Trial(dataclasses.replace(question, faults=(), churn=()))) as trial:
         try:
-            found = saturated(trial, _effort(pace))
+            found = saturated(trial, effort)
         except SessionError:  # no operation succeeds: nothing to saturate
             yield None, []
             return
-        rounds = [at_saturation(trial, found, _effort(pace)) for _ in range(pace.rounds * found.reached)]
+        rounds = [at_saturation(trial, found, effort) for _ in range(pace.rounds * found.reached)]
         yield found, trial.with_backlog(rounds)
         while True:
-            yield at_saturation(trial, found, _effort(pace))
+            yield at_saturation(trial, found, effort)
 
 
 def _broken(entry: _Entry, load: Load, pace: Pace, forked: bool) -> Generator[Any, None, None]:
@@ -467,7 +471,12 @@ def _record(entry: _Entry, record: RunRecord) -> RunRecord:
     trial, steady, saturation, found = entry.trial, entry.steady, entry.saturation, entry.found
     rounds = [latency_of([r]) for r in (*steady, *entry.repeats)]
     carried = [round(throughput(r), 1) for r in saturation]
-    if carried and _idle(carried, steady):
+    busiest = fullest(averaged(r.utilisation for r in saturation))
+    if (
+        carried
+        and not (record.runtime == "sim" and busiest and busiest.share >= FULL)
+        and _idle(carried, steady)
+    ):
         saturation, carried = [], []
     machines, cores = _hardware(record, trial)
     used = [cores if record.runtime == "sim" else _cores_used(r) for r in saturation]

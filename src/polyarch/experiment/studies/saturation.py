@@ -20,6 +20,7 @@ import msgspec
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import LoadPoint
 from polyarch.experiment.results.utilisation import FULL, between, fullest
+from polyarch.experiment.settings.applications import described_job
 from polyarch.experiment.trial.aggregate import latency_of, throughput_of
 from polyarch.experiment.trial.trial import Trial
 from polyarch.runtimes.base import SessionError
@@ -95,9 +96,9 @@ def saturated(trial: Trial, effort: Effort) -> Saturated:
         raise SessionError(
             f"{name}: no operation succeeded ({codes}), so there is no throughput that could scale"
         )
-    spacing, steps = spacing_of(look), list[LoadPoint]()
+    spacing, steps = _spacing(trial, look), list[LoadPoint]()
     now = closed_loop(trial, clients, effort, throughput(look), probe=True, spacing=spacing)
-    spacing = spacing_of(now) or spacing
+    spacing = _spacing(trial, now) or spacing
     simulated = trial.question.runtime == "sim"
     if effort.clients is not None:
         reached = not simulated or _busiest(now) >= FULL
@@ -118,7 +119,7 @@ def saturated(trial: Trial, effort: Effort) -> Saturated:
             trial, more, effort, throughput(now) * more / clients, probe=True, before=throughput(now),
             spacing=spacing,
         )  # fmt: skip
-        spacing = spacing_of(then) or spacing
+        spacing = _spacing(trial, then) or spacing
         # A few large operations make such a measurement vary by more than the usual gain.
         if throughput(then) >= _GAIN ** (3 if spacing and simulated else 1) * throughput(now):
             steps += point_of(clients, [now])
@@ -131,6 +132,11 @@ def saturated(trial: Trial, effort: Effort) -> Saturated:
             if simulated or in_vain == 2:
                 break
     return Saturated(clients, throughput(now), spacing=spacing, steps=tuple(steps))
+
+
+def _spacing(trial: Trial, result: LoadResult) -> float:
+    """The slow requests of a description mostly wait.  Counting their end would understate the throughput."""
+    return 0.0 if described_job(trial.question.job) else spacing_of(result)
 
 
 def spacing_of(*results: LoadResult) -> float:
@@ -189,7 +195,7 @@ def closed_loop(
         else:
             load = Load(duration=settle + seconds, settle=settle, clients=clients, account=account)
             result = trial.load(load, phase=label)
-            if spacing := spacing_of(result):
+            if spacing := _spacing(trial, result):
                 guess = throughput(result)
                 continue
         if result.in_time >= wanted / 2 or seconds >= _LONGEST:

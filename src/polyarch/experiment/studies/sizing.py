@@ -226,7 +226,9 @@ class Search:
     def _confirmed(self, size: Size) -> Tested:
         """All tests of a size."""
         tested = self.test(size)
-        return self._silenced(size, tested.sized) if self.wanted.survive and not tested.sized.limit else tested
+        return (
+            self._silenced(size, tested.sized) if self.wanted.survive and not tested.sized.limit else tested
+        )
 
     def _computed(self, least: int) -> Sized | None:
         """Take the processes that were enough with plenty of cores, and find the fewest cores for them.  The
@@ -235,7 +237,9 @@ class Search:
         if roomy is None:
             return None
         size = {name: roomy.parameters[name] for name in self.least}
-        sizes = (larger for n in range(1, self.wanted.most_cores + 1) if self.system(larger := size | {"cores": n}))
+        sizes = (
+            larger for n in range(1, self.wanted.most_cores + 1) if self.system(larger := size | {"cores": n})
+        )
         for one in sizes:
             if least <= self.sized(one).cores <= self.wanted.most_cores:
                 found = self._confirmed(one).sized
