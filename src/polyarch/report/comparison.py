@@ -116,7 +116,7 @@ def comparison_document(c: Comparison) -> Document:
     gallery, charts = contestants.drawings(c), pictures(c)
     undrawn = dataclasses.replace(limits, rows=missing) if gallery else limits
     wide = [*_columns(c, wide=True), undrawn, *_checks(runs, all_=False)]
-    assumed = c.runtime == "sim" and not any(run.predicted for run in runs)
+    assumed = c.runtime == "sim" and not any(run.predicted or run.costs for run in runs)
     return Document(
         title=f"{c.job} on {c.runtime}: {counted(len(runs), 'architecture')} compared",
         about="; ".join(filter(None, (_conditions(c), c.placement, "costs are assumed" * assumed))),
