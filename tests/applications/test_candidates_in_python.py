@@ -43,7 +43,7 @@ def test_all_candidates_of_a_file_are_searched_with_a_target_for_one_kind(tmp_pa
         ("Box", 2),
         ("Farm", 3),
     ]
-    assert "Costs are assumed" in " ".join(choice.text().split())
+    assert "costs were measured" in " ".join(choice.text().split())
     named = shlex.split(choice.commands[0])[2:4]
     assert pa.run(*named, cores=2, duration=0.5).latency_ms == choice.best.latency_ms
 

@@ -8,6 +8,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.cli.main import main
+from polyarch.runtimes.sim.costs import default_costs
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 DOWN = 2 / (8766 + 2)  # four repairs of half an hour in a year
@@ -15,22 +16,23 @@ DOWN = 2 / (8766 + 2)  # four repairs of half an hour in a year
 
 @pytest.mark.slow
 def test_tickets_need_four_servers_a_switch_and_a_database():
-    """The modules and their overheads keep 5.175 cores busy, which three servers could carry; but each of
+    """The modules and their overheads keep 5.5 cores busy, which three servers could carry; but each of
     them would then be indispensable, and 99.95 % allows only two such machines."""
     best = pa.choose(EXAMPLES / "tickets.yaml", "tiers,replicated", duration=1, workers=1).best
     assert (best.nodes, best.cost) == ({"server": 4, "switch": 1, "database": 1}, 210)
-    assert best.utilisation["server"]["cores"] == pytest.approx(5.175 / 8, abs=0.001)
+    cores = 1500 * (0.0033 + default_costs().request + default_costs().query)
+    assert best.utilisation["server"]["cores"] == pytest.approx(cores / 8, abs=0.001)
     assert 1 - best.availability == pytest.approx(2 * DOWN, rel=0.01)
 
 
 @pytest.mark.slow
 def test_the_feed_needs_a_second_region_and_caches():
     """Frankfurt serves 60.8 % of the requests, which need its switch, cache and database; the others need
-    Sydney's cache.  Frankfurt's third server lets it lose one, or take over from Sydney."""
+    Sydney's cache and both its servers, which keep 2.1 cores busy.  Frankfurt can lose one of three."""
     best = pa.choose(EXAMPLES / "feed.yaml", "replicated", duration=0.3, workers=1).best
     assert (best.regions, best.features) == (("Frankfurt", "Sydney"), ("read replicas", "a cache"))
     assert (best.nodes["server"], best.nodes["server-sydney"], best.machines) == (3, 2, 11)
-    assert 1 - best.availability == pytest.approx((3 * 0.608 + 0.392) * DOWN, rel=0.01)
+    assert 1 - best.availability == pytest.approx((3 * 0.608 + 3 * 0.392) * DOWN, rel=0.01)
 
 
 def test_the_rarely_used_tool_is_cheapest_as_functions():

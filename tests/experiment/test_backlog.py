@@ -50,7 +50,15 @@ def test_a_worker_that_keeps_up_has_no_growth(items, seed):
 
 def test_a_run_says_that_it_cannot_sustain_its_load():
     light, heavy = (
-        pa.run("three_tier", "shop", on="sim", rate=rate, duration=1, expect="backlog_growth<1%")
+        pa.run(
+            "three_tier",
+            "shop",
+            on="sim",
+            rate=rate,
+            duration=1,
+            handler_cost="2us",
+            expect="backlog_growth<1%",
+        )
         for rate in (1000, 3000)
     )
     assert (light.exit_code, heavy.exit_code) == (0, 1)
@@ -60,7 +68,9 @@ def test_a_run_says_that_it_cannot_sustain_its_load():
 
 @pytest.mark.slow
 def test_a_comparison_says_whose_maximum_throughput_cannot_be_sustained():
-    found = pa.compare("shop", "three_tier,client_server", on="sim", rounds=1, duration=0.5, kills=False)
+    found = pa.compare(
+        "shop", "three_tier,client_server", on="sim", handler_cost="2us", rounds=1, duration=0.5, kills=False
+    )
     assert [run.saturation_backlog.growth > 0 for run in found.runs] == [True, False]
     assert "three_tier cannot sustain its maximum throughput" in " ".join(found.answer)
 

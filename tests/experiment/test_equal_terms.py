@@ -113,7 +113,7 @@ class One(Many):
 
 
 def test_a_leader_that_owes_its_lead_to_its_cores_is_said_to() -> None:
-    found = pa.compare(Draw, [Many, One], kills=False, duration=0.5)
+    found = pa.compare(Draw, [Many, One], kills=False, duration=0.5, handler_cost="2us")
     again = found.rematches[0]
     assert (again.leader_per_s, again.rival_per_s) == pytest.approx((2000, 4000), rel=0.05)
     most, *_, cheapest, otherwise = found.answer

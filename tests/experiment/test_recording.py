@@ -20,7 +20,7 @@ SCHEDULES = Path(__file__).parent.parent / "architectures" / "schedules"
 
 def recorded(architecture: str, job: str, *faults: str, **parameters: object) -> tuple[Run, str | None]:
     """The recording of a short run, and its trace hash."""
-    conditions = Conditions(on="sim", seed=1, duration=2.0, rate=40.0, faults=faults)
+    conditions = Conditions(on="sim", seed=1, duration=2.0, rate=40.0, handler_cost="2us", faults=faults)
     question = resolve.question(architecture, job, conditions, parameters)
     runs: list[Run] = []
     question.recording = runs.append
@@ -49,7 +49,12 @@ def check_causes(made: Run) -> None:
 
 def test_a_recorded_run_is_the_same_run() -> None:
     question = resolve.question(
-        "raft", "kv", Conditions(on="sim", seed=1, duration=2.0, rate=40.0, faults="crash:leader@0.5-1"), {}
+        "raft",
+        "kv",
+        Conditions(
+            on="sim", seed=1, duration=2.0, rate=40.0, handler_cost="2us", faults="crash:leader@0.5-1"
+        ),
+        {},
     )
     made, trace = recorded("raft", "kv", "crash:leader@0.5-1")
     assert run(question).trace_hash == trace

@@ -93,7 +93,11 @@ def test_a_size_that_is_given_is_not_searched() -> None:
 @pytest.mark.parametrize(
     ("architecture", "given", "limit"),
     [
-        (Tiers, {"expect": "p50<1ms"}, "misses p50<1ms (4.5 ms), with any number of cores"),
+        (
+            Tiers,
+            {"expect": "p50<1ms", "handler_cost": "0"},
+            "misses p50<1ms (4.5 ms), with any number of cores",
+        ),
         (Tiers, {"rate": 2000, "most_cores": 4}, "needs more than 4 cores (limited by the cores of"),
         (Well(lie=True), {}, "violates: what is drawn is what was asked for"),
         (Well(servers=1), {"survive": "any"}, "does not survive the loss of server"),
@@ -196,7 +200,7 @@ def test_the_answer_says_if_the_winner_promises_less_under_crashes():
 @pytest.mark.slow
 def test_a_shop_whose_fulfilment_falls_behind_is_not_enough_until_it_has_another_worker():
     given = {"rate": 3000, "duration": 1, "checkout": "saga", "cores": 1, "data_servers": 1, "workers": 1}
-    found = pa.choose("shop", "three_tier,replicated", **given)
+    found = pa.choose("shop", "three_tier,replicated", handler_cost="2us", **given)
     assert "of the accepted work piles up" in found.others[0].limit
     assert (found.best.architecture, found.best.parameters["servers"]) == ("replicated", 2)
     assert found.best.backlog.growth == 0
@@ -314,7 +318,7 @@ def test_a_size_is_not_simulated_if_the_same_work_has_saturated_as_many_cores(mo
         return under_load(tester, question, sized)
 
     monkeypatch.setattr(sizing.Tester, "under_load", noted)
-    best = pa.choose(Draw, Tiers, rate=1900, duration=0.5, workers=1).best
+    best = pa.choose(Draw, Tiers, rate=1900, duration=0.5, handler_cost="2us", workers=1).best
     assert (best.parameters["fronts"], best.cores, tried.count(4)) == (5, 7, 1)
 
 

@@ -52,6 +52,8 @@ def test_released_calls_still_fit_the_signatures():
             released = [*released[:2], ["addresses", *released[2][1:]]]
         if function == "parameter":  # its description has become optional
             released = [released[0], [*released[1][:2], "''"], *released[2:]]
+        if function in ("calibrate", "acalibrate"):  # its architecture has become optional
+            released = [[*released[0][:2], "None"], *released[1:]]
         positional = [one for one in released if one[1].startswith("POSITIONAL")]
         assert now[function][: len(positional)] == positional, function
         assert [one for one in released if one not in now[function]] == [], function

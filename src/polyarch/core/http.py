@@ -339,6 +339,8 @@ class Web(Http):
     title: ClassVar[str] = ""
 
     async def http(self, request: Request) -> Response:
+        if seconds := getattr(getattr(self._env, "process", None), "http_seconds", 0.0):  # in a simulation
+            await self.work(seconds)
         try:
             segments, query = request.parts()
         except BadArguments as failure:

@@ -36,8 +36,8 @@ _BUSY = 0.9
 idle one needs more for each message, because it must wake up."""
 _OPERATIONS = 2000
 """The most operations of a round."""
-_STEP = 50e-6
-"""The cost with which a simulation shows how often a kind of work occurs."""
+_STEP = 100e-6
+"""The difference between the costs of two simulations, which shows how often a kind of work occurs."""
 
 
 class Probe(NamedTuple):
@@ -93,9 +93,11 @@ def fit(
     """The known costs, and those of this probe.  A role's time is linear in its cost."""
     low, high = (
         simulated_times(probe, loads, replace(known, **dict.fromkeys(probe.roles, cost)), seed)
-        for cost in (0.0, _STEP)
+        for cost in (known.call, known.call + _STEP)  # a request costs at least as much as a call
     )
-    found = {kind: _STEP * (live[r] - low[r]) / (high[r] - low[r]) for kind, r in probe.roles.items()}
+    found = {
+        kind: known.call + _STEP * (live[r] - low[r]) / (high[r] - low[r]) for kind, r in probe.roles.items()
+    }
     return replace(known, **{kind: _rounded(cost) for kind, cost in found.items()})
 
 

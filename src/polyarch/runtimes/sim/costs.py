@@ -14,7 +14,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from polyarch.core.messages import schema_of
+from polyarch.core.http import Http, Web
 from polyarch.core.records import Record
 from polyarch.core.system import Role
 from polyarch.runtimes.sim.agenda import ns
@@ -29,7 +29,7 @@ class WorkCosts(Record, frozen=True, kw_only=True):
     call: Seconds
     """For a call or a one-way message.  The receiver pays for both ends."""
     request: Seconds
-    """For a request to a process that serves HTTP, including passing it on."""
+    """For an HTTP request, including passing it on."""
     query: Seconds
     """For a query to a database server, at its client."""
     statement: Seconds
@@ -40,19 +40,6 @@ class WorkCosts(Record, frozen=True, kw_only=True):
     """For a flush of the disk."""
     wake: Seconds
     """Added to each message and query of a function's instance, which sleeps between them."""
-
-    def of_role(self, role: Role) -> WorkCosts:
-        """The costs in the processes of this role."""
-        woken = ("call", "request", "query") if role.pooled else ()
-        return msgspec.structs.replace(self, **{kind: getattr(self, kind) + self.wake for kind in woken})
-
-    def of_message(self, role: Role) -> float:
-        """The time for each message that a process of this role receives."""
-        if role.cost is not None and role.component is None:
-            return role.cost
-        if any("http" in schema_of(type(node)).methods for node in role.nodes):
-            return self.request
-        return self.call if role.component is None else self.statement
 
 
 @functools.cache
@@ -67,6 +54,10 @@ class ChargedProcess(SimProcess):
 
     __slots__ = ()
     costs: WorkCosts
+    message_seconds: float
+    """For each message that it receives."""
+    http_seconds: float
+    """What a ``Web`` node adds to that if it is reached by HTTP instead of a call."""
 
     def flush(self, env: Any, written: Callable[[], None]) -> None:
         """The processor time is a part of the flush time, at most half, so it delays only other work."""
@@ -74,7 +65,19 @@ class ChargedProcess(SimProcess):
         super().flush(env, written)
 
 
-@functools.lru_cache(64)
-def charged(costs: WorkCosts) -> type[ChargedProcess]:
-    """The class of processes with these costs; a million of them need no more memory than without."""
-    return type(ChargedProcess.__name__, (ChargedProcess,), {"__slots__": (), "costs": costs})
+def charged(costs: WorkCosts, role: Role) -> type[ChargedProcess]:
+    """The class of a role's processes, so that a million of them need no more memory than without costs."""
+    woken = ("call", "request", "query") if role.pooled else ()
+    costs = msgspec.structs.replace(costs, **{kind: getattr(costs, kind) + costs.wake for kind in woken})
+    if role.cost is not None and role.component is None:
+        return _process_class(costs, role.cost, 0.0)
+    if any(isinstance(node, Http) and not isinstance(node, Web) for node in role.nodes):
+        return _process_class(costs, costs.request, 0.0)
+    each = costs.call if role.component is None else costs.statement
+    return _process_class(costs, each, max(0.0, costs.request - each))
+
+
+@functools.lru_cache(256)
+def _process_class(costs: WorkCosts, message: float, http: float) -> type[ChargedProcess]:
+    values = {"costs": costs, "message_seconds": message, "http_seconds": http}
+    return type(ChargedProcess.__name__, (ChargedProcess,), {"__slots__": (), **values})

@@ -239,8 +239,8 @@ class SimSession(Session):
         rates = {name: Rates() if together else Rates(r.up, r.down) for name, r in system.roles.items()}
         if all(role.cost == 0 for role in system.roles.values()):
             costs = None
-        paying = {name: charged(costs.of_role(r)) for name, r in system.roles.items()} if costs else {}
-        each = {name: kind.costs.of_message(system.roles[name]) for name, kind in paying.items()}
+        paying = {name: charged(costs, r) for name, r in system.roles.items()} if costs else {}
+        each = {name: kind.message_seconds for name, kind in paying.items()}
         host: Host | None = None
         for process in system.processes():
             role = process.role
