@@ -29,8 +29,9 @@ class Examination:
     fault_kinds: Annotated[
         str,
         Option(
-            help=f"Fault kinds to inject: any of {', '.join(OF_PROGRAMS)}.  "
-            f"[default: {','.join(USUAL_FOR_APPLICATIONS)}]",
+            help=f"Fault kinds to inject: any of {', '.join(OF_PROGRAMS)}, "
+            "and the events deploy, idle-restart, late-start and backlog.  "
+            f"[default: {','.join(USUAL_FOR_APPLICATIONS)} and the events]",
             show_default=False,
         ),
     ] = ""

@@ -42,7 +42,9 @@ def _waterfall(request: RequestCalls) -> Grid:
         name, result = f"{one.call.caller} → {one.call.callee}: {one.call.name}", _result(one)
         name = name if len(name) <= _NAME else name.replace(": ", ":\n", 1)
         rows.append([f"{number}{'*' * (result.tone == 'bad')}", name, Cell(bar, "bar"), result])
-    return Grid(f"A fault at each call of {request.request}", ["", "", "", ""], rows, words=True)
+    return Grid(
+        f"A fault at each call of {request.request}", ["", "call", "time", "outcome"], rows, words=True
+    )
 
 
 def _result(call: CallResult) -> Cell:
@@ -65,7 +67,12 @@ def _changes(request: RequestCalls) -> Iterator[Grid]:
         seen = [next((one.observed for one in column if one.figure == figure), None) for column in columns]
         rows.append([figure, _signed(usual), *(Cell(_signed(n), "" if n == usual else "bad") for n in seen)])
     if rows:
-        yield Grid("", ["change in the stores", "usually", *columns.values()], rows, words=True)
+        yield Grid(
+            f"What {request.request} changes in the stores",
+            ["data", "usually", *columns.values()],
+            rows,
+            words=True,
+        )
 
 
 def _signed(change: float | None) -> str:

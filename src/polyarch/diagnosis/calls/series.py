@@ -49,6 +49,7 @@ class Choice(NamedTuple):
     only: Sequence[tuple[str, str]] = ()
     call: str = ""
     repeat: Repeat = lambda part, way: ""
+    has_baseline: bool = False
 
 
 class CallFaults(Series):
@@ -248,7 +249,10 @@ class CallFaults(Series):
         verdicts = list(found.run.verdicts)
         if lost := [one for one in found.findings or () if one.kind == "lost" and one.call in missed]:
             verdict = Verdict(
-                CONFIRMED, False, lost[0].evidence, promised=any(one.new is not False for one in lost)
+                CONFIRMED,
+                False,
+                lost[0].evidence,
+                promised=not self.choice.has_baseline or any(one.new for one in lost),
             )
             if not any(one.name == CONFIRMED and one.broken for one in verdicts):
                 verdicts = [*(one for one in verdicts if one.name != CONFIRMED), verdict]
