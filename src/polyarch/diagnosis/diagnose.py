@@ -211,7 +211,15 @@ class Examiner:
         killed store may lose what requests need."""
         scope = self.scope
         invariants = Invariants(self.trial, self.stores, scope.repeat)
-        choice = Choice(scope.ways, scope.parts, scope.quick, scope.only, scope.call, scope.repeat)
+        choice = Choice(
+            scope.ways,
+            scope.parts,
+            scope.quick,
+            scope.only,
+            scope.call,
+            scope.repeat,
+            scope.baseline is not None,
+        )
         calls = CallFaults(self.breaker, invariants, choice, audited=self.audit is not None)
         return [invariants, calls, Caches(self.stores, self.observed), self.caveats]
 
