@@ -102,6 +102,8 @@ class Observed:
     waits: Sequence[Wait] = ()
     bystanders: Sequence[str] = ()
     """The kinds of request that do not call the hanging part."""
+    balanced: Sequence[str] = ()
+    """The kinds of request that are spread over the part and its peers."""
     together: Sequence[str] = ()
     """The services of a deployment."""
     interrupted: bool = False

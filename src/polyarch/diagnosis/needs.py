@@ -23,15 +23,17 @@ def needs_of(seen: Observed) -> Iterator[Need]:
 
 
 def _effect(seen: Observed, kind: str) -> Effect | None:
-    outage = seen.outage
-    met = [d for d in outage.hit if d.name == kind and outage.struck <= d.start < outage.restart]
+    # Which kinds a balancer sends to the broken replica is chance, so they are judged together.
+    outage, kinds = seen.outage, seen.balanced if kind in seen.balanced else [kind]
+    met = [d for d in outage.hit if d.name in kinds and outage.struck <= d.start < outage.restart]
     answered = [d for d in met if d.end <= outage.restart and d.code != "timeout"]
     waited = [d for d in met if d not in answered and outage.restart - d.start > _late(seen, d)]
     good = [d for d in answered if d.outcome == "ok"]
     if not good:
         return "fails" if answered else "hangs" if waited else None
-    prompt = sum(not outage.stalled(d) for d in good)
-    return "degrades" if kind in seen.changed or 4 * prompt < 3 * len(answered + waited) else "works"
+    affected = len(answered + waited) - sum(not outage.stalled(d) for d in good)
+    often = 4 * affected > len(answered + waited) or (kind in seen.balanced and affected > 1)
+    return "degrades" if often or kind in seen.changed else "works"
 
 
 def blocked(seen: Observed) -> dict[str, Effect]:
