@@ -130,6 +130,11 @@ def test_the_cycle_counter_is_virtual(tmp_path):
     [
         ("import time; end = time.time() + 3\nwhile time.time() < end: pass", "has a busy loop"),
         ("import os, select; [select.select([0], [], [], 0) for _ in range(500)]", "has a busy loop"),
+        (
+            "import os, select, time; fd, end = os.eventfd(1), time.time() + 3\n"
+            "while time.time() < end: select.select([fd], [], [])",
+            "exited with status 0",
+        ),
         ("import ctypes; ctypes.CDLL(None).syscall(999)", "uses system call 999"),
         ("while True: print('x' * 2_000_000, file=__import__('sys').stderr)", "wrote more than 16 MB"),
         ("import os; os.system('head -c 200000 /dev/zero | wc -c')", "blocked in system call 1,"),
@@ -144,7 +149,7 @@ def test_trouble_gets_a_sentence(tmp_path, source, sentence):
 def test_a_flood_is_not_part_of_the_trace(tmp_path):
     source = "import os\nwhile True: os.write(2, b'log\\n' * 400), print('x' * 2_000_000)"
     output, ended, _, _ = performed(python(source), tmp_path)
-    assert (output, "an endless loop" in ended) == ("log\n" * 500, True)
+    assert (output, "wrote more than" in ended) == ("log\n" * 500, True)
 
 
 def test_a_script_with_windows_line_ends_is_explained(tmp_path):

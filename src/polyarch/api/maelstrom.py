@@ -7,6 +7,7 @@ without the tracer, the programs run in real time.
 
 from __future__ import annotations
 
+import re
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
@@ -18,16 +19,21 @@ import msgspec
 from polyarch.api import comparing, running
 from polyarch.api.background import Progress
 from polyarch.api.check_options import say_unrecorded, seconds_of, writing
+from polyarch.api.checking import _write_junit
+from polyarch.api.failed_runs import with_errors_in_junit
 from polyarch.core import Job
+from polyarch.core.suggestions import remembering_options, suggested
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.simulated.schedule import Setting
+from polyarch.experiment.check.strategies.presets import check_strategies
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.fault_kinds import fault_kinds
+from polyarch.experiment.settings.fault_kinds import fault_kinds, words_of
 from polyarch.experiment.settings.options import Conditions, integer
 from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
 from polyarch.experiment.settings.resolve import one_line
@@ -35,6 +41,7 @@ from polyarch.foreign import checking, schedules
 from polyarch.foreign.architecture import Foreign
 from polyarch.foreign.program import Program
 from polyarch.foreign.records import MaelstromTest, ProgramCheck, ProgramReplay
+from polyarch.foreign.strategies import Planner
 from polyarch.foreign.tracer.process import obstacle
 from polyarch.foreign.workloads import WORKLOADS as WORKLOADS
 from polyarch.foreign.workloads.base import Workload
@@ -50,6 +57,8 @@ FAULTS, DEFAULT_FAULTS = schedules.FAULTS, schedules.DEFAULT_FAULTS
 _MOST_OPERATIONS = 200_000
 
 
+@remembering_options
+@with_errors_in_junit
 def check(
     command: Command,
     workload: str,
@@ -58,7 +67,7 @@ def check(
     seeds: int | None = None,
     time: float | str | None = None,
     seed: int = 0,
-    duration: float = 10.0,
+    duration: float | None = None,
     clients: int | None = None,
     rate: float = 10.0,
     latency: str | None = None,
@@ -70,13 +79,16 @@ def check(
     workers: int | None = None,
     record: str | Path | None = None,
     progress: Progress | None = None,
+    strategy: str | Sequence[str] = (),
+    junit: str | Path | None = None,
     **parameters: Any,
 ) -> ProgramCheck:
     """Explore schedules until one breaks a promise of the workload; then shrink it and save it.
 
     ``seeds`` schedules are tried (100, or as many as fit into ``time`` seconds).  ``clients``: by default
-    one for each node, and at least five.  ``shrink``: the maximum number of runs for shrinking.  The other
-    options are those of ``polyarch.check``."""
+    one for each node, and at least five.  ``shrink``: the maximum number of runs for shrinking.
+    ``duration``: by default 10 s, or more for a program with slow timers.  The other options are those of
+    ``polyarch.check``."""
     with one_line():
         seconds = seconds_of(time)
         seeds = (checking.UNLIMITED if time else 100) if seeds is None else seeds
@@ -85,18 +97,40 @@ def check(
         if type(shrink) is not int or shrink < 0:
             raise BadUse(f"--shrink takes a number of runs, not {shrink!r}")
         check_folder("--folder", folder)
+        check_file("--junit", junit)
+        if str(junit) == "-":
+            raise BadUse("--junit takes a file, not -")
         kinds, real_time = fault_kinds(random, schedules.FAULTS), _real_time(on)
         _check_record(record, real_time)
         architecture, job = _made(command, workload, nodes, parameters, real_time, latency)
         conditions = Conditions(
-            seed=seed, duration=duration, clients=max(5, nodes) if clients is None else clients, rate=rate,
-            faults=_faults(faults, real_time, kinds),
+            seed=seed, duration=10.0 if duration is None else duration,
+            clients=max(5, nodes) if clients is None else clients, rate=rate,
+            faults=_faults(faults, real_time, kinds, architecture.names),
         )  # fmt: skip
-        setting = _setting(architecture, job, conditions, kinds)
-    target = checking.ProgramSeeds(setting, range(seed, seed + seeds), latency, real_time)
-    found = Loop(target, Budget(seconds=seconds, workers=workers, shrinking=shrink), progress).run(
-        Path(folder)
-    )
+        setting = _setting(architecture, job, conditions, kinds, words_of(strategy or ()))
+    planner = Planner(setting, latency, prolongs=duration is None)
+    target = checking.ProgramSeeds(planner, range(seed, seed + seeds), real_time)
+    try:
+        found = Loop(target, Budget(seconds=seconds, workers=workers, shrinking=shrink), progress).run(
+            Path(folder)
+        )
+    except Interrupted as interrupt:
+        _write_junit(interrupt.record, junit)
+        raise
+    if found.limit:
+        untraced = {
+            "on": "local",
+            "random": [kind for kind in kinds if kind not in schedules.NEED_TRACER] or "none",
+            "faults": [
+                one
+                for one in ([faults] if isinstance(faults, str) else faults)
+                if not one.startswith(schedules.NEED_TRACER)
+            ],
+        }
+        again = suggested("check", "--workload", workload, options=untraced, program=found.command)
+        found = msgspec.structs.replace(found, next_command=again)
+    _write_junit(found, junit)
     if record is not None and found.violation is not None and found.violation.example is not None:
         with writing("--record", found):
             _recording(found.violation.file, found.violation.example, (architecture, job)).save(record)
@@ -163,13 +197,15 @@ def run(
         architecture, job = _made(
             command, workload, nodes, own, real_time, latency, roams=True, repeated_by=again
         )
-        faults = _faults(faults, real_time)
+        faults = _faults(faults, real_time, (), architecture.names)
         checking.try_starting(architecture)
     if real_time:
         say(real_time_warning(real_time))
     record = running.run(
         architecture, job, on="sim", latency=latency, faults=faults, progress=progress, **options
     )
+    with one_line():
+        checking.refuse_at_limit(architecture)
     _say_notes(architecture)
     assert isinstance(record, RunRecord)
     return record
@@ -214,17 +250,23 @@ def compare(
         )  # fmt: skip
         architecture = resolve.make(kind, {"nodes": nodes})
         checking.try_starting(architecture)
-    return comparing.compare(
+    compared = comparing.compare(
         "kv", [architecture, *others], on="sim", saturate=False, faults=faults, progress=progress,
         **{"swaps": 0.0, "kills": False, **options},
     )  # fmt: skip
+    with one_line():
+        checking.refuse_at_limit(architecture)
+    return compared
 
 
+@remembering_options
 def run_test(
     command: Command,
     workload: str = "lin-kv",
     *,
-    node_count: int = 5,
+    node_count: int | None = None,
+    nodes: str | Sequence[str] = (),
+    test_count: int = 1,
     time_limit: float = 60.0,
     rate: float = 5.0,
     concurrency: int | str = "1n",
@@ -240,8 +282,15 @@ def run_test(
     **parameters: Any,
 ) -> MaelstromTest:
     """Perform one test with the options of ``maelstrom test``.  ``latency`` is in milliseconds.  ``log``:
-    print all messages, and the nodes' standard error, on standard error."""
+    print all messages, and the nodes' standard error, on standard error.  ``nodes``: their names, unless
+    there is a ``node_count``.  ``test_count``: further tests follow with the next seeds, until one fails."""
     with one_line():
+        if node_count is None and (names := words_of(nodes)):
+            if names[0].isdecimal():
+                raise BadUse("--nodes takes names such as n1,n2 here; for a number, use --node-count")
+            node_count, parameters["node_ids"] = len(names), ",".join(names)
+        node_count = 5 if node_count is None else node_count
+        integer("test-count", test_count)
         integer("node-count", node_count, most=200)
         check_folder("--folder", folder)
         each = str(concurrency).removesuffix("n")
@@ -271,9 +320,39 @@ def run_test(
             parameters["availability"] = "total" if availability is None else availability
         real_time = _real_time(on)
         made = _made(command, workload, node_count, parameters, real_time, links)
-        setting = _setting(*made, Conditions(seed=seed, duration=time_limit, clients=clients, rate=rate), ())
-    schedule = schedules.steady_schedule(setting, seed, links, nemesis_interval if nemesis.strip() else None)
-    return checking.run_test(schedule, made, Path(folder), real_time, sys.stderr if log else None)
+        setting = _setting(
+            *made, Conditions(seed=seed, duration=time_limit, clients=clients, rate=rate or 1), ()
+        )
+    setting.rate, interval = rate, nemesis_interval if nemesis.strip() else None
+    warnings: dict[str, None] = {}
+    for tests in range(1, test_count + 1):
+        schedule = schedules.steady_schedule(setting, seed + tests - 1, links, interval)
+        found = checking.run_test(schedule, made, Path(folder), real_time, sys.stderr if log else None)
+        warnings |= dict.fromkeys(found.warnings)
+        if found.exit_code:
+            break
+    if found.limit:
+        program, *arguments = shlex.split(found.command)
+        untraced = {"bin": program, "on": "local", "log": None, "log_stderr": log or None}
+        again = suggested(
+            "maelstrom", "test", "-w", workload, options=untraced, program=shlex.join(arguments)
+        )
+    else:
+        # Only the faults of the test: a program that need not survive others would be blamed for them.
+        same = {
+            **parameters, "nodes": node_count, "duration": time_limit, "rate": rate or None,
+            "clients": clients, "latency": re.sub(r"\.?0+ms$", "ms", links),
+            "random": "partition" if interval else "none", "time": 60,
+        }  # fmt: skip
+        again = suggested(
+            "check",
+            "--workload",
+            workload,
+            options=same,
+            only=("seed", "on", "folder"),
+            program=found.command,
+        )
+    return msgspec.structs.replace(found, tests=tests, warnings=tuple(warnings), next_command=again)
 
 
 def workload_named(name: str) -> type[Workload]:
@@ -303,8 +382,8 @@ def _made(
     latency: str | None,
     **how: Any,
 ) -> tuple[Foreign, Job]:
-    for name in {"nodes", "digest"}.intersection(parameters):
-        raise BadUse(f"unknown option --{name}" + "; use --node-count" * (name == "nodes"))
+    if "digest" in parameters:
+        raise BadUse("unknown option --digest")
     if parameters.get("availability") == "total":
         parameters = {**parameters, "availability": 1.0}
     wanted, program = workload_named(workload), Program.of(command)
@@ -315,12 +394,20 @@ def _made(
     return chosen.make(own), resolve.make(wanted, job_values)
 
 
-def _setting(architecture: Foreign, job: Job, conditions: Conditions, kinds: Sequence[str]) -> Setting:
+def _setting(
+    architecture: Foreign,
+    job: Job,
+    conditions: Conditions,
+    kinds: Sequence[str],
+    strategies: Sequence[str] = (),
+) -> Setting:
     if (conditions.duration or 0) * (conditions.rate or 0) > _MOST_OPERATIONS or (
         conditions.clients or 0
     ) > 1000:
         raise BadUse(f"a schedule of a program has at most {_MOST_OPERATIONS:,} operations and 1,000 clients")
     setting = resolve.setting(architecture, job, conditions, kinds or "none", {})
+    setting.strategies = () if list(strategies) == ["all"] else tuple(dict.fromkeys(strategies))
+    check_strategies(setting)
     for fault in setting.faults:
         if not list(schedules.among_nodes([fault])):
             raise BadUse(
@@ -330,7 +417,9 @@ def _setting(architecture: Foreign, job: Job, conditions: Conditions, kinds: Seq
     return setting
 
 
-def _faults(given: str | Sequence[str], real_time: str, kinds: Sequence[str] = ()) -> list[str]:
+def _faults(
+    given: str | Sequence[str], real_time: str, kinds: Sequence[str] = (), names: Sequence[str] = ()
+) -> list[str]:
     """The faults with the simulator's names for nodes; ``BadUse`` for those that would have no effect."""
     texts = [given] if isinstance(given, str) else list(given)
     for kind in (*kinds, *(text.partition(":")[0] for text in texts)):
@@ -340,9 +429,11 @@ def _faults(given: str | Sequence[str], real_time: str, kinds: Sequence[str] = (
             )
         if real_time and kind in schedules.NEED_TRACER:
             raise BadUse(f"the fault {kind} needs virtual time, but the nodes run in real time ({real_time})")
-    return [schedules.with_roles(text) for text in texts]
+    return [schedules.with_roles(text, names) for text in texts]
 
 
 def _say_notes(architecture: Foreign) -> None:
     for note in architecture.latest[0].notes:
         say(f"the program {note}")
+    for warning in architecture.latest[0].warnings().values():
+        say(warning)

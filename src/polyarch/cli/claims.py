@@ -61,8 +61,8 @@ def claims_(
     if json:
         save(record, json)
     if page and not interrupted:
-        again = shell_line("claims", *numbers, options={"seed": seed or None, "page": page})
-        write_text(page, _page(record, again))
+        command = shell_line("claims", *numbers, options={"seed": seed or None, "page": page})
+        write_text(page, _page(record, command))
     if interrupted:
         sys.stderr.write("Finished measurements are stored: run the same command to continue.\n")
         return 130

@@ -15,6 +15,7 @@ from polyarch.api import maelstrom as api
 from polyarch.cli import options
 from polyarch.cli.app import VERIFY
 from polyarch.cli.output import answer
+from polyarch.experiment.check.strategies.presets import NAMES
 from polyarch.experiment.errors import BadUse
 from polyarch.runtimes.hints import say
 
@@ -78,7 +79,11 @@ def without_command() -> int:
 class SingleTest:
     """The options of ``maelstrom test``."""
 
-    node_count: Nodes = 5
+    node_count: Annotated[int | None, Option(help="Number of nodes, named n0, n1, …  [default: 5]")] = None
+    nodes: Annotated[
+        str, Option(help="Their names, with commas, in place of --node-count.", show_default=False)
+    ] = ""
+    test_count: Annotated[int, Option(help="Number of tests; the first that fails is the last.")] = 1
     time_limit: Duration = 60.0
     rate: Rate = 5.0
     concurrency: Annotated[str, Option(help="Clients: a number, or 2n for two per node.")] = "1n"
@@ -133,7 +138,9 @@ class ProgramSearch:
     )
     time: options.Time = None
     seed: Annotated[int, Option(help="The first seed.")] = 0
-    duration: Duration = 10.0
+    duration: Annotated[
+        float | None, Option(help="Simulated seconds of load.  [default: 10, or more for slow timers]")
+    ] = None
     clients: Annotated[int | None, Option(help="Number of clients.  [default: one per node, at least 5]")] = (
         None
     )
@@ -148,6 +155,15 @@ class ProgramSearch:
     folder: Folder = "failing"
     workers: Annotated[int | None, Option(help="Number of parallel workers.  [default: one per core]")] = None
     record: options.Recorded = None
+    strategy: Annotated[
+        tuple[str, ...],
+        Option(
+            help=f"How schedules are made: some of {', '.join(NAMES)}, with commas.  [default: all]",
+            negative=(),
+            show_default=False,
+        ),
+    ] = ()
+    junit: Annotated[str | None, Option(help="Write the verdicts as JUnit XML to this file.")] = None
 
 
 @maelstrom.command
@@ -169,7 +185,7 @@ def check(
         api.check,
         shlex.split(words),
         workload,
-        options=vars(search),
+        options={**vars(search), "strategy": ",".join(search.strategy)},
         parameters=parameters,
         json=json,
         report=report,

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 
 from polyarch.core import Architecture, Job, System, Verdict, parameter
-from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, Fleet
+from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, WITHIN_LIMITS, Fleet
 from polyarch.foreign.nodes import Client, Server
 from polyarch.foreign.program import Program
 from polyarch.foreign.protocol import Topology
+from polyarch.foreign.services import SERVICES
 
 MOST_NODES = 200
 
@@ -26,6 +28,7 @@ class Foreign(Architecture):
     nodes: int = parameter(5, "processes of the program", least=1, most=MOST_NODES)
     topology: Topology = parameter("grid", "the neighbours that broadcast suggests to each node")
     patience: float = parameter(5.0, "how long a client waits for a reply", least=0.001, most=600, unit="s")
+    node_ids: str = parameter("", "the names of the nodes, with commas, in place of n0, n1, …")
     digest: str = parameter("", "the hash of the program")
 
     program: ClassVar[Program | None] = None
@@ -44,12 +47,25 @@ class Foreign(Architecture):
         own = {"name": program.name, "jobs": (job,), "program": program, "traced": traced, "latest": []}
         return type(cls.__name__, (cls,), {"__module__": __name__, "client": job.port, **own, **how})
 
+    @property
+    def names(self) -> list[str]:
+        """Those of the nodes; ``ValueError`` if the user's do not fit."""
+        names = self.node_ids.split(",") if self.node_ids else [f"n{i}" for i in range(self.nodes)]
+        for name in names:
+            if not re.fullmatch(r"(?!c)[A-Za-z][\w.-]{0,39}", name, re.ASCII) or name in SERVICES:
+                raise ValueError(
+                    f"a node needs a name such as n1, unlike those of clients and services, not {name!r}"
+                )
+        if not len(names) == len({*names}) == self.nodes:
+            raise ValueError(f"{self.nodes} nodes need as many different names, not {self.node_ids}")
+        return names
+
     def build(self, system: System) -> None:
         if self.program is None:
             raise ValueError(
                 "a schedule does not contain its program's command; add it: polyarch replay FILE -- COMMAND"
             )
-        self.latest[:] = [fleet := Fleet(self.program, self.nodes, self.traced)]
+        self.latest[:] = [fleet := Fleet(self.program, self.names, self.traced)]
         system.at_close.append(fleet.close)
         topology = self.topology if getattr(self.jobs[0], "has_topology", False) else None
         server = Server(fleet=fleet, topology=topology, distant=self.distant)
@@ -68,5 +84,7 @@ class Foreign(Architecture):
 
     async def observe(self, x: Any) -> tuple[dict[str, Any], list[Verdict]]:
         figures, problems = await x.client.findings()
+        if WITHIN_LIMITS in problems:
+            return figures, [Verdict(WITHIN_LIMITS, None, problems[WITHIN_LIMITS], undecided=True)]
         promises = (KEEPS_RUNNING, FOLLOWS_PROTOCOL, *([NO_STORM] if NO_STORM in problems else []))
         return figures, [Verdict(name, name not in problems, problems.get(name, "")) for name in promises]

@@ -23,13 +23,14 @@ from polyarch.experiment.check.loop.tally import Tally, summary
 from polyarch.experiment.check.loop.target import Batch, Searched
 from polyarch.experiment.check.shrinking.shrink import ScheduleReducer
 from polyarch.experiment.check.simulated.execute import SIMULATOR, Result, perform
-from polyarch.experiment.check.simulated.schedule import Schedule, Setting, typed
+from polyarch.experiment.check.simulated.schedule import Schedule, typed
 from polyarch.experiment.results.run import by_kind
 from polyarch.foreign.architecture import Foreign
-from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, Entry, Fleet
+from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, WITHIN_LIMITS, Entry, Fleet
 from polyarch.foreign.protocol import printable, read_envelope, type_of
 from polyarch.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
-from polyarch.foreign.schedules import random_schedule
+from polyarch.foreign.schedules import among_nodes
+from polyarch.foreign.strategies import TIMED, Planner
 from polyarch.runtimes.sim.session import SimSession
 
 Made = tuple[Foreign, Job]
@@ -37,7 +38,6 @@ Made = tuple[Foreign, Job]
 UNLIMITED = 1_000_000  # seeds of a search that only its time ends
 _MOST_LINES = 20_000  # of an account
 _UNSTATED = 11  # the last revision of the simulator that the schedules of programs did not name
-_FOR_LOOPS = 12  # runs for shrinking an endless loop, each of which takes seconds to notice
 
 
 @dataclasses.dataclass
@@ -50,24 +50,43 @@ class Performance:
 
     @classmethod
     def of(
-        cls, schedule: Schedule, made: Made, *, logged: bool = True, simulator: int = SIMULATOR
+        cls,
+        schedule: Schedule,
+        made: Made,
+        *,
+        logged: bool = True,
+        simulator: int = SIMULATOR,
+        adversary: Callable[[Any], None] | None = None,
     ) -> Performance:
-        """Perform a schedule."""
+        """Perform a schedule.  A run that reaches a limit of the tracer shows nothing."""
         log: list[Entry] = []
+        names = {f"node-{at}": name for at, name in enumerate(made[0].names)}
 
         def observe(
             kind: str, time: int, sender: str, target: str, method: Any, value: Any, arrivals: Any
         ) -> None:
             if kind == "send":
                 message = read_envelope(value[0])
-                src = f"n{sender.rpartition('-')[2]}" if sender.startswith("node") else message.src
+                src = names.get(sender, message.src)
                 log.append(Entry(time, src, message.dest, value[0].encode(), arrivals))
 
         def watch(session: SimSession) -> None:
             made[0].latest[0].log, session.kernel.observer = log, observe
 
-        result = perform(schedule, made=made, watch=watch if logged else None, simulator=simulator)
-        return cls(made, result, made[0].latest[0])
+        result = perform(
+            schedule, made=made, watch=watch if logged else None, simulator=simulator, adversary=adversary
+        )
+        if adversary is not None:
+            faults = tuple(among_nodes(result.given.faults))
+            result.given = result.schedule = msgspec.structs.replace(result.given, faults=faults)
+        if WITHIN_LIMITS in (fleet := made[0].latest[0]).problems:
+            result = dataclasses.replace(result, violations=[], history=[], tested={}, undecided=[])
+        return cls(made, result, fleet)
+
+    @property
+    def limit(self) -> str:
+        """How a node has reached a limit of the tracer; empty if none has."""
+        return self.fleet.problems.get(WITHIN_LIMITS, "")
 
     def failure(self) -> Result:
         """Its result in the form that is saved, with the faults as they were given."""
@@ -87,7 +106,10 @@ class Performance:
             arrival = min(entry.arrivals) * 1e-9 - result.begin if entry.arrivals else None
             for crash in crashes:
                 back = min(crash.end or schedule.duration, schedule.duration)
-                if f"node-{entry.dest[1:]}" in crash.sources and crash.start <= (arrival or -1) < back:
+                if (
+                    self.fleet.addresses.get(entry.dest) in crash.sources
+                    and crash.start <= (arrival or -1) < back
+                ):
                     arrival = None
             twice = "  (twice)" if len(entry.arrivals) > 1 else ""
             return Line(
@@ -105,7 +127,7 @@ class Performance:
         last_words = tuple(map(printable, self.fleet.last_words)) if cut or kind == NO_STORM else ()
         return Account(
             schedule.duration, schedule.latency, schedule.faults, lines, tuple(conflict), kind, detail, end,
-            self.fleet.culprit, last_words,
+            self.fleet.culprit, last_words, tuple(self.fleet.names),
         )  # fmt: skip
 
 
@@ -128,8 +150,16 @@ def try_starting(architecture: Foreign) -> None:
         session.perform(_started)
     finally:
         session.close()
+    refuse_at_limit(architecture)
     for detail in architecture.latest[0].problems.values():
         raise ValueError(f"{architecture.program} does not start as a node: {detail}")
+
+
+def refuse_at_limit(architecture: Foreign) -> None:
+    """``ValueError`` if its latest run has reached a limit of the tracer."""
+    for fleet in architecture.latest:
+        if limit := fleet.problems.get(WITHIN_LIMITS):
+            raise ValueError(f"the tracer gave up, because {limit}; --on local runs the program without it")
 
 
 async def _started(x: Any) -> None:
@@ -143,6 +173,11 @@ class _Attempt:
     attempt: search.Attempt
     notes: list[str]
     account: Account | None
+    warnings: dict[str, str]
+    limit: str
+    strategy: str
+    timer: float | None
+    duration: float
 
 
 class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
@@ -151,9 +186,12 @@ class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
     made: Made
     abandons = False  # a worker has processes and folders to remove
 
-    def __init__(self, setting: Setting, seeds: range, latency: str | None, real_time: str) -> None:
-        super().__init__(setting, Tally())
-        self.seeds, self.latency, self.real_time = seeds, latency, real_time
+    def __init__(self, planner: Planner, seeds: range, real_time: str) -> None:
+        super().__init__(planner.setting, Tally())
+        self.seeds, self.planner, self.real_time = seeds, planner, real_time
+        self.warnings: dict[str, str] = {}
+        self.limit, self.strategy, self.duration = "", TIMED, planner.setting.duration
+        self.timer: float | None = None
         self.notes: dict[str, None] = {}
         self.account: Account | None = None
         self.shrinks = False
@@ -163,15 +201,26 @@ class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
 
     def perform(self, seed: int) -> _Attempt:
         gc.collect(1)
-        run = Performance.of(random_schedule(self.setting, seed, self.latency), self.made)
+        plan = self.planner.plan(seed)
+        run = Performance.of(plan.schedule, self.made, adversary=plan.adversary)
+        if plan.adversary and run.result.violations and self.can_repeat():
+            again = Performance.of(run.result.given, self.made)  # a strategy's own steps are in the trace
+            run = again if again.result.violations else run
         failure, account = (run.failure(), run.account()) if run.result.violations else (None, None)
         tried = summary(self.setting, seed, run.result)
-        return _Attempt(search.Attempt(tried, failure), list(run.fleet.notes), account)
+        if run.result.schedule.duration <= plan.schedule.duration:  # it was scaled, and had no long wait
+            tried = msgspec.structs.replace(tried, lull=0.0)
+        return _Attempt(
+            search.Attempt(tried, failure), list(run.fleet.notes), account, run.fleet.warnings(), run.limit,
+            plan.strategy, self.planner.timer, plan.schedule.duration,
+        )  # fmt: skip
 
     def count(self, outcome: _Attempt) -> bool:
         self.notes |= dict.fromkeys(outcome.notes)
-        self.account = outcome.account
-        return self.fails(outcome.attempt)
+        self.warnings |= outcome.warnings
+        self.account, self.limit, self.strategy = outcome.account, outcome.limit, outcome.strategy
+        self.timer, self.duration = outcome.timer or self.timer, max(self.duration, outcome.duration)
+        return self.fails(outcome.attempt) or bool(self.limit)
 
     def extent(self, searched: Searched[Result]) -> tuple[float, float | None]:
         return searched.plans, len(self.seeds) if len(self.seeds) < UNLIMITED else None
@@ -210,7 +259,7 @@ class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
             seeds_per_s=round(tally.seeds / tally.seconds, 2) if tally.seconds else None,
             violation=self.reported(searched),
             first_seed=self.seeds.start,
-            duration_s=setting.duration,
+            duration_s=self.duration,
             clients=setting.clients,
             operations=sum(done.attempted for done in tally.operations.values()),
             operations_by_kind=dict(sorted(tally.operations.items())),
@@ -221,23 +270,36 @@ class ProgramSeeds(search.Simulation[int, _Attempt, ProgramCheck]):
             interrupted=searched.interrupted,
             command=str(architecture.program),
             faults=tuple(setting.kinds),
-            faults_injected={**dict.fromkeys(wanted, 0), **tally.faults},
+            faults_injected={
+                **dict.fromkeys(wanted, 0),
+                **{k: n for k, n in tally.faults.items() if k != "lasting"},
+            },
             schedules_without_faults=tally.faultless,
             real_time=self.real_time,
             notes=tuple(self.notes),
             repeats=searched.repeats,
-            strategy=None if self.found is None else "timed_faults",
+            strategy=None if self.found is None else self.strategy,
             required=tuple(tally.tested),
             tested=tuple(promise for promise, tested in tally.tested.items() if tested),
             account=self.account,
+            warnings=tuple(self.warnings.values()),
+            limit=self.limit,
+            timer_s=self.timer,
+            schedules_with_lulls=tally.lulls,
+            longest_s=round(tally.longest, 1),
+            longest_fault_s=round(tally.lasting, 1),
+            schedules_with_surges=tally.surges,
+            most_in_surges=tally.surged,
+            schedules_with_sieges=tally.sieges,
+            most_repetitions=tally.blows,
+            sieges_undecided=tally.sieges_undecided,
         )
 
 
 class _ProgramReducer(ScheduleReducer):
     def run(self, budget: int, workers: int, counted: Callable[[int], None]) -> None:
         """It uses no workers, because shrinking abandons them in the middle of a run."""
-        loops = "an endless loop" in self.best.violations[0].detail
-        super().run(min(budget, _FOR_LOOPS) if loops else budget, 1, counted)
+        super().run(budget, 1, counted)
 
 
 def _saved(run: Performance, folder: Path) -> str | None:
@@ -265,7 +327,9 @@ def replay(file: Path, example: Example, made: Made, real_time: str) -> ProgramR
         tuple(f"{v.kind}: {v.detail}" for v in result.violations),
         same_program=made[0].digest == example.schedule.architecture.values.get("digest"),
         real_time=real_time,
-        notes=tuple(run.fleet.notes), account=run.account(), untested=(promise,) if unknown else (),
+        notes=tuple(run.fleet.notes), account=run.account(),
+        untested=(promise,) if unknown or run.limit else (),
+        warnings=tuple(run.fleet.warnings().values()), limit=run.limit,
     )  # fmt: skip
 
 
@@ -282,6 +346,7 @@ def run_test(
     result, fleet, (architecture, job) = run.result, run.fleet, made
     verdicts = [] if fleet.problems else job.judge(result.history, result.audit)
     verdicts += [Verdict(name, True) for name in (KEEPS_RUNNING, FOLLOWS_PROTOCOL) if not fleet.problems]
+    verdicts += [Verdict(WITHIN_LIMITS, None, undecided=True)] * bool(run.limit)
     named = {verdict.name for verdict in verdicts}
     verdicts += {
         v.kind: Verdict(v.kind, False, v.detail) for v in result.violations if v.kind not in named
@@ -303,6 +368,8 @@ def run_test(
         real_time=real_time,
         notes=tuple(fleet.notes),
         wall_s=round(time.monotonic() - began, 3),
+        warnings=tuple(fleet.warnings().values()),
+        limit=run.limit,
     )
 
 

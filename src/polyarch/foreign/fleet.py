@@ -5,10 +5,12 @@ from __future__ import annotations
 import contextlib
 import subprocess
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from polyarch.core.node import Attachable
+from polyarch.foreign.chains import Chains
 from polyarch.foreign.program import Process, Program
 from polyarch.foreign.real_time import Pace, Untraced
 from polyarch.foreign.services import Service
@@ -17,6 +19,9 @@ from polyarch.foreign.tracer.process import Traced, on_one_core
 KEEPS_RUNNING = "every node keeps running"
 FOLLOWS_PROTOCOL = "every message follows the protocol"
 NO_STORM = "nodes do not keep each other busy for ever"
+WITHIN_LIMITS = "the tracer can follow every node"
+"""It ends a run like a broken promise, but that run gets no verdict."""
+_MOST_WARNINGS = 10
 
 _JANITOR = (
     'while read -r line; do groups=$line; done; [ -z "$groups" ] || kill -s KILL -- $groups; rm -rf -- "$1"'
@@ -37,9 +42,9 @@ class Entry(NamedTuple):
 class Fleet(Attachable):
     """It starts nothing before its first node does, and ends everything in ``close``."""
 
-    def __init__(self, program: Program, count: int, traced: bool) -> None:
+    def __init__(self, program: Program, names: list[str], traced: bool) -> None:
         self.program = program
-        self.names = [f"n{i}" for i in range(count)]
+        self.names = names
         self.addresses = {name: f"node-{i}" for i, name in enumerate(self.names)}
         self.traced = traced
         self.pace: Pace | None = None
@@ -55,6 +60,13 @@ class Fleet(Attachable):
         self.last_words: list[bytes] = []
         """The last lines of its standard error."""
         self.notes: dict[str, None] = {}
+        self.rejected: dict[str, None] = {}
+        """The kinds of messages that Maelstrom would reject."""
+        self.chains = Chains(len(names))
+        self.now = 0
+        """When a program last ran, by the simulator's clock."""
+        self.longest_timer = 0
+        """Nanoseconds of the longest silence that a node has ended by itself, with a message to another."""
         self.log: list[Entry] | None = None
         self.server_messages = self.client_messages = self.requests = 0
         self._processes: dict[str, Process] = {}
@@ -103,6 +115,18 @@ class Fleet(Attachable):
         """Record the first problem."""
         if not self.problems:
             self.problems[promise] = detail
+
+    def reject(self, kinds: Iterable[str]) -> None:
+        """Record messages that Maelstrom would reject."""
+        if len(self.rejected) < _MOST_WARNINGS:
+            self.rejected.update(dict.fromkeys(kinds))
+
+    def warnings(self) -> dict[str, str]:
+        """What is wrong although it breaks no promise, by keys that are the same in all runs."""
+        found = {kind: f"Maelstrom would reject {kind}." for kind in self.rejected}
+        if not self.problems and (circling := self.chains.warning(self.now)):
+            found[NO_STORM] = circling
+        return found
 
     def figures(self) -> dict[str, float]:
         """Messages for each request of a client, counted from the start as Maelstrom does."""

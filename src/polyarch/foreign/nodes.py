@@ -16,8 +16,18 @@ from polyarch.core import Future, Node, Refused, Timeout, oneway, rpc
 from polyarch.core.errors import Broken, Unreachable
 from polyarch.core.messages import Method, schema_of
 from polyarch.core.tasks import Timer
-from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, Entry, Fleet
-from polyarch.foreign.protocol import DEFINITE, Topology, neighbours, printable, read_envelope, type_of
+from polyarch.foreign.chains import Link
+from polyarch.foreign.fleet import FOLLOWS_PROTOCOL, KEEPS_RUNNING, NO_STORM, WITHIN_LIMITS, Entry, Fleet
+from polyarch.foreign.protocol import (
+    DEFINITE,
+    Envelope,
+    Topology,
+    neighbours,
+    printable,
+    read_envelope,
+    type_of,
+)
+from polyarch.foreign.schemas import read_closed, rejected_in
 from polyarch.foreign.services import SERVICES
 
 Body = dict[str, Any]
@@ -45,8 +55,10 @@ class Endpoint(Node):
     def _kernel(self) -> Any:
         return self._env.kernel  # type: ignore[attr-defined]
 
-    def post(self, src: str, dest: str, kind: str, body: bytes, *, linked: bool) -> None:
-        """Send a message of a type; ``linked``: over the simulated links."""
+    def post(
+        self, src: str, dest: str, kind: str, body: bytes, *, linked: bool, cause: Link | None = None
+    ) -> None:
+        """Send a message of a type; ``linked``: over the simulated links; ``cause``: what it reacts to."""
         fleet = self.fleet
         if src[0] == "c" or dest[0] == "c":
             fleet.client_messages += 1
@@ -58,6 +70,7 @@ class Endpoint(Node):
         if target is None:
             return
         if linked:
+            fleet.chains.sent(number, Link(1, fleet.requests, self._kernel.now, kind, src, dest), cause)
             reference: Any = self.at(target.address, Endpoint)
             self._env.send(reference, _labelled(target.__class__, kind[:40]), (line,))
             return
@@ -100,6 +113,11 @@ class Server(Endpoint):
         self.timer: Timer | None = None
         self.unfinished = self.last_errors = b""
         self.second = self.sent = 0
+        self.active = self.looked
+        """When it last got or sent a message."""
+        self.cause: Link | None = None
+        self.stray = ""
+        """A message that may have been meant as the answer to ``init`` or ``topology``."""
         try:
             self.process = fleet.launch(self.name, self.random.bits64())
         except OSError as error:
@@ -109,7 +127,11 @@ class Server(Endpoint):
         ]
         if self.topology:
             self.setup.append(
-                {"type": "topology", "topology": neighbours(self.topology, len(fleet.names)), "msg_id": 2}
+                {
+                    "type": "topology",
+                    "topology": neighbours(self.topology, len(fleet.names), fleet.names),
+                    "msg_id": 2,
+                }
             )
         self.after(_STARTING, self._check_started)
         self._set_up()
@@ -126,7 +148,7 @@ class Server(Endpoint):
 
     def _check_started(self) -> None:
         if self.setup:
-            hint = (
+            hint = self.stray or (
                 "its line lacks a newline"
                 if self.unfinished
                 else "does it flush its output after each message?"
@@ -137,10 +159,11 @@ class Server(Endpoint):
 
     @oneway
     def take(self, line: str) -> None:
+        self.active, self.cause = self._kernel.now, self.fleet.chains.arrived(line)
         self._step(line.encode() + b"\n")
 
     def _wake(self) -> None:
-        self.timer = None
+        self.timer = self.cause = None
         self._step(b"")
 
     def _step(self, data: bytes) -> None:
@@ -152,7 +175,7 @@ class Server(Endpoint):
         # Skew moves only the date: a monotonic clock may drift, but never jumps.
         spec = self._env.process.spec  # type: ignore[attr-defined]
         self.clock += round((kernel.now - self.looked) * spec.drift)
-        self.looked = kernel.now
+        self.looked = fleet.now = kernel.now
         date = _EPOCH + round(kernel.now * spec.drift) + round(spec.offset * 1e9) + self.ahead
         step = self.process.step(self.clock, date - self.clock, data)
         for note in step.notes:
@@ -167,12 +190,14 @@ class Server(Endpoint):
             kernel.note(step.output)
             *lines, self.unfinished = (self.unfinished + step.output).split(b"\n")
             for line in lines:
-                if line.strip() and not fleet.problems:
+                if not line.strip():
+                    fleet.reject(["an empty line on standard output"])
+                elif not fleet.problems:
                     self._route(line)
             if len(self.unfinished) > _LONGEST_LINE:
                 self._fail(FOLLOWS_PROTOCOL, f"wrote more than {_LONGEST_LINE >> 20} MB without a newline")
         if step.ended:
-            self._fail(KEEPS_RUNNING, step.ended)
+            self._fail(WITHIN_LIMITS if step.at_limit else KEEPS_RUNNING, step.ended)
         elif step.due is not None and (
             self.timer is None
             or self.due is None
@@ -183,10 +208,20 @@ class Server(Endpoint):
                 self.timer.cancel()
             self.due, self.timer = step.due, self.after((step.due - self.clock) * 1e-9, self._wake)
 
+    def _envelope(self, line: bytes) -> Envelope:
+        try:
+            return read_closed(line)
+        except msgspec.ValidationError as error:
+            message = read_envelope(line)
+            self.fleet.reject(
+                [f"a message with more than src, dest, body and an integer id ({printable(str(error), 80)})"]
+            )
+            return message
+
     def _route(self, line: bytes) -> None:
         fleet = self.fleet
         try:
-            message = read_envelope(line)
+            message = self._envelope(line)
             kind = type_of(message.body)
         except msgspec.ValidationError as error:
             return self._fail(
@@ -208,14 +243,22 @@ class Server(Endpoint):
             return self._fail(
                 NO_STORM, f"sent more than {_STORM:,} messages in one second, the last a {printable(kind)}"
             )
+        if dest in fleet.addresses:
+            fleet.longest_timer = max(fleet.longest_timer, self.looked - self.active)
+            self.active = self.looked
         if dest != _HARNESS:
-            return self.post(src, dest, kind, bytes(message.body), linked=self.distant or dest[0] != "c")
+            linked = self.distant or dest[0] != "c"
+            return self.post(src, dest, kind, bytes(message.body), linked=linked, cause=self.cause)
         if self.setup:
             asked, body = self.setup[0], msgspec.json.decode(message.body)
             if body.get("in_reply_to") == asked["msg_id"] and kind == f"{asked['type']}_ok":
+                fleet.reject(rejected_in(body) if kind != "init_ok" else ())
                 del self.setup[0]
+                self.stray = ""
                 self.after(_NEARBY, self._set_up)
-            elif body.get("in_reply_to") in (None, asked["msg_id"]):
+            elif body.get("in_reply_to") != asked["msg_id"]:
+                self.stray = f"{printable(bytes(message.body))} lacks in_reply_to {asked['msg_id']}"
+            else:
                 wanted = f"{asked['type']}_ok with in_reply_to {asked['msg_id']}"
                 self._fail(
                     FOLLOWS_PROTOCOL,
@@ -225,7 +268,7 @@ class Server(Endpoint):
     def _fail(self, promise: str, what: str) -> None:
         lines = [line for line in self.last_errors.splitlines() if line.strip()]
         telling = [line for line in lines if re.search(rb"panic|^\S*(Error|Exception)\b", line)]
-        clues = {KEEPS_RUNNING: telling or lines, NO_STORM: telling}.get(promise)
+        clues = {KEEPS_RUNNING: telling or lines, NO_STORM: telling, WITHIN_LIMITS: lines}.get(promise)
         said = f" (stderr: {printable(clues[-1])})" if clues else ""
         if not self.fleet.problems:
             self.fleet.failed_at = self._kernel.now
@@ -252,7 +295,7 @@ class Client(Endpoint):
 
     @oneway
     def take(self, line: str) -> None:
-        message = read_envelope(line)
+        message, cause = read_envelope(line), self.fleet.chains.arrived(line)
         try:
             body = msgspec.json.decode(message.body)
         except msgspec.DecodeError as error:
@@ -262,10 +305,12 @@ class Client(Endpoint):
             if message.dest not in services:
                 services[message.dest] = SERVICES[message.dest](self.random.fork(message.dest))
             reply = services[message.dest].handle(message.src, body) | {"in_reply_to": body.get("msg_id")}
-            self.post(message.dest, message.src, reply["type"], msgspec.json.encode(reply), linked=True)
+            self.post(
+                message.dest, message.src, reply["type"], msgspec.json.encode(reply), linked=True, cause=cause
+            )
         elif type(number := body.get("in_reply_to")) is not int:
-            self.fleet.violate(
-                FOLLOWS_PROTOCOL, f"{message.src} sent a client {_shown(body)} without in_reply_to"
+            self.fleet.notes["sends clients messages without an integer in_reply_to, which they ignore"] = (
+                None
             )
         elif number in self.waiting:
             self.waiting.pop(number).set(body)
@@ -308,12 +353,15 @@ class Client(Endpoint):
             reply: Body = await answer.within(self.patience)
         finally:
             self.waiting.pop(number, None)
-        if reply.get("type") == "error" and type(code := reply.get("code")) is int:
+        if reply.get("type") == "error":
+            code = reply["code"] if type(reply.get("code")) is int else None
             if code not in allowed:
                 text = f"error {code}: {printable(str(reply.get('text', '')))}"
                 raise Refused(text) if code in DEFINITE else Timeout(text)
         elif reply.get("type") != f"{kind}_ok":
-            raise self.malformed(reply, f"the type must be {kind}_ok, or error with an integer code")
+            raise self.malformed(reply, f"the type must be {kind}_ok or error")
+        else:
+            self.fleet.reject(rejected_in(reply, getattr(self, "elements", "value")))
         return reply
 
     def field(self, reply: Body, name: str, shape: Any = Any) -> Any:

@@ -94,6 +94,8 @@ class Step(NamedTuple):
     """Why it cannot continue: ``exited with status 1``."""
     notes: Sequence[str] = ()
     """What it did that may keep a run from repeating."""
+    at_limit: bool = False
+    """Whether it was ended by a limit of the tracer, and so may be correct."""
 
 
 class Process(Protocol):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import re
+from collections.abc import Sequence
 from typing import Any, Literal
 
 import msgspec
@@ -62,7 +63,7 @@ def printable(text: str | bytes, most: int = 200) -> str:
     return line if len(line) <= most else line[: most - 1] + "…"
 
 
-def neighbours(topology: Topology, count: int) -> dict[str, list[str]]:
+def neighbours(topology: Topology, count: int, names: Sequence[str] = ()) -> dict[str, list[str]]:
     """Each node's neighbours."""
     side, wide = math.isqrt(count - 1) + 1, int(topology[4:] or 2) if topology.startswith("tree") else 0
 
@@ -75,4 +76,5 @@ def neighbours(topology: Topology, count: int) -> dict[str, list[str]]:
             return [j for j in range(count) if j != i]
         return [(i - 1) // wide, *range(wide * i + 1, wide * i + wide + 1)]
 
-    return {f"n{i}": [f"n{j}" for j in around(i) if 0 <= j < count] for i in range(count)}
+    names = names or [f"n{i}" for i in range(count)]
+    return {names[i]: [names[j] for j in around(i) if 0 <= j < count] for i in range(count)}

@@ -43,6 +43,8 @@ class Account(Record):
     """The node that stopped, wrote something invalid, or sent too many messages."""
     last_words: tuple[str, ...] = ()
     """The end of its standard error, if ``lines`` may lack it or hide it among a storm of messages."""
+    names: tuple[str, ...] = ()
+    """Those of the nodes."""
 
 
 class ProgramCheck(CheckRecord):
@@ -56,6 +58,19 @@ class ProgramCheck(CheckRecord):
     notes: tuple[str, ...] = ()
     """What the program did that the tracer does not control."""
     account: Account | None = None
+    warnings: tuple[str, ...] = ()
+    """What Maelstrom would reject, and messages that circle."""
+    limit: str = ""
+    """How a node reached a limit of the tracer, which ended the search."""
+    timer_s: float | None = None
+    """The longest timer that was seen, to which faults were scaled."""
+    next_command: str = ""
+    """After a limit: the same search in real time."""
+
+    @property
+    def doubts(self) -> list[str]:
+        """Why finding no violation is not an all-clear."""
+        return ["a node reached a limit of the tracer"] if self.limit else super().doubts
 
 
 class ProgramReplay(Replay):
@@ -68,6 +83,8 @@ class ProgramReplay(Replay):
     account: Account | None = None
     untested: tuple[str, ...] = ()
     """The saved promise, if the run gave no evidence for it."""
+    warnings: tuple[str, ...] = ()
+    limit: str = ""
 
     @property
     def exit_code(self) -> int:
@@ -96,6 +113,13 @@ class MaelstromTest(ResultRecord):
     notes: tuple[str, ...]
     wall_s: float
     kind: Literal["maelstrom"] = "maelstrom"
+    warnings: tuple[str, ...] = ()
+    limit: str = ""
+    """How a node reached a limit of the tracer."""
+    tests: int = 1
+    """How many were performed, with consecutive seeds.  The other fields describe the last."""
+    next_command: str = ""
+    """The search with the same options; after a limit, the same test in real time."""
 
     @property
     def exit_code(self) -> int:

@@ -21,8 +21,11 @@ FAULTS = (*DEFAULT_FAULTS, "duplicate", "reorder", "pause", "skew", "drift", "cr
 NEED_TRACER = ("pause", "skew", "drift")
 
 
-def with_roles(text: str) -> str:
+def with_roles(text: str, names: Sequence[str] = ()) -> str:
     """A fault with the simulator's names for nodes: ``crash:n1@2`` becomes ``crash:node-1@2``."""
+    if names:
+        roles = {name: f"node-{at}" for at, name in enumerate(names)}
+        return re.sub(r"(?<=[:|,>])[A-Za-z](?:[\w.]|-(?!>))*", lambda name: roles.get(name[0], name[0]), text)
     return re.sub(r"\bn(\d+)\b", r"node-\1", text)
 
 
@@ -58,7 +61,7 @@ def steady_schedule(setting: Setting, seed: int, latency: str, interval: float |
     """A load at a steady rate.  With an ``interval``, partitions begin and end about that far apart."""
     random = Random(seed).fork("steady")
     operations, visits, at = setting.job.visits(random.fork("job")), list[PlannedVisit](), 0.0
-    while at < setting.duration:
+    while at < setting.duration and setting.rate:
         visits.append(PlannedVisit(len(visits) % setting.clients, round(at, 6), next(operations)))
         at += random.between(0.0, 2 * setting.job.mean_visit / setting.rate)
     faults = _partitions(setting, interval, random.fork("nemesis")) if interval else ()

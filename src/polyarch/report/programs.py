@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from html import escape
@@ -14,6 +13,7 @@ from rich.console import RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
+from polyarch.core.suggestions import shell_line
 from polyarch.experiment.check.loop.search import CheckRecord
 from polyarch.experiment.check.simulated.fault_kinds import UNSYNCED, waits
 from polyarch.experiment.results.base import as_text, page, parts, write
@@ -31,6 +31,7 @@ from polyarch.report.page import framed, whole_page
 from polyarch.report.story import Event
 
 _IN_TERMINAL, _ON_PAGE = 70, 800  # events
+_SLOW_TIMER = 0.5  # seconds
 _ALARMING = re.compile(r"panic|^stderr: \S*(Error|Exception)\b")
 _STYLES = {"violation": "bold red", "lost": "red", "fault": "yellow", "healed": "green", "several": "dim",
            "head": "bold", "stderr": "magenta"}  # fmt: skip
@@ -58,6 +59,28 @@ def _caveats(record: Any) -> Iterator[Text]:
     if record.real_time:
         yield Text(real_time_warning(record.real_time), "yellow")
     yield from (Text(f"The program {note}.", "yellow") for note in record.notes)
+    yield from (Text(f"warning: {text}", "yellow") for text in record.warnings)
+    if record.limit:
+        yield Text(
+            f"The tracer gave up, because {record.limit}.  The program may be stuck in a loop, or it may be "
+            "correct and need threads that run at the same time.",
+            "yellow",
+        )
+
+
+def _replay(file: str, record: ProgramCheck | MaelstromTest) -> str:
+    """The file holds all other options."""
+    on = "local" if record.real_time else None
+    return shell_line("replay", file, options={"on": on}, program=record.command)
+
+
+def _timer(record: ProgramCheck) -> Iterator[Text]:
+    if record.timer_s and record.timer_s >= _SLOW_TIMER:
+        seen = f"The nodes have timers of up to {record.timer_s:.2g} s"
+        if record.duration_s < 4 * record.timer_s:
+            yield Text(f"{seen}, which few faults outlast: raise --duration.", "yellow")
+        else:
+            yield Text(f"{seen}, so some faults were made longer.")
 
 
 # -- what happened -----------------------------------------------------------------------------------------
@@ -66,6 +89,7 @@ def _caveats(record: Any) -> Iterator[Text]:
 def _sentences(account: Account) -> FaultSentences:
     processes = [name for fault in account.faults for name in (*fault.sources, *fault.targets)]
     names = {name: re.sub(r"node-(\d+)", r"n\1", name) for name in processes}
+    names |= {f"node-{at}": name for at, name in enumerate(account.names)}
     return FaultSentences(account.duration, {}, names)
 
 
@@ -221,7 +245,13 @@ def _(record: ProgramCheck, width: int, full: bool = False) -> Iterator[Renderab
     if found is None or record.account is None:
         yield Text(f"{record.command} · {record.job}, {counted(record.parameters['nodes'], 'node')}", "bold")
         yield f"Random faults: {', '.join(record.faults) or 'none'}."
+        yield from _timer(record)
         yield from _caveats(record)
+        if record.limit:
+            yield display._Command(f"To try it in real time: {record.next_command}")
+            last = record.first_seed + record.seeds_tried - 1
+            yield f"[yellow]No verdict[/]: the search ended at seed {last}."
+            return
         yield from parts.dispatch(CheckRecord)(record, width, full)
         return
     yield from _told(f"{record.architecture} · {record.job}: {found.kind}", record.account, width)
@@ -241,11 +271,9 @@ def _(record: ProgramCheck, width: int, full: bool = False) -> Iterator[Renderab
     if found.file is None:
         yield Text(f"It could not be saved: {found.unsaved}")
     else:
-        yield display._Command(
-            f"To see it again: polyarch replay {shlex.quote(found.file)} -- {record.command}"
-        )
+        yield display._Command(f"To see it again: {_replay(found.file, record)}")
     tried = counted(record.seeds_tried, "schedule")
-    yield f"\nFound with seed {found.seed}, after {tried} of {record.duration_s:g} s."
+    yield f"\nFound with seed {found.seed}, after {tried} of up to {record.duration_s:g} s."
     yield Text(f"Broken: {found.kind} ({record.account.detail}).", "bold red")
 
 
@@ -271,6 +299,8 @@ def _(record: MaelstromTest, width: int, full: bool = False) -> Iterator[Rendera
     yield Text(f"{record.command} · {record.workload}", "bold")
     nodes, partitions = counted(record.nodes, "node"), counted(record.partitions, "partition")
     yield f"{nodes}, {record.duration_s:g} s of load, {partitions}, seed {record.seed}."
+    if record.tests > 1:
+        yield f"This is test {record.tests}; no earlier one failed."
     yield f"It took {record.wall_s:.1f} s.\n"
     for kind, done in record.operations_by_kind.items():
         yield f"  {kind:<24}{done.ok:>7,} ok {done.failed:>6,} failed {done.unknown:>6,} unknown"
@@ -291,14 +321,15 @@ def _(record: MaelstromTest, width: int, full: bool = False) -> Iterator[Rendera
     yield from _caveats(record)
     yield from (f"[bold red]{kind} never succeeded.[/]" for kind in never(record.operations_by_kind))
     if record.file:
-        yield display._Command(
-            f"To see its messages: polyarch replay {shlex.quote(record.file)} -- {record.command}"
-        )
-    if record.exit_code in (0, 1):
-        more = "To find a small example" if record.exit_code else "This was one schedule.  To try many"
-        yield display._Command(
-            f"{more}: polyarch check --workload {record.workload} --nodes {record.nodes} -- {record.command}"
-        )
+        yield display._Command(f"To see its messages: {_replay(record.file, record)}")
+    if record.limit:
+        yield display._Command(f"To try it in real time: {record.next_command}")
+    elif record.exit_code in (0, 1) and record.next_command:
+        more = "To find a small example" if record.exit_code else "To try many schedules"
+        yield display._Command(f"{more}: {record.next_command}")
+    if record.warnings and not record.exit_code:
+        yield "[bold yellow]Every promise holds, but see the warnings above.[/]"
+        return
     yield {0: "[bold green]Everything looks good.[/]", 1: "[bold red]Analysis invalid.[/]"}.get(
         record.exit_code, "[yellow]No verdict: the run did not test or decide every promise.[/]"
     )

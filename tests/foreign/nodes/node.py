@@ -105,7 +105,13 @@ def handle(message):
         update(lambda state: stored(state, body), reply)
     elif kind == "read":
         values = list(facts.values())
-        reply({"messages": values, "value": sum(values) if "counter" in WORKLOAD else values})
+        reply(
+            {
+                "messages" if WORKLOAD == "broadcast" else "value": sum(values)
+                if "counter" in WORKLOAD
+                else values
+            }
+        )
     else:
         fact = {f"{me}-{sent}": body.get("message", body.get("element", body.get("delta")))}
         print(f"stored {fact}", file=sys.stderr)

@@ -14,6 +14,7 @@
 #define CORES 4           /* reported to the program: thread pools of one thread can deadlock */
 #define FREE_POLLS 200    /* fruitless polls in a row after which a thread is in a busy loop */
 #define FREE_LOOKS 20000  /* likewise, looks at the clock */
+#define FREE_ROUNDS 1000  /* likewise, polls that find a file ready */
 #define LONGEST_NAP 10000000L
 #define MOST_POLLED 1024
 
@@ -91,7 +92,7 @@ long origin(long clock) {
 long after(long span) { return span >= NEVER / 2 ? NEVER : now + (span > 0 ? span : 0) + SLACK; }
 
 static void block(Thread *t, State state, long deadline) {
-    t->polls = t->looks = 0;
+    t->polls = t->looks = t->rounds = 0;
     park(t, state, deadline);
 }
 
@@ -172,8 +173,18 @@ void expire(Thread *t) {
     answer(t, t->state == FUTEX ? -ETIMEDOUT : t->state == SIGNALS ? -EAGAIN : 0);
 }
 
+/* An event loop that keeps waking itself may be waiting for time to pass, or for another thread, as V8's
+ * incremental garbage collection does.  It then rests before each poll. */
+static void on_ready(Thread *t) {
+    t->polls = 0;
+    if (++t->rounds % 2 || !rest(t, NAP, t->rounds, FREE_ROUNDS)) return;
+    t->regs.rip -= 2; /* it repeats the call, because the file may not be ready any more */
+    answer(t, t->regs.orig_rax);
+    t->state = NAP;
+}
+
 static void wait_for_files(Thread *t, long timeout) {
-    if (files_ready(t)) t->polls = 0;
+    if (files_ready(t)) on_ready(t);
     else if (timeout) block(t, FILES, after(timeout));
     else if (t->looks = 0, !rest(t, FILES, ++t->polls, FREE_POLLS)) expire(t);
 }

@@ -22,13 +22,15 @@ _ENDS = (
     lambda _: "",
     ending,
     lambda signal: ending(-signal),
-    "computed for {} s without waiting for anything: an endless loop, or a busy loop that must sleep".format,
-    "made {:,} system calls without its threads ever resting: an endless loop".format,
-    "wrote more than {} MB without waiting for anything: an endless loop".format,
+    "computed for {} s without waiting for anything".format,
+    "made {:,} system calls without its threads ever resting".format,
+    "wrote more than {} MB without waiting for anything".format,
     lambda number: f"could not be started: {os.strerror(number)}" + _HINTS.get(number, ""),
     lambda number: f"could not be traced: {os.strerror(number)}",
 )
 """By the tracer's ``Outcome``, the sentence for its detail."""
+_LIMITS = (3, 4, 5, 7)
+"""The outcomes that are the tracer's doing."""
 
 _QUIETER = {"GOMAXPROCS": "1", "ERL_AFLAGS": "+sbwt none +sbwtdcpu none +sbwtdio none"}
 """With more cores, Go's monitor thread wakes a hundred times after each message.  Erlang's schedulers would
@@ -62,12 +64,15 @@ class Traced:
             pass
         head = self._reports.read(_REPORT.size)
         if len(head) < _REPORT.size:
-            return Step(b"", b"", None, f"ended with its tracer, which {ending(self._tracer.wait())}")
+            return Step(
+                b"", b"", None, f"ended with its tracer, which {ending(self._tracer.wait())}", (), True
+            )
         outcome, detail, due, output, errors, notes = _REPORT.unpack(head)
         read = self._reports.read
         step = Step(
             read(output) if output else b"", read(errors) if errors else b"", due if due >= 0 else None,
             _ENDS[outcome](detail) if outcome else "", read(notes).decode().splitlines() if notes else (),
+            outcome in _LIMITS,
         )  # fmt: skip
         self._stepping = False
         return step

@@ -61,6 +61,7 @@ typedef struct {
     long word; /* the futex that it waits for */
     unsigned expected, bits;
     long polls, looks; /* fruitless polls, and looks at the clock, since it last waited */
+    long rounds;       /* likewise, polls that found a file ready */
 } Thread;
 
 extern Thread **threads;
