@@ -50,7 +50,7 @@ def test_a_hanging_dependency_shows_timeouts_and_shared_threads(twins):
 
 def test_everyday_events_show_their_bugs(twins):
     sound, _ = twins("dead-pool", "dropped-on-sigterm", "dies-at-start")
-    assert [bool(card.working) for card in sound.failures] == [True] * 3
+    assert [bool(card.working) for card in sound.events] == [True] * 3
 
 
 def test_a_polling_worker_is_stuck_and_a_later_step_meets_the_kill(twins):

@@ -9,7 +9,9 @@ from pathlib import Path
 
 import msgspec
 
+from polyarch.core.redaction import redacted
 from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Need, Wait
+from polyarch.diagnosis.ways import EVENTS
 from polyarch.experiment.results.run import load
 from polyarch.experiment.results.targets import Judged
 
@@ -38,9 +40,10 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
     request did not work at all.  ``lost``: the number of confirmed writes that the experiment lost."""
     place = finding.part, finding.fault
     known = [one for one in baseline.findings or () if (one.part, one.fault) == place]
-    card = next((card for card in baseline.failures if (card.role, card.way) == place), None)
+    cards = baseline.events if finding.fault in EVENTS else baseline.failures
+    card = next((card for card in cards if (card.role, card.way) == place), None)
     if finding.call:  # the numbers of calls change with the code
-        return not any(one.kind == finding.kind and one.request == finding.request for one in known)
+        return not any(one.kind == finding.kind and _same(one.request, finding.request) for one in known)
     if finding.cause in _BY_CAUSE:
         return not any(one.cause == finding.cause for one in known)
     if finding.kind == "risk":
@@ -60,6 +63,11 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
         return True  # the baseline lost only other data, such as sessions
     service = finding.service if finding.kind == "stuck" else None
     return not any(one.kind == finding.kind and service in (None, one.service) for one in known)
+
+
+def _same(request: str, other: str) -> bool:
+    """A saved record has no passwords in its requests."""
+    return redacted(request) == redacted(other)
 
 
 def was_examined(finding: Finding, baseline: Diagnosis, *, prolonged: bool, quick: bool) -> bool:
@@ -83,16 +91,17 @@ def is_new_need(need: Need, baseline: Diagnosis) -> bool:
     if need.effect not in _STOPS:
         return False
     for one in baseline.needs:
-        if (one.request, one.part, one.fault) == (need.request, need.part, need.fault):
+        if (one.part, one.fault) == (need.part, need.fault) and _same(one.request, need.request):
             return one.effect not in _STOPS
     if need.fault != "crash":
         return False
     for card in (card for card in baseline.failures if (card.role, card.way) == (need.part, "crash")):
-        if need.request in (*card.working, *card.stopped):
-            return need.request in card.working
+        for kind in (kind for kind in (*card.stopped, *card.working) if _same(kind, need.request)):
+            return kind in card.working
     asked = baseline.proof.asked if baseline.proof else ()
     return any(
-        one.request == need.request and not one.no_verdict and need.part not in one.reaches for one in asked
+        _same(one.request, need.request) and not one.no_verdict and need.part not in one.reaches
+        for one in asked
     )
 
 
@@ -100,13 +109,17 @@ def compared_timeout(finding: Finding, waits: Sequence[Wait], baseline: Diagnosi
     """The finding of a missing timeout, compared with the baseline's measurement for the same request, or
     else for the same two services."""
     same = [one for one in baseline.timeouts if (one.caller, one.part) == (finding.service, finding.part)]
-    old = min(same, key=lambda one: (one.request != finding.request, one.timeout_s is not None), default=None)
+    old = min(
+        same,
+        key=lambda one: (not _same(one.request, finding.request), one.timeout_s is not None),
+        default=None,
+    )
     if old is None or old.timeout_s is None:
         return msgspec.structs.replace(finding, new=old is None)
     if old.timeout_s > max(wait.waited_s for wait in waits):  # this run has not waited as long
         return finding
     lost = f" This call has lost its timeout, which was {old.timeout_s:g} s." * (
-        old.request == finding.request
+        _same(old.request, finding.request)
     )
     return msgspec.structs.replace(finding, new=True, evidence=finding.evidence + lost)
 
@@ -135,7 +148,7 @@ def unmeasured(found: Diagnosis) -> set[str]:
     """The kinds of findings that a run could not have noticed."""
     if found.calls and found.calls.judged:
         return set()
-    if not found.failures:
+    if not found.failures and not found.events:
         return {*KINDS, "findings"}
     asked = found.proof.asked if found.proof else ()
     if all(one.no_verdict or one.request.startswith(_READS) for one in asked):

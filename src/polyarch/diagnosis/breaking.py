@@ -50,6 +50,16 @@ _LATE = 0.3
 class _Outage(Outage):
     """An outage on a machine that may be busy; ``usual`` has medians."""
 
+    balanced: Sequence[str] = ()
+    """The kinds that are spread over replicas.  Which of them go to the broken one is chance, so they are
+    judged together."""
+
+    @property
+    def kinds(self) -> dict[str, bool]:
+        kinds = super().kinds
+        served = any(kinds.get(kind) for kind in self.balanced)
+        return {kind: works or (served and kind in self.balanced) for kind, works in kinds.items()}
+
     def stalled(self, done: Done) -> bool:
         return done.end - done.intended > _LATE + 2 * self.usual.get(done.name, 0.0)
 
@@ -103,7 +113,7 @@ class Observed:
     bystanders: Sequence[str] = ()
     """The kinds of request that do not call the hanging part."""
     balanced: Sequence[str] = ()
-    """The kinds of request that are spread over the part and its peers."""
+    """See ``_Outage``."""
     together: Sequence[str] = ()
     """The services of a deployment."""
     interrupted: bool = False
@@ -144,10 +154,18 @@ class Breaker:
         process = min((name for name in self.busy if service_of(name) == part), default=f"{part}-0")
         outage = _Outage(frozenset(), self.usual)
         seen = Observed(part, process, way, outage, peers=self.peers(part), consumers=self.consumers)
+        seen.balanced = outage.balanced = self._balanced(part)
         seen.careless = self.reach.careless(part) if part in self.consumers and kills(way) else ""
         self.trial.phase(f"{WAYS[way].words.doing} {process}")
         self.trial.perform(lambda x: self._experiment(x, seen))
         return seen
+
+    def _balanced(self, part: str) -> list[str]:
+        """The kinds of request that were seen to reach several replicas of one of the user's programs."""
+        services = self.subject.services
+        twins = set() if services[part].what or part in self.prover.members else {part, *self.peers(part)}
+        reached = {kind: twins & {*self.reach.direct.get(kind, ())} for kind in self.usual}
+        return [kind for kind, names in reached.items() if sum(services[name].replicas for name in names) > 1]
 
     def peers(self, part: str) -> list[str]:
         """The services that run the same program as this one, or that replicate with it."""
@@ -278,6 +296,8 @@ class Breaker:
         while x.now < outage.struck + limit:
             tried = [done for done in self._recent() if done.intended >= outage.struck]
             failing = (self.prover.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
+            if {*seen.balanced} - failing:
+                failing -= {*seen.balanced}
             if seen.peers and WAYS[seen.way].isolates:
                 if not failing:
                     await x.sleep(max(self.usual.values(), default=0.0))  # so that these successes count

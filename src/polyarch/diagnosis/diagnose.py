@@ -424,6 +424,7 @@ class Examiner:
             if self.shows_little(s) and s.part in exercised
         ]
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
+        cards = [self.card(seen, work.get(at, Counter())) for at, seen in enumerate(self.observed)]
         judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]
         found = Diagnosis(
             system=q.called,
@@ -432,7 +433,8 @@ class Examiner:
             parts=tuple(self.part(name, name in exercised) for name in subject.parts),
             run=self.steady_load(work, checked, findings),
             down_s=self.breaker.down,
-            failures=tuple(self.card(seen, work.get(at, Counter())) for at, seen in enumerate(self.observed)),
+            failures=tuple(card for card in cards if card.way not in EVENTS),
+            events=tuple(c for c in cards if c.way in EVENTS and (c.role, c.way) not in self.caveats.spoilt),
             remarks=tuple(self.remarks),
             notes=(*notes, *subject.sandbox.limits),
             runtime=q.runtime,

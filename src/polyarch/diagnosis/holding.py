@@ -52,7 +52,6 @@ class Holder(Breaker):
             await super()._fault(x, seen)
             return
         replicated_store = seen.peers and self.subject.services[seen.part].what
-        seen.balanced = self.reaching(*self.twins(seen.part)) if seen.peers and not replicated_store else ()
         measured = any(peer in self._waits for peer in seen.peers if peer != seen.part)
         timed = seen.way == "pause" and self.subject.operations and not (replicated_store or measured)
         for task in await (self._hang(x, seen) if timed else self._isolate(x, seen)):

@@ -23,7 +23,6 @@ def needs_of(seen: Observed) -> Iterator[Need]:
 
 
 def _effect(seen: Observed, kind: str) -> Effect | None:
-    # Which kinds a balancer sends to the broken replica is chance, so they are judged together.
     outage, kinds = seen.outage, seen.balanced if kind in seen.balanced else [kind]
     met = [d for d in outage.hit if d.name in kinds and outage.struck <= d.start < outage.restart]
     answered = [d for d in met if d.end <= outage.restart and d.code != "timeout"]

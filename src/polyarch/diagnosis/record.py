@@ -223,11 +223,18 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     fix: Fix | None = None
     calls: Calls | None = None
     """The faults at single calls; None if none was wanted."""
+    events: tuple[BlastRadius, ...] = ()
+    """Like ``failures``, for deployments and other everyday events."""
     needs: tuple[Need, ...] = ()
     timeouts: tuple[Wait, ...] = ()
     examined: dict[str, tuple[str, ...]] = {}
     """By kind of fault: the parts that got it, or did not need it.  Empty in records of earlier releases."""
     quick: bool = False
+
+    @property
+    def experiments(self) -> tuple[BlastRadius, ...]:
+        """The failures and the events."""
+        return *self.failures, *self.events
 
     @property
     def exit_code(self) -> int:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from polyarch.diagnosis.costs import RequestCost
 from polyarch.diagnosis.findings import PHRASES
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
-from polyarch.diagnosis.ways import EVENTS, LATE_START, WAYS
+from polyarch.diagnosis.ways import LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.calls import call_grids, coverage_sentences
 from polyarch.report.dependencies import needs_grid, timeouts_grid
@@ -52,7 +52,11 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
     new = [one for one in found.findings if one.new]
     worst = [one.evidence for one in _surprises_first(found.findings)[:1]]
     yield from worst
-    if (found.failures or (found.calls and found.calls.hit)) and not found.findings and not found.undecided:
+    if (
+        (found.experiments or (found.calls and found.calls.hit))
+        and not found.findings
+        and not found.undecided
+    ):
         yield "No experiment showed a weakness."
     if found.baseline:
         some = f"{len(new)} findings are" if new[1:] else "1 finding is" if new else "Nothing is"
@@ -67,11 +71,11 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         accepted = "accepted " * any(one.no_verdict for one in (found.proof.asked if found.proof else ()))
         yield f"{several(unreached)} {were} not exercised: no {accepted}request reached {them}."
     if found.writes_checked:
-        lost = sum(card.consequences.lost for card in found.failures if card.consequences)
+        lost = sum(card.consequences.lost for card in found.experiments if card.consequences)
         some = f"{lost} were" if lost > 1 else f"{lost or 'none'} was"
         if lost or not any(one.kind == "lost" and one.call for one in found.findings):
             yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost."
-    elif found.failures and found.writes_checked is None and not found.undecided:
+    elif found.experiments and found.writes_checked is None and not found.undecided:
         yield "No write was read back."
     yield from (f"Undecided: {reason}." for reason in found.undecided)
     if found.undecided and found.proof and all(one.no_verdict for one in found.proof.asked):
@@ -113,7 +117,7 @@ def _asides(found: Diagnosis) -> Iterator[str]:
 
 
 def _side_effects(found: Diagnosis) -> Iterator[str]:
-    for card in found.failures:
+    for card in found.experiments:
         if (one := card.consequences) is None:
             continue
         name, (now, then) = _name(card.role, found), PHRASES[card.way]
@@ -155,7 +159,11 @@ def diagnosis_document(found: Diagnosis) -> Document:
     distinct = list({_gist(one): one for one in reversed(ordered)}.values())
     shown = [one for one in ordered if one in distinct and one.surprises][:_SHOWN]
     others = [one for one in ordered if one not in shown]
-    more = f"--full lists {len(others)} more: similar, minor or to be expected." if others else ""
+    more = (
+        f"Similar and unsurprising findings are left out here ({len(others)}); --full lists them."
+        if others
+        else ""
+    )
     return Document(
         title=f"{found.system}: what breaks it{', and what a request costs' if found.requests else ''}",
         answer=(*targets({found.system: (*found.run.targets, *found.expected)}), *answer, *_fixed(found.fix)),
@@ -234,13 +242,12 @@ def _cost(cost: RequestCost) -> Grid:
 def failures_grid(found: Diagnosis) -> Grid:
     """The outcome of each fault."""
     title = f"What happens when a part is broken, at {found.run.rate_per_s or 0.0:.3g} requests/s"
-    return _outcomes(title, [card for card in found.failures if card.way not in EVENTS], found)
+    return _outcomes(title, found.failures, found)
 
 
 def events_grid(found: Diagnosis) -> Grid:
     """The outcome of each everyday event."""
-    cards = [card for card in found.failures if card.way in EVENTS]
-    return _outcomes("What happens in everyday operation", cards, found)
+    return _outcomes("What happens in everyday operation", found.events, found)
 
 
 def _outcomes(title: str, cards: Sequence[BlastRadius], found: Diagnosis) -> Grid:

@@ -56,7 +56,7 @@ def state_of(part: Part, found: Diagnosis, judge: Judge) -> State:
         return State(worst.kind, _words(worst, part.name), worst.evidence)
     if part.exercised is False:
         return State("unknown", "not exercised")
-    cells = [judge(card, found) for card in found.failures if card.role == part.name]
+    cells = [judge(card, found) for card in found.experiments if card.role == part.name]
     if bad := next((cell for cell in cells if cell.tone == "bad"), None):
         return State("down", bad.text)
     if other := next((cell for cell in cells if cell.tone != "good"), None):
