@@ -69,6 +69,8 @@ class Guesser:
         self.remarks += [
             f"the guess {what} is left out: it gets {why}" for what, why in [*found.refused.items()][:3]
         ]
+        if not found.is_complete:
+            self.remarks.append("the system is too slow for all guessed requests to be tried")
         return self.remarks
 
     async def _send(self, operation: Operation) -> Response:

@@ -1,5 +1,7 @@
 """Requests as people have them (curl, Postman, HAR, OpenAPI, source code), and the shapes of answers."""
 
+import asyncio
+import gzip
 import json
 from types import SimpleNamespace
 
@@ -8,13 +10,16 @@ import pytest
 from polyarch.core import Response
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.guessing import way_out
+from polyarch.diagnosis.traffic import _Connection
 from polyarch.own_systems.description import Description, Project, Service, Volume
+from polyarch.own_systems.workload.discovery import Discovery
 from polyarch.own_systems.workload.draft import draft
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.proxies import mounts_of, through
 from polyarch.own_systems.workload.routes import guessed_writes
 from polyarch.own_systems.workload.shapes import Shapes, shape_of
 from polyarch.own_systems.workload.sources import requests, template
+from polyarch.own_systems.workload.statuses import Statuses
 from polyarch.own_systems.workload.visits import label, scripts_of
 
 
@@ -238,3 +243,34 @@ def test_the_body_of_a_write_is_found_in_its_controller(project):
 def test_writes_are_guessed_only_if_nothing_outside_can_be_reached(mode, more, is_closed):
     description = Description(name="", file="", root="", services=(), **more)
     assert (not way_out(SimpleNamespace(description=description, mode=mode))) == is_closed
+
+
+def test_a_guessed_write_follows_the_creation_of_what_it_names(project):
+    project.file("app.py", """
+@app.post("/checkout/<order_id>")
+def pay(order_id): ...
+@app.post("/orders")
+def order(): return request.json["customerId"]
+@app.post("/customers")
+def join(): ...
+""")  # fmt: skip
+
+    async def send(operation):
+        return Response(201, b'{"id": 7}') if operation.arguments[0] == "POST" else Response(404)
+
+    found = Discovery(project.read("web: sh app.py", "Procfile"), send, asyncio.sleep)
+    asyncio.run(found.run("web", writes=True, logs_in=True))
+    assert [[label(step.request) for step in visit.steps] for visit in found.writes] == [
+        ["POST /customers {}", 'POST /orders {"customerId": {customer_id}}', "POST /checkout/{order_id} {}"]
+    ]
+
+
+def test_the_answers_to_the_users_own_tool_are_judged_alike():
+    made = []
+    connection = _Connection(
+        SimpleNamespace(now=0.0, waiting=set(), note=made.append, statuses=Statuses(), shapes=Shapes())
+    )
+    for status, body in (200, b'{"data": 1}'), (200, gzip.compress(b'{"errors": ["down"]}')), (429, b""):
+        connection.requests.feed(b"GET / HTTP/1.1\r\n\r\n")
+        connection._hear(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%b" % (status, len(body), body))
+    assert [done.code for done in made] == ["", "error-answer", "http-429"]

@@ -70,6 +70,8 @@ def of_python(function: ast.FunctionDef | ast.AsyncFunctionDef, classes: Mapping
         names = re.findall(rf"\b(\w+) = (?:await )?(?:{source})(?: or .*)?$", code, re.MULTILINE)
         holder = "|".join((source, *names, *(holders if encoding == "json" else ())))
         for conversion, key in re.findall(rf"(?:\b(int|float)\()?\b(?:{holder}){_KEY}", code):
+            if re.search(rf"(?s)\b(\w+) = [^\n]*'{key}'.*\b(?:int|float)\(\1\)", code):
+                conversion = "int"
             fields.setdefault(key, FILE if encoding == "multipart" else value_for(key, conversion))
             encodings.append(encoding)
     return Body(fields, "multipart" if FILE in fields.values() else encodings[-1] if encodings else "json")

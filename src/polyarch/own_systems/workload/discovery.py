@@ -6,6 +6,7 @@ gets a read-back only if that has been seen to find it."""
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import re
 import time
@@ -43,11 +44,11 @@ _ID, _TOKEN = (
 )
 _NAME = "1000"
 """In place of ``{unique}`` for the account that all users share."""
-_SECONDS = 45.0
+_SECONDS = 90.0
 """After which no further candidate is tried."""
 _READS, _WRITES, _PAGES, _ATTEMPTS = 12, 4, 10, 8
 """The most reads and writes that are kept, pages that are read, and bodies that are tried for a write."""
-_LISTED, _LISTING = 110, 8.0
+_LISTED, _LISTING = 110, 15.0
 """The writes that a listing must show to count as complete (pages often hold 100), and their seconds."""
 
 
@@ -73,7 +74,11 @@ class Discovery:
         """The targets that have one id or name, which stands there as ``ID``."""
         self._headers: dict[str, str] = {}
         self._created: dict[str, list[Step]] = {}
-        """By path: the steps that create something there, and capture its id."""
+        """By the name of an id, such as ``order_id``: the steps that create such a thing, and capture it."""
+        self._numbers: set[str] = set()
+        """Those of these ids that are numbers."""
+        self.is_complete = True
+        """Whether there was time for all candidates."""
         self._random, self._until = Random(0).fork("discovery"), time.monotonic() + _SECONDS
 
     async def run(self, front: str, *, writes: bool, logs_in: bool) -> None:
@@ -95,7 +100,7 @@ class Discovery:
         for host, given in dict.fromkeys(self._reads):
             for target in dict.fromkeys((given, given.replace(ID, "1"))):
                 key, step = (host, target.rstrip("/")), self._get(host, target)
-                if key in found or host not in hosts or len(found) == _READS or has_effect(target):
+                if key in found or host not in hosts or len(found) == _READS or not _only_reads(target):
                     break
                 if self.setup and (LOGIN.search(target) or re.search("regist|sign", target)):
                     break
@@ -114,6 +119,8 @@ class Discovery:
         if time.monotonic() < self._until:
             for operation in Script(steps=tuple(steps), new_user=True).visit(self._random, "discovery", user):
                 response, unique = await self._send(operation), operation.arguments[4]["unique"]
+        else:
+            self.is_complete = False
         return response, unique
 
     async def _try(self, steps: Sequence[Step], user: str = "") -> Response:
@@ -202,12 +209,24 @@ class Discovery:
     # -- writes -------------------------------------------------------------------------------------------
 
     def _steps(self, write: Write, **capture: str) -> list[Step]:
-        """A write, after the visit to its form, or after the creation of what its path names."""
-        steps = [self._get(write.host, write.page, **write.hidden)] if write.hidden else []
-        parent, slash, rest = write.target.partition(f"/{ID}")
-        if slash and parent in self._created:
-            steps, write = list(self._created[parent]), write._replace(target=f"{parent}/{{id}}{rest}")
-        return [*steps, Step(request=write.template(self._headers), capture=capture)]
+        """A write, after the creation of what it names, and after the visit to its form."""
+        (target, *rest), needed = write.target.split(ID), []
+        for name, part in itertools.zip_longest(write.ids, rest, fillvalue=""):
+            needed.append(
+                name := _id_name(name.replace("pk", "")) or _id_name(re.sub(r"\{.*?\}", "", target))
+            )
+            target += (f"{{{name}}}" if name in self._created else ID) + part
+        named = {name: _id_name(name) for name in write.body.fields if name.endswith(("_id", "Id"))}
+        write = write.with_fields({n: f"{{{one}}}" for n, one in named.items() if one in self._created})
+        steps: list[Step] = []
+        for name in (*needed, *named.values()):
+            steps += [step for step in self._created.get(name, ()) if step not in steps]
+        steps += [self._get(write.host, write.page, **write.hidden)] if write.hidden else []
+        request = write._replace(target=target).template(self._headers)
+        body = re.sub(
+            r'"(\{(\w+)\})"', lambda one: one[1] if one[2] in self._numbers else one[0], request.body
+        )
+        return [*steps, Step(request=msgspec.structs.replace(request, body=body), capture=capture)]
 
     async def _write(self, offered: list[Write], host: str, *, logs_in: bool) -> None:
         forms = await self._forms(host)
@@ -215,18 +234,24 @@ class Discovery:
             await self._log_in([*forms, *offered])
             forms = await self._forms(host) if self.setup else forms
         candidates = [one for one in (*forms, *offered) if one.is_harmless and not _is_login(one)]
-        candidates.sort(key=lambda one: (bool(self.setup) and _has_password(one), ID in one.target))
+        candidates.sort(key=lambda one: (bool(self.setup) and _has_password(one), _needs_others(one)))
         done = set[str]()
         for is_repetition in False, True:  # one write may need what another creates
             for write in candidates if done or not is_repetition else ():
-                key = re.sub(r"/(\d+|[0-9a-f-]{20,})\b", f"/{ID}", write.path)
-                is_needless = self.setup and _has_password(write) and (done or write.page)
+                key = re.sub(r"/(\d+|[0-9a-f-]{20,})\b", f"/{ID}", write.path).removesuffix("/index")
+                is_needless = self.setup and _REGISTER.search(write.path) and (done or write.page)
                 if key in done or len(self.writes) == _WRITES or is_needless:
                     continue
                 if accepted := await self._accepted(write):
                     done.add(key)
                     self.refused.pop(f"{write.method} {write.path or '/'}", None)
-                    self.writes.append(Script(steps=tuple(await self._read_back(accepted)), new_user=True))
+                    self._keep(await self._read_back(accepted))
+
+    def _keep(self, steps: list[Step]) -> None:
+        """Add a visit, in place of those that are only its preparation."""
+        requests = [step.request for step in steps]
+        self.writes = [s for s in self.writes if s.steps[-1].read_back or s.steps[-1].request not in requests]
+        self.writes.append(Script(steps=tuple(steps), new_user=True))
 
     async def _accepted(self, write: Write) -> Write | None:
         """The write, with a body that the system accepts more than once."""
@@ -242,7 +267,7 @@ class Discovery:
             if _is_done(one, response) and _is_done(one, response := await self._try(self._steps(one))):
                 return one
             complaint = response.body[:5000].decode(errors="replace")
-            if response.status not in (404, 405):
+            if response.status not in (404, 405) and self.is_complete:
                 said = f"{response.status} {words_of(complaint)[:80]}" if response.status else "no answer"
                 self.refused.setdefault(f"{one.method} {one.path or '/'}", said.strip())
             if response.status in (0, 404, 405, 429) or wants_login(response):
@@ -252,26 +277,36 @@ class Discovery:
 
     async def _read_back(self, write: Write) -> list[Step]:
         """The steps of a write, with a request that finds it again if there is one."""
-        place = next(_places(_json(await self._try(self._steps(write))), _ID), "")
-        capture = {"id": f"json:{place}"} if place else {}
-        if ID in write.target:
-            return self._steps(write)
-        if capture:
-            self._created[write.path] = self._steps(write, **capture)
-        if "unique" not in write.template().placeholders:
-            return self._steps(write)
-        _, unique = await self._visit(self._steps(write, **capture))
+        response = await self._try(steps := self._steps(write))
+        place = next(_places(_json(response), _ID), "")
+        if "unique" in write.template().placeholders and ID not in write.target:
+            steps = await self._found_again(write, {"id": f"json:{place}"} if place else {})
+        key = place.rpartition(".")[2]
+        name = _id_name(key if key.endswith(("_id", "Id")) else "") or _id_name(write.path.partition("{")[0])
+        if place and name and name not in self._created:
+            self._created[name] = self._steps(write, **{name: f"json:{place}"})
+            self._numbers |= {name} if re.search(rf'"{key}":\s*\d'.encode(), response.body) else set()
+        return steps
+
+    async def _found_again(self, write: Write, capture: dict[str, str]) -> list[Step]:
+        names = [(await self._visit(self._steps(write, **capture)))[1] or "none"]
         items = [one for one in dict.fromkeys((f"{write.path}/{ID}", *self._lookups)) if one.count(ID) == 1]
         items.sort(key=lambda one: one not in self._lookups)
         targets = [
             one.replace(ID, name) for name in ("{id}", "{unique}")[not capture :] for one in items[:_READS]
         ]
         listings = (write.target, write.page, *(target for _, target in self._reads[: 2 * _READS]))
-        targets += [one for one in dict.fromkeys(listings) if one and ID not in one and not has_effect(one)]
+        targets += [
+            one
+            for one in dict.fromkeys(listings)
+            if one and ID not in one and (one == write.target or _only_reads(one))
+        ]
+        if sum(step.request.method != "GET" for step in self._steps(write)) > 1:
+            targets = [f"{write.path}/{{id}}"] if capture else []  # the earlier steps write that name too
         for pause in 0.0, 1.0:  # a worker may do the work
             await self._sleep(pause)
             for target in targets:
-                if await self._finds(write, target, unique):
+                if await self._finds(write, target, names):
                     *before, last = self._steps(write, **(capture if "{id}" in target else {}))
                     return [
                         *before,
@@ -279,9 +314,9 @@ class Discovery:
                     ]
         return self._steps(write)
 
-    async def _finds(self, write: Write, target: str, unique: str) -> bool:
-        """Whether a target shows a write, and will go on doing so."""
-        read = [self._get(write.host, target)]
+    async def _finds(self, write: Write, target: str, names: list[str]) -> bool:
+        """Whether a target shows a write, and will go on doing so.  ``names``: those written so far."""
+        read, unique = [self._get(write.host, target)], names[0]
         response = await self._try([self._get(write.host, target.replace("{unique}", unique))], unique)
         mentions = response.body.count(unique.encode())
         if not _succeeds(response) or "location" in response.headers:
@@ -291,13 +326,27 @@ class Discovery:
             return absent.status == 404 or mentions > absent.body.count(name.encode())
         if "{id}" in target or not mentions:
             return bool(mentions)
-        until, names = time.monotonic() + _LISTING, [unique]
-        while len(names) < _LISTED and time.monotonic() < until:
-            names += [(await self._visit(self._steps(write)))[1] or "none" for _ in range(11)]
+        until = time.monotonic() + _LISTING
+        while time.monotonic() < until:
             listing = (await self._try(read)).body
             if any(listing.count(name.encode()) != mentions for name in names):
-                return False
-        return len(names) >= _LISTED
+                break
+            if len(names) >= _LISTED:
+                return True
+            names += [(await self._visit(self._steps(write)))[1] or "none" for _ in range(11)]
+        return False
+
+
+def _only_reads(target: str) -> bool:
+    return not has_effect(target) and "export" not in target and Write("POST", target).is_harmless
+
+
+def _id_name(words: str) -> str:
+    """``order_id`` for ``orderId``, and for ``/api/orders``."""
+    nouns = [
+        one for one in re.findall(r"[A-Z]?[a-z]+", words) if one.lower() not in ("id", "create", "add", "new")
+    ]
+    return f"{re.sub('ies$', 'y', nouns[-1].lower()).removesuffix('s')}_id" if nouns else ""
 
 
 def _succeeds(response: Response) -> bool:
@@ -308,6 +357,12 @@ def _is_done(write: Write, response: Response) -> bool:
     """A page that comes back for a body that was not made from its form has probably ignored it."""
     is_ignored = not write.page and "location" not in response.headers and b"<form" in response.body
     return _succeeds(response) and not shape_of(response).trouble and not is_ignored
+
+
+def _needs_others(write: Write) -> int:
+    """0 if it names nothing that must exist; 1 if it does, and creates something itself; else 2."""
+    names_others = ID in write.target or any(name.endswith(("_id", "Id")) for name in write.body.fields)
+    return names_others * (1 if re.search("create|new|s$", write.path) else 2)
 
 
 def _has_password(write: Write) -> bool:

@@ -13,7 +13,9 @@ from polyarch.core import Failure, Response
 from polyarch.own_systems.workload.sessions import Sent, Session
 from polyarch.own_systems.workload.shapes import shape_of
 
-LOGIN = re.compile(r"log[_-]?in|sign[_-]?in|\b(?:o?auth|authenticate|tokens?|sessions?|sso)\b", re.IGNORECASE)
+LOGIN = re.compile(
+    r"(?:log|sign)[_-]?in(?-i:(?![a-z]))|\b(?:o?auth|authenticate|tokens?|sessions?|sso)\b", re.IGNORECASE
+)
 """In the path of a login."""
 _CREDENTIAL = re.compile(r"token|jwt|auth(?!or)|session|bearer|access|ticket|[cx]srf", re.IGNORECASE)
 _PASSWORD = re.compile(rb"""<input[^>]{0,500}type=["']?password""", re.IGNORECASE)

@@ -31,7 +31,7 @@ def redirected(
     path, headers, service = sent.target.partition("?")[0], dict(sent.headers), sent.service
     is_upgrade = to.scheme == "https" and headers.get(SCHEME) != "https"
     is_same = to.path.rstrip("/") == path.rstrip("/") and (is_upgrade or to.path != path)
-    if host in ports:
+    if host and host in ports:
         service = host
     elif host in _HERE or host == headers.get("host", "").partition(":")[0]:
         service = next((name for name in (service, *ports) if port in ports[name]), service)

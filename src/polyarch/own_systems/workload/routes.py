@@ -47,8 +47,9 @@ def guessed_writes(description: Description, name: str = "") -> list[Write]:
     found = []
     for method, route, body in _offered(description, name):
         path, question, query = route.partition("?")
+        ids = tuple(_name(one) for one in _PARAMETER.finditer(path) if _is_id(one))
         path = _PARAMETER.sub(_new_value, path)
-        write = Write(method, path + question + query.replace("{word}", "{unique}"), body)
+        write = Write(method, path + question + query.replace("{word}", "{unique}"), body, ids=ids)
         found += [write] if write.is_harmless and "*" not in path and write not in found else []
     return found
 
@@ -92,14 +93,16 @@ def _offered(description: Description, name: str) -> list[_Route]:
     return [*(_Route("GET", path) for path in ("/", *locations)), *found]
 
 
+def _name(parameter: re.Match[str]) -> str:
+    return parameter["flask"] or parameter["fast"] or parameter["express"]
+
+
 def _new_value(parameter: re.Match[str]) -> str:
-    name = parameter["flask"] or parameter["fast"] or parameter["express"]
-    return ID if _is_id(parameter) else "1" if value_for(name) == 1 else "{unique}"
+    return ID if _is_id(parameter) else "1" if value_for(_name(parameter)) == 1 else "{unique}"
 
 
 def _is_id(parameter: re.Match[str]) -> bool:
-    name = parameter["flask"] or parameter["fast"] or parameter["express"]
-    return parameter["kind"] == "int" or name.lower().endswith(("id", "pk", "number"))
+    return parameter["kind"] == "int" or _name(parameter).lower().endswith(("id", "pk", "number"))
 
 
 def _concrete(route: str) -> str:

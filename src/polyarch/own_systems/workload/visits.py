@@ -320,7 +320,8 @@ def _expected(given: dict[str, Any]) -> Expected | None:
     """``eventually`` has values of its own, or says that those of ``expect`` may take some time."""
     now, later, within = given.get("expect"), given.get("eventually"), given.get("within")
     if not isinstance(later, dict) and (later or within):
-        now, later, within = None, now or "", within or (None if later is True else later)
+        within = within or (later if isinstance(later, str) else None)
+        now, later = None, now or ""
     try:
         seconds = parse_duration(str(within)) if within else _EVENTUALLY
     except ValueError:

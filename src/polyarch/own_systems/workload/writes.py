@@ -45,6 +45,8 @@ class Write(NamedTuple):
     hidden: dict[str, str] = {}
     """The values to capture there."""
     headers: dict[str, str] = {}
+    ids: tuple[str, ...] = ()
+    """The names of the ids in its path, if they are known."""
 
     @property
     def path(self) -> str:
