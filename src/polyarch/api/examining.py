@@ -198,7 +198,7 @@ def _obstacle(before: Diagnosis, after: Diagnosis, only: Sequence[tuple[str, str
     reasons += [
         f"requests no longer reach {p.name}" for p in before.parts if p.exercised and p.name not in exercised
     ]
-    tried = {(card.role, card.way) for card in after.failures}
+    tried = {(card.role, card.way) for card in after.experiments}
     reasons += [f"the {way} of {part} was not repeated" for part, way in only if (part, way) not in tried]
     unread = [
         name for name in before.stores_checked if (name, "crash") in only and name not in after.stores_checked

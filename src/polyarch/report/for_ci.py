@@ -6,7 +6,8 @@ import re
 from collections.abc import Sequence
 
 from polyarch.diagnosis.record import Diagnosis, Finding
-from polyarch.report.diagnosis import conclusion, failures_grid, outcome
+from polyarch.report.dependencies import needs_grid, timeouts_grid
+from polyarch.report.diagnosis import conclusion, events_grid, failures_grid, outcome
 from polyarch.report.document import Cell
 from polyarch.report.junit import Case, printable, suite_xml, untested_images, whole_run
 
@@ -18,7 +19,7 @@ def junit_xml(found: Diagnosis) -> str:
     skipped if it shows nothing."""
     cases = []
     findings = found.findings or ()
-    cards = {(card.role, card.way): card for card in found.failures}
+    cards = {(card.role, card.way): card for card in found.experiments}
     for place in dict.fromkeys((*cards, *((one.part, one.fault) for one in findings))):
         own = [one for one in findings if (one.part, one.fault) == place]
         cell = outcome(cards[place], found) if place in cards else Cell("")
@@ -36,22 +37,22 @@ def _fails(finding: Finding, found: Diagnosis) -> bool:
     missed = [re.split("[<=]", one.target)[0] for one in found.expected if not one.met]
     if finding.new or {"findings", f"findings.{finding.kind}"} & {*missed}:
         return True
-    cards = (card for card in found.failures if (card.role, card.way) == (finding.part, finding.fault))
+    cards = (card for card in found.experiments if (card.role, card.way) == (finding.part, finding.fault))
     read_back = any(card.consequences and card.consequences.lost for card in cards)
-    return finding.kind == "lost" and finding.new is None and read_back
+    return finding.kind == "lost" and not found.baseline and read_back
 
 
 def markdown(found: Diagnosis) -> str:
     """The conclusion, the outcome of each experiment, and the findings."""
     lines = [f"## Polyarch: {_text(found.system)}", "", _text(" ".join(conclusion(found))), ""]
-    grid = failures_grid(found)
-    rows = [[cell if isinstance(cell, str) else cell.text for cell in row] for row in grid.rows]
-    lines += _table(grid.names, rows)
     rows = [
         [one.kind + " (new)" * bool(one.new), one.evidence, one.advice, one.repeat]
         for one in found.findings or ()
     ]
     lines += _table(["finding", "evidence", "what to change", "repeat it"], rows)
+    for grid in needs_grid(found), timeouts_grid(found), failures_grid(found), events_grid(found):
+        rows = [[cell if isinstance(cell, str) else cell.text for cell in row] for row in grid.rows]
+        lines += _table(grid.names, rows)
     lines += [f"- {_text(remark)}" for remark in found.remarks]
     return "\n".join(lines).rstrip() + "\n\n"
 
