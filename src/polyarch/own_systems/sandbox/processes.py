@@ -378,8 +378,10 @@ class Instance:
             with contextlib.suppress(psutil.Error):
                 for program in _programs_below(psutil.Process(self.process.pid)):
                     program.send_signal(signum)
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self.process.wait(), seconds)
+            until = time.monotonic() + seconds
+            while self.running and time.monotonic() < until:
+                self.look()  # it gets no new connections once it has closed its port
+                await asyncio.sleep(LOOK)
         ended = not self.running
         await self.kill(signal.SIGKILL)
         return ended
