@@ -153,7 +153,8 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
             due = [fault for fault in blackouts if fault.kind in kinds]
             required = not self.rounds or (self.limit is None and bool(self.probes or due))
             is_over = not required and time.monotonic() > self.opened + (self.limit or _SECONDS)
-            if is_over or (seed == self.seeds[-1] and blackouts and not self.probes and not due):
+            is_last = seed == self.seeds[-1] and (self.rounds or not self.given)
+            if is_over or (is_last and blackouts and not self.probes and not due):
                 if blackouts and blackouts[-1].kind == "power":
                     yield Batch("cutting the power", [_Plan(seed, blackouts[-1:])], required=True)
                 return

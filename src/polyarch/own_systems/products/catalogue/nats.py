@@ -43,6 +43,7 @@ def settings(layout: Layout) -> dict[str, Any]:
         return [service.environment.get(one[1:], one) if one[0] == "$" else one for one in found]
 
     members, words = layout.members, layout.passwords(_ACCOUNTS, layout.members)
+    words = list(dict.fromkeys([*(word.rstrip(",;]}") for word in words), *words]))
     users = [*values(members[0], r"\buser(?:name)?"), *(login.user for login in layout.logins(_ACCOUNTS))]
     logins = [{"user": user, "password": word} for user in dict.fromkeys(users) if user for word in words]
     return {
