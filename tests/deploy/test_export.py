@@ -87,6 +87,16 @@ def test_the_processes_of_a_compose_file_form_the_system_and_answer(up: Any) -> 
     assert ask(f"{url}/get", key="a") == 7
 
 
+@pytest.mark.slow
+def test_the_export_of_a_description_starts_and_answers(up: Any, tmp_path: Path) -> None:
+    file, folder = tmp_path / "app.yaml", tmp_path / "out"
+    file.write_text("application: app\nrate: 10\nrequests: {buy: {steps: [web 1ms, write orders 1ms]}}")
+    pa.export("tiers", file, output=folder)
+    file.unlink()
+    url = up({str(f.relative_to(folder)): f.read_bytes() for f in folder.rglob("*") if f.is_file()})
+    assert ask(f"{url}/ask", kind="buy") is None
+
+
 def test_a_users_own_file_is_exported_with_the_file_that_it_imports(up: Any, tmp_path: Path) -> None:
     own = tmp_path / "own"
     own.mkdir()

@@ -76,7 +76,8 @@ def check_exportable(architecture: Architecture, name: str) -> System:
         raise BadUse(f"{name} cannot be exported: it needs {' and '.join(sorted(parts))}, "
                      "and only nodes, PostgreSQL and NATS can be")  # fmt: skip
     if any(role.pooled for role in system.roles.values()):
-        raise BadUse(f"{name} cannot be exported: it starts and stops processes itself")
+        hint = "; name another before the file, such as one_server" * hasattr(architecture, "generated_from")
+        raise BadUse(f"{name} cannot be exported: it starts and stops processes itself{hint}")
     if any(isinstance(node, Dns) for role in system.roles.values() for node in role.nodes):
         raise BadUse(f"{name} cannot be exported: its name servers answer on this machine only")
     for role in system.roles:
