@@ -11,7 +11,9 @@ BOUNDARIES = ("function", "thread", "process", "socket")
 
 @pytest.mark.parametrize("boundary", BOUNDARIES)
 def test_a_call_takes_as_long_as_the_links_between_them(boundary: str) -> None:
-    run = pa.run("io_module", "compute", on="sim", boundary=boundary, latency="1ms", duration=0.5)
+    run = pa.run(
+        "io_module", "compute", on="sim", boundary=boundary, latency="1ms", handler_cost="0", duration=0.5
+    )
     assert run.exit_code == 0
     apart = boundary in ("process", "socket")
     assert run.metrics["call_us"] == pytest.approx(2000.0 * apart, rel=0.01)

@@ -82,7 +82,10 @@ class Saturated:
 
 def saturated(trial: Trial, effort: Effort) -> Saturated:
     """Find the number of clients that saturates a system; ``SessionError`` if no operation succeeds."""
-    clients = effort.clients or min(_FEWEST, effort.most_clients)
+    fewest = _FEWEST
+    if described_job(trial.question.job):  # with fewer, one server may be saturated while others are idle
+        fewest *= max(role.count * role.cores for role in trial.system.roles.values())
+    clients = effort.clients or min(fewest, effort.most_clients)
     # The speed is unknown: measure it briefly first.
     seconds = 0.05
     for _ in range(2):
