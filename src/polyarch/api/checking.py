@@ -11,6 +11,7 @@ from polyarch.api.background import Progress
 from polyarch.api.check_options import SearchOptions, SimulationOptions, say_unrecorded, seconds_of, writing
 from polyarch.core.job import Job
 from polyarch.core.parameters import field_of
+from polyarch.core.suggestions import suggested
 from polyarch.core.system import Architecture
 from polyarch.experiment.check.loop import examples, search
 from polyarch.experiment.check.loop.search import CheckRecord, Replay
@@ -90,7 +91,7 @@ def check(
         if not stores.is_real_system(architecture):
             found = _simulate(architecture, job, options, simulation, parameters, progress)
         elif job is not None:
-            raise BadUse(f"a real system takes no job: polyarch check {architecture}")
+            raise BadUse(f"a real system takes no job: {suggested('check', architecture)}")
         else:
             found = stores.check_system(
                 str(architecture), options, simulation.changed() | parameters, progress

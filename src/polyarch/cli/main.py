@@ -191,7 +191,7 @@ def _run(tokens: list[str]) -> int:
         from polyarch.cli.lesson import solved
 
         if praise := solved(given if tokens[:1] == ["maelstrom"] else tokens):
-            output.console().print(f"\n[bold green]{praise}[/]")
+            output.console().print(f"\n[bold green]{praise}[/]", soft_wrap=True)
     if {"--help", "-h"} & set(tokens):
         _help_on_parameters(tokens)
     return code
