@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
-import time
 from collections.abc import Sequence
 from typing import Any
 
-from polyarch.core import Done, Verdict
+from polyarch.core import Done, Failure, Verdict
+from polyarch.core.control import Experimenter
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.rows import WAITING
 from polyarch.diagnosis.stores import Stores, counted
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.workload.job import CONFIRMED, is_confirmed, names_of
 
@@ -26,19 +25,14 @@ class OwnTrial(Trial):
         verdicts, metrics = super().verdicts(history)
         if self.stopped or self.session.losses:
             return verdicts, metrics
-        stores = Stores(subject := Subject(self))
-        if any(one.name == CONFIRMED and one.broken for one in verdicts):
-            audit = self.perform(lambda x: subject.job.look(x.client, everything=False))
-            missing = [n for d in history if is_confirmed(d) and audit.times(d) == 0 for n in names_of(d)]
-            if subject.wait(lambda: _queued(stores, missing)) >= len(missing):
-                self.phase("waiting for the queues")
-                left = subject.wait(lambda: _drained(stores, missing))
-                verdicts, metrics = super().verdicts(history)
-                said = f"the work of {counted(left, 'write')} still waits in a queue after {_DRAINING:g} s"
-                late = Verdict(CONFIRMED, None, said, undecided=True)
-                verdicts = [
-                    late if left and one.name == CONFIRMED and one.broken else one for one in verdicts
-                ]
+        stores = Stores(Subject(self))
+        if stores.names and any(one.name == CONFIRMED and one.broken for one in verdicts):
+            self.phase("waiting for the queues")
+            left = self.perform(lambda x: _still_queued(x, stores, history))
+            verdicts, metrics = super().verdicts(history)
+            said = f"the work of {counted(left, 'write')} still waits in a queue after {_DRAINING:g} s"
+            late = Verdict(CONFIRMED, None, said, undecided=True)
+            verdicts = [late if left and one.name == CONFIRMED and one.broken else one for one in verdicts]
         invariants = Invariants(self, stores)
         invariants.look(invariants.blame("", "", "After the load"))
         return [*verdicts, *invariants.verdicts()], metrics
@@ -62,8 +56,17 @@ async def _queued(stores: Stores, names: Sequence[str]) -> int:
     return count
 
 
-async def _drained(stores: Stores, names: Sequence[str]) -> int:
-    until = time.monotonic() + _DRAINING
-    while (left := await _queued(stores, names)) and time.monotonic() < until:
-        await asyncio.sleep(0.5)
-    return left
+async def _still_queued(x: Experimenter, stores: Stores, history: Sequence[Done]) -> int:
+    """Wait while queues may hold all missing writes.  Returns their number if that does not end."""
+    until, missing = x.now + _DRAINING, list[str]()
+    while x.now < until:
+        try:
+            audit = await stores.subject.job.look(x.client, everything=False)
+        except Failure:
+            return 0
+        before = missing
+        missing = [name for d in history if is_confirmed(d) and audit.times(d) == 0 for name in names_of(d)]
+        if not missing or (missing == before and await awaited(_queued(stores, missing)) < len(missing)):
+            return 0
+        await x.sleep(0.5)
+    return len(missing)

@@ -223,7 +223,7 @@ class CallFaults(Series):
             data = await self.visitor.snapshot()
             for one in doubted:
                 found = one.found == 0 and one.done is not None and await self.visitor.read_back(x, one.done)
-                if found or one.marked(data) - one.rows:
+                if found or one.has_gone_on(data):
                     one.outcome, one.note = "late", "its work went on much later"
 
         if doubted and not self.trial.stopped:
@@ -232,11 +232,11 @@ class CallFaults(Series):
     # -- results ------------------------------------------------------------------------------------------
 
     def findings(self) -> list[Finding]:
-        """The first for each kind, part, fault and request.  The record's ``calls`` have all outcomes."""
+        """The first for each place, request and cause.  The record's ``calls`` have all outcomes."""
         self.review()
         found: dict[object, Finding] = {}
         for one in (finding_of(r, self.choice.repeat) for r in self.results if r.outcome in WRONG):
-            found.setdefault((one.kind, one.part, one.fault, one.request), one)
+            found.setdefault((*one.place, one.request, one.cause), one)
         return list(found.values())
 
     def covered(self) -> Calls | None:

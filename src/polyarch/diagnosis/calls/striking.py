@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+from collections import Counter
 from collections.abc import Sequence
 
 from polyarch.components.base import ComponentError
@@ -12,7 +13,7 @@ from polyarch.components.call_names import may_write, without_values
 from polyarch.core import Done, Operation, Task
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST, Aim, Call
-from polyarch.diagnosis.calls.figures import Change, Snapshot, total
+from polyarch.diagnosis.calls.figures import Change, Snapshot, change_between, total
 from polyarch.diagnosis.calls.learning import QUIET, Request, Route, Timed, calls_in
 from polyarch.diagnosis.calls.outcomes import Effect, is_queue
 from polyarch.diagnosis.calls.record import Outcome
@@ -70,6 +71,12 @@ class Result:
         if self.found and outcome == "lost":  # the rest of its work is in a store that cannot be read
             return "partial"
         return outcome if effect.usual or self.found else "nothing"
+
+    def has_gone_on(self, data: Snapshot) -> bool:
+        """Whether its rows have changed since in what was wrong.  Reading them may change something else."""
+        rows, usual = self.marked(data), self.request.effect.usual
+        since = change_between(Counter(self.rows), Counter(rows)) if rows - self.rows else {}
+        return any(self.change.get(figure) != usual.get(figure) for figure in since)
 
     def marked(self, data: Snapshot) -> set[tuple[str, Row]]:
         """The lasting data that has this visit's ``{unique}`` value."""
@@ -246,7 +253,7 @@ class Striker:
         left = {f.group for f in result.request.effect.extra(result.change) if f.word == "key"}
         result.locks = [one for one in new if one[1].unit == "key" and without_values(one[1].name) in left]
         key = frozenset(left) or ("stuck", link)
-        if await self.works(x, route, _KNOWN if key in self.in_vain else _RECOVERY):
+        if await self.works(x, route, _KNOWN if {key, link} & self.in_vain else _RECOVERY):
             return
         self.in_vain.add(key)
         await self._delete(result.locks)

@@ -23,6 +23,7 @@ from polyarch.own_systems.workload.visits import Script
 
 LOOK = 0.03
 """Seconds between two looks at the wires."""
+_LOCK = re.compile(r"(?i)(?<![bc])lock|mutex")
 _RESTLESS = 5.0
 """Seconds beyond its patience for which a wait goes on if the wires never fall silent."""
 
@@ -84,8 +85,13 @@ class Visitor:
             raise Unreadable(
                 f"{name} could not be read: {words_of(str(error)) or type(error).__name__}"
             ) from None
-        if self.subject.is_cache(name):  # it may hold queues as well
-            return [row if row.unit in ("entry", WAITING) else row._replace(unit=EXPIRING) for row in rows]
+        if self.subject.is_cache(name):  # it may hold queues and locks as well
+            return [
+                row
+                if row.unit in ("entry", WAITING) or _LOCK.search(row.name)
+                else row._replace(unit=EXPIRING)
+                for row in rows
+            ]
         return rows
 
     async def snapshot(self) -> Snapshot:
