@@ -22,6 +22,7 @@ from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.readers.detect import described
 
 PROJECT = Path(__file__).resolve().parents[1] / "tests/systems/projects/calls"
 BUGS = json.loads((PROJECT / "bugs.json").read_text())
@@ -29,6 +30,7 @@ BUGS = json.loads((PROJECT / "bugs.json").read_text())
 
 def outcomes(bugs: list[str], conditions: Conditions, *, all_faults: bool) -> set[tuple[str, str]]:
     """The pairs of bug and outcome in one run."""
+    described.cache_clear()  # SOUND has changed
     ask = [f"POST /{bug}/{{unique}}" for bug in bugs]
     trial = Trial(resolve.question(str(PROJECT / "compose.yaml"), None, conditions, {"ask": ask}))
     try:
