@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import re
 from collections.abc import Collection, Sequence
+from typing import cast
 
 from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
@@ -18,11 +19,12 @@ from polyarch.diagnosis.reach import delivered
 from polyarch.diagnosis.record import Wait
 from polyarch.diagnosis.stores import Contents, Loss, Stores, loss_of
 from polyarch.diagnosis.subject import awaited
-from polyarch.diagnosis.ways import WAYS, kills
+from polyarch.diagnosis.ways import POWER, WAYS, kills
 from polyarch.experiment.studies.outage import Outage, Repair, break_process, healing
 from polyarch.faults import spec
 from polyarch.own_systems.description import Service, members_with
-from polyarch.own_systems.sandbox.messages import Ended
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut
+from polyarch.runtimes.local.session import LocalControl
 
 __all__ = ["Breaker", "Observed"]
 
@@ -98,6 +100,7 @@ class Observed:
     waiting: dict[str, int] = dataclasses.field(default_factory=dict)
     """The lengths of the queues, if a consumer has stopped."""
     before: Contents | None = None
+    cut: PowerCut | None = None
     compared: bool = False
     """Whether its contents were read before and after."""
     loss: Loss | None = None
@@ -157,7 +160,11 @@ class Breaker:
         seen.balanced = outage.balanced = self._balanced(part)
         seen.careless = self.reach.careless(part) if part in self.consumers and kills(way) else ""
         self.trial.phase(f"{WAYS[way].words.doing} {process}")
+        if victims := self._losing_power(seen):
+            self.subject.wait(lambda: self.subject.sandbox.watch_disks(victims))
         self.trial.perform(lambda x: self._experiment(x, seen))
+        if victims:
+            self.subject.wait(lambda: self.subject.sandbox.watch_disks([]))
         return seen
 
     def _balanced(self, part: str) -> list[str]:
@@ -166,6 +173,9 @@ class Breaker:
         twins = set() if services[part].what or part in self.prover.members else {part, *self.peers(part)}
         reached = {kind: twins & {*self.reach.direct.get(kind, ())} for kind in self.usual}
         return [kind for kind, names in reached.items() if sum(services[name].replicas for name in names) > 1]
+
+    def _losing_power(self, seen: Observed) -> list[str]:
+        return [seen.process] if seen.way == POWER else []
 
     def peers(self, part: str) -> list[str]:
         """The services that run the same program as this one, or that replicate with it."""
@@ -193,6 +203,8 @@ class Breaker:
             # Requests may reach a replica again while one worker of a balancer still avoids it.
             await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
         seen.reached = seen.process in await self._until_whole(x) or seen.part in self.reach.subscribers
+        if self._losing_power(seen):  # only the writes of this experiment can be lost
+            await x.sleep(self.down)
         await self._fault(x, seen)
         muted = await self._exchanges() if WAYS[seen.way].answers_only else []
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
@@ -238,13 +250,15 @@ class Breaker:
         if kills(seen.way):
             seen.before = await awaited(self.stores.watched(seen.part))
         seen.outage.kill = x.now
-        if kills(seen.way) and self.subject.operations:
+        if seen.way == "crash" and self.subject.operations:
             await awaited(self.subject.operations.withdraw(seen.process))
         if seen.given is None:
             repair = await break_process(x.control, seen.process, seen.way)
         else:
             repair = healing(x.control, await spec.disturb(x.control, seen.given))
         seen.outage.struck = x.now
+        if seen.way == POWER:
+            seen.cut = cast("LocalControl", x.control).power_cuts[-1]
         return repair
 
     async def _repair(self, x: Experimenter, seen: Observed, repair: Repair) -> None:
@@ -344,6 +358,8 @@ class Breaker:
         """Compare the contents of a store, or of the one that has taken over, with those before."""
         if seen.before is None or not seen.before.primary or seen.before.unit == "message":
             return  # messages leave a broker in any case; see the event ``backlog``
+        if seen.cut and seen.cut.dropped and not seen.before.guarantees.durable:
+            seen.before.forgets.setdefault("", "unsynced")
         after = await awaited(self.stores.look(seen.part, seen.before.sizes, _REMEMBERED))
         for peer in seen.peers:
             other = await awaited(self.stores.look(peer, seen.before.sizes))

@@ -29,6 +29,7 @@ from polyarch.diagnosis.events import Operator
 from polyarch.diagnosis.findings import Findings, Repeat
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.needs import needs_of
+from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
 from polyarch.diagnosis.series import Experiment, Series
@@ -37,7 +38,7 @@ from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.users import Scripted, Users
-from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, USUAL, WAYS, kills
+from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, POWER, USUAL, WAYS, kills
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
 from polyarch.experiment.studies.outage import card_of
@@ -87,6 +88,8 @@ def diagnose(
 ) -> Diagnosis:
     """Determine what happens to a user's own system when each of its parts fails.  ``quick``: parts are only
     killed.  ``early`` is called with the first results.  ``Interrupted``: Ctrl-C ended it early."""
+    if POWER in scope.ways and question.runtime == "cluster":
+        raise ValueError("--fault-kinds power requires --on local or --on docker")
     trial, users = Trial(question), None
     try:
         users = Traffic(trial, scope.traffic) if scope.traffic else Scripted(trial)
@@ -109,6 +112,9 @@ class Examiner:
         self.observed: list[Observed] = []
         self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
+        self.final: tuple[dict[int, Counter[str]], int | None] | None = None
+        """The result of ``final_work``, if power cuts follow."""
+        self.power_cuts: list[tuple[Observed, int, int]] = []
         self.remarks: list[str] = []
         self.undecided: list[str] = []
         self.answers, self.work = Answers(), Work()
@@ -122,6 +128,7 @@ class Examiner:
         try:
             if self.prepare():
                 self.break_all()
+                self.cut_power()
         except KeyboardInterrupt:
             raise Interrupted(msgspec.structs.replace(self.stop(), interrupted=True)) from None
         return self.record()
@@ -250,6 +257,32 @@ class Examiner:
             left = ", ".join(f"{way} of {part}" for part, way, _ in waiting[:3])
             more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
             self.undecided.append(f"{why}, so these were not tried: {left}{more}")
+
+    def cut_power(self) -> None:
+        """End the usual diagnosis with a power cut of each store; see ``power.py``."""
+        scope, subject, history = self.scope, self.subject, self.users.history
+        if tuple(scope.ways) != USUAL or scope.only or self.trial.question.runtime == "cluster":
+            return
+        self.final, usual = self.final_work(), self.breaker.usual
+        for part in stores_to_cut(self.observed, self.final[0], self.audit is not None):
+            if (
+                self.breaker.usual != usual
+                or not usual
+                or time.monotonic() > self.trial.began + scope.seconds
+            ):
+                return
+            if subject.is_cache(part) or not (
+                part in self.stores.names or subject.services[part].what == "NATS"
+            ):
+                continue
+            seen, lost, checked = self.breaker.broken(part, POWER), 0, 0
+            if self.audit is not None:
+                audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=True))
+                if audit is not None and settled:
+                    lost = self.work.missing(history, audit)
+                    checked = sum(is_confirmed(done) and audit.times(done) is not None for done in history)
+                    self.work.blame(history, audit, len(self.observed))
+            self.power_cuts.append((seen, lost, checked))
 
     def break_one(self, part: str, way: str) -> None:
         """Break a whole part, and repeat that if a new finding may be chance."""
@@ -397,7 +430,7 @@ class Examiner:
     def record(self) -> Diagnosis:
         """The results so far."""
         subject, prover, q = self.subject, self.prover, self.trial.question
-        work, checked = self.final_work()
+        work, checked = self.final or self.final_work()
         findings = self.compared([one for series in self.series for one in series.findings()], None)
         for at, seen in enumerate(self.observed):
             wrong = work.get(at, Counter())
@@ -450,6 +483,7 @@ class Examiner:
         )
         for series in self.series:
             found = series.recorded(found)
+        found = with_power_cuts(found, self.observed, self.power_cuts, self.findings, self.scope.baseline)
         weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
         undecided = *self.undecided, *found.undecided, *weaker
         return self.caveats.applied(msgspec.structs.replace(found, undecided=undecided))

@@ -348,7 +348,10 @@ class _Explorer(Examiner):
         ]
         if not undecided and not hits and not any(seen.reached or seen.outage.bad for seen in self.observed):
             undecided.append("no fault struck a service that requests reached")
-        killed, warnings = {one.part for one in faults if one.way == "crash"}, list(found.remarks)
+        killed, warnings = (
+            {one.part for one in faults if FAULTS[one.way].process == "kill"},
+            list(found.remarks),
+        )
         warnings += [
             f"{one.part} lost its keys when it was killed, but all were to expire, as in a cache"
             for one in faults
@@ -372,7 +375,8 @@ class _Explorer(Examiner):
             requests=len(self.users.history), calls=self.calls.covered(),
             faults=dict(sorted(Counter([*hits, *(one.way for one in faults)]).items())),
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
-            violation=violation, undecided=tuple(dict.fromkeys(undecided)), limits=found.notes,
+            violation=violation, undecided=tuple(dict.fromkeys(undecided)), 
+            limits=(*found.notes, *found.power_cuts.values()),
             warnings=tuple(text for text in dict.fromkeys(warnings) if text not in undecided),
             wall_s=round(time.monotonic() - self.trial.began, 3), interrupted=searched.interrupted, **more,
         )  # fmt: skip

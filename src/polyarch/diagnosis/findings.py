@@ -33,6 +33,7 @@ _LONG = 3.0
 _ADVICE = {
     **{cause: remedy.advice for cause, remedy in REMEDIES.items()},
     "came-back-empty": "Keep the files of {service} in a volume, and do not reset them at its start.",
+    "unsynced": "Let {service} sync each write to its disk before it confirms the write.",
     "replication": "{service} may confirm writes that no replica has yet: let clients wait for one.",
     "job-taken": "{service} takes a job off the queue before it is done: acknowledge jobs only afterwards.",
     "confirmed-early": "Confirm a write only when a store has it on disk, not while it is only in memory.",
@@ -181,8 +182,14 @@ class Findings:
         if lost := work["lost"]:
             verb = "are" if lost > 1 else "is"
             said.insert(0, f"{lost} of {counted(checked, 'confirmed write')} {verb} lost")
+        settings = seen.before.guarantees.syncing if seen.before and seen.cut else ""
         if said:
-            yield self._finding("lost", seen, f"{after}, {': '.join(said)}.", *self._why_lost(seen))
+            yield self._finding(
+                "lost",
+                seen,
+                f"{after}, {': '.join(said)}." + f" It runs with {settings}." * bool(settings),
+                *self._why_lost(seen),
+            )
         if work["twice"]:
             evidence = f"{after}, the work of {counted(work['twice'], 'request')} was done twice."
             yield self._finding("twice", seen, evidence, "retry")
@@ -193,6 +200,8 @@ class Findings:
             return "replication", seen.part
         if seen.loss or forgets:
             return seen.loss.cause if seen.loss else forgets, seen.part
+        if seen.cut and seen.cut.dropped and seen.before is None and self.subject.services[seen.part].what:
+            return "unsynced", seen.part
         workers = [name for name in (seen.part, *seen.ended) if name in seen.consumers]
         return ("job-taken", workers[0]) if workers else ("confirmed-early", seen.part)
 

@@ -214,6 +214,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """The number of confirmed writes that were looked for after the faults; None if there was no way to."""
     stores_checked: dict[str, str] = {}
     """By service: what it held when it was killed."""
+    power_cuts: dict[str, str] = {}
+    """By service: how much its power cut dropped, or why that could not be tested."""
     undecided: tuple[str, ...] = ()
     """Why the result is no all-clear, whatever was found."""
     expected: tuple[Judged, ...] = ()

@@ -17,6 +17,7 @@ from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.calls.aims import AT_A_CALL, parse_call
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.ways import POWER, kills
 from polyarch.experiment.check.shrinking.reducer import rebased
 from polyarch.experiment.results.stored import SYSTEM_CHECK
 from polyarch.experiment.studies.outage import Outage, Repair
@@ -173,16 +174,19 @@ class Scheduler(Breaker):
             part = service_of(fault.process)
             is_store = part in self.stores.names
             is_fragile = bool(self.peers(part)) if is_store else part in self.consumers
-            return part in self.reach.services, fault.way == "crash", is_store, is_fragile
+            return part in self.reach.services, kills(fault.way), is_store, is_fragile
 
         return max(faults, key=rank)
+
+    def _losing_power(self, seen: Observed) -> list[str]:
+        return [fault.process for fault in self.schedule if fault.way == POWER]
 
     async def _fault(self, x: Experimenter, seen: Observed) -> None:
         """A killed process stays down until the other active faults are over too: a program may need its
         dependencies in order to start, which is no weakness."""
         events = [(fault.start, False, at) for at, fault in enumerate(self.schedule)]
         events += [(fault.start + fault.seconds, True, at) for at, fault in enumerate(self.schedule)]
-        killed = [service_of(fault.process) for fault in self.schedule if fault.way == "crash"]
+        killed = [service_of(fault.process) for fault in self.schedule if kills(fault.way)]
         # Before any fault: a backlog that one fault causes may drain after another, and is not lost.
         before = {part: await awaited(self.stores.watched(part)) for part in killed}
         active: dict[int, tuple[Observed, Repair]] = {}
@@ -199,11 +203,11 @@ class Scheduler(Breaker):
                 struck.append(one := Observed(part, fault.process, fault.way, outage, peers=self.peers(part)))
                 one.given = fault.given
                 active[at] = one, await self._strike(x, one)
-                one.before = before[part] if fault.way == "crash" else None
+                one.before = before[part] if kills(fault.way) else None
             elif ends and at in active:
                 if len(active) == 1 and active[at][0].peers:
                     await self._hold(x, active[at][0])  # until a replica has taken over
-                if fault.way == "crash":
+                if kills(fault.way):
                     due.append(at)
                 else:
                     await self._repair(x, *active.pop(at))

@@ -71,10 +71,12 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         accepted = "accepted " * any(one.no_verdict for one in (found.proof.asked if found.proof else ()))
         yield f"{several(unreached)} {were} not exercised: no {accepted}request reached {them}."
     if found.writes_checked:
+        late = {one.fault for one in found.findings} - {card.way for card in found.failures}
+        when = " before the power was cut" * ("power" in late)
         lost = sum(card.consequences.lost for card in found.experiments if card.consequences)
         some = f"{lost} were" if lost > 1 else f"{lost or 'none'} was"
         if lost or not any(one.kind == "lost" and one.call for one in found.findings):
-            yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost."
+            yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost{when}."
     elif found.experiments and found.writes_checked is None and not found.undecided:
         yield "No write was read back."
     yield from (f"Undecided: {reason}." for reason in found.undecided)
@@ -99,10 +101,9 @@ def _asides(found: Diagnosis) -> Iterator[str]:
     if harmless := _harmless(found):
         yield f"Users notice nothing when {several(harmless, 'or')} is killed."
     if stores := [f"{_name(name, found)} ({held})" for name, held in found.stores_checked.items()]:
-        yield (
-            f"Compared before and after a kill: {several(stores)}. A kill keeps the page cache, so a missing "
-            "fsync does not show."
-        )
+        untested = " A kill keeps the page cache, so a missing fsync does not show." * (not found.power_cuts)
+        yield f"Compared before and after a kill: {several(stores)}.{untested}"
+    yield from found.power_cuts.values()
     for part in (part for part in found.parts if part.datagrams):
         yield (
             f"{_name(part.name, found)} listens on UDP port {several(map(str, part.datagrams))}. UDP is not "

@@ -32,7 +32,7 @@ from polyarch.report.stores import as_given, repeated, verdicts_grid
 from polyarch.report.table import shown
 from polyarch.report.view.page import write_recording
 
-_PAGE_CACHE = "A kill keeps the page cache, so a missing fsync does not show."
+_PAGE_CACHE = "A kill keeps the page cache, so only a power cut shows a missing fsync."
 
 
 def _name(process: str) -> str:

@@ -15,9 +15,11 @@ def prepare_power_cuts(session: Any, faults: Sequence[Fault]) -> None:
         session.outside(session.wires.watch_disks(victims))
 
 
-def results_of_power_cuts(control: object, faults: Sequence[Fault]) -> tuple[list[Verdict], dict[str, int]]:
+def results_of_power_cuts(session: Any, faults: Sequence[Fault]) -> tuple[list[Verdict], dict[str, int]]:
     """An undecided verdict if a cut did not work, and the metric of the dropped bytes."""
-    cuts = getattr(control, "power_cuts", ()) if any(fault.kind == "power" for fault in faults) else ()
+    cuts = (
+        getattr(session.control, "power_cuts", ()) if any(fault.kind == "power" for fault in faults) else ()
+    )
     gaps = dict.fromkeys(
         f"durability was not tested at {c.process}: {c.untested}" for c in cuts if c.untested
     )

@@ -536,7 +536,7 @@ def record_of(
             {},
             None,
         )
-    untested, dropped = results_of_power_cuts(trial.session.control, trial.faults)
+    untested, dropped = results_of_power_cuts(trial.session, trial.faults)
     verdicts, metrics = [*verdicts, *untested], {**metrics, **dropped, **(measured or {})}
     latency, by_operation = aggregate.latency_of(results)
     if codes := aggregate.failures_of(loaded):

@@ -75,10 +75,11 @@ class Client:
         self.bucket: Any = None
 
     async def _log_in(self) -> None:
-        import nats
+        import nats.errors
+        from nats.aio.client import Client as Connection
 
         for login in self.logins:
-            self.link = nats.NATS()
+            self.link = Connection()
             try:
                 await self.link.connect(
                     f"nats://{self.member}:{self.port}", allow_reconnect=False, connect_timeout=1,

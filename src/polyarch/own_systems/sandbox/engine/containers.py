@@ -356,11 +356,9 @@ class Containers:
         container = self.containers[process]
         async with self._turns[container.member.network]:
             pass  # a restart that has begun comes first
+        is_dark = signum == signal.SIGKILL and process in self._without_power  # it must not run again
         with contextlib.suppress(OSError):  # it is not running
-            if container.paused and signum == signal.SIGKILL and process in self._without_power:
-                container.paused = False  # it must not run again, even for a moment
-                self._without_power.discard(process)
-            if container.paused and signum != signal.SIGSTOP:
+            if container.paused and signum != signal.SIGSTOP and not is_dark:
                 container.paused = False
                 await asyncio.to_thread(self.client.unpause, container.id)
             if signum == signal.SIGSTOP and not container.paused:
@@ -371,6 +369,10 @@ class Containers:
         container.killed = True
         try:
             await asyncio.to_thread(self.client.kill, container.id, int(signum))
+            if is_dark:
+                self._without_power.discard(process)
+                with contextlib.suppress(OSError):  # some engines deliver the signal only then
+                    await asyncio.to_thread(self.client.unpause, container.id)
         except OSError:  # it has just ended, or is between two restarts: no further end will be reported
             with contextlib.suppress(OSError):
                 await asyncio.to_thread(self.client.stop, container.id, 0)
