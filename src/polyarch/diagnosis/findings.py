@@ -285,6 +285,8 @@ class Findings:
             return "crash-on-lost-connection", crashed[0]
         if outlasts and late and (seen.loss or seen.part not in self.fronts):  # not merely a slow start
             return seen.loss.cause if seen.loss else "slow-recovery", seen.part
+        if seen.balanced and kills(seen.way) and any(done.code == "timeout" for done in seen.outage.bad):
+            return "silent-replica", seen.part
         if seen.peers:
             return "no-failover" if stopped and kills(seen.way) else "failover", seen.part
         return "single", seen.part
