@@ -109,11 +109,23 @@ def test_values_are_expected_at_once_or_eventually(site):
         assert site.times(site.visit(f"{{ask: '{order}', read_back: {{{look}, {said}}}}}")) == times
 
 
+def test_a_login_that_expires_right_after_a_guess_is_renewed(site):
+    guess = "GET", "/private", {"authorization": "{token}"}, "", {"kind": "GET /private", "user": "0"}
+    site.visit("POST /expire/first")
+    site.perform(lambda x: Requests(file=str(site.folder / "compose.yaml")).prepare(x.client))
+    assert site.perform(lambda x: x.client.probe(*guess)).status == 200
+    site.visit("POST /expire/another")
+    site.perform(pause)
+    assert site.perform(lambda x: x.client.ask(*guess)).status == 200
+    site.perform(pause)
+
+
 def test_an_expired_login_is_renewed_or_else_set_aside_and_errors_are_failures(site):
     site.perform(lambda x: x.client.learn(True))
     shared, own = site.visit(NOTE), site.visit("POST /expire/second", LOGIN, NOTE)
     assert is_confirmed(site.visit("POST /graphql"))
     site.perform(lambda x: x.client.learn(False))
+    site.perform(pause)
     assert is_confirmed(site.visit("POST /expire/third", NOTE))
     site.visit("POST /expire/fourth")
     site.perform(pause)

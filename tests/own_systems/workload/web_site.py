@@ -49,6 +49,8 @@ async def answer(request):
             return web.json_response({"token": tokens[-1]}, status=503 if tokens[-1] == "down" else 200)
         case "expire":
             tokens.append(key)
+        case "private" if request.headers.get("authorization") != tokens[-1]:
+            raise web.HTTPUnauthorized
         case "notes" if request.headers.get("authorization") != tokens[-1]:
             return web.json_response({"error": "token expired"}, status=401)
         case "notes" | "orders":

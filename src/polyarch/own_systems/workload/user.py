@@ -260,7 +260,7 @@ class User(Node, Asking):
     async def probe(
         self, method: str, target: str, headers: dict[str, str], body: str, how: dict[str, Any]
     ) -> Response:
-        """Try a guessed request, from which nothing is learnt.  After redirects, ``location`` is that of the
+        """Try a guessed request without judging its answer.  After redirects, ``location`` is that of the
         first.  Status 0: there was no answer."""
         manner = msgspec.convert(how, Manner)
         session, sent = (
@@ -270,6 +270,8 @@ class User(Node, Asking):
         with contextlib.suppress(Failure):
             first, following = await self.client.send(session, sent)
             last, _ = await self._followed(session, first, following)
+            if first.status < 400 and not wants_login(first):
+                self.admitted.add(manner.kind)
             if session.capture(manner.capture, first):
                 session.capture(manner.capture, last)
             return Response(last.status, last.body[:_PROBED], last.content_type, first.headers, first.cookies)
