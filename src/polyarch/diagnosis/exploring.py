@@ -108,6 +108,8 @@ class SystemCheck(ResultRecord, frozen=True, kw_only=True):
     undecided: tuple[str, ...] = ()
     """Why the result is not an all-clear, whatever was found."""
     warnings: tuple[str, ...] = ()
+    power_cuts: tuple[str, ...] = ()
+    """For each service: how much its last power cut dropped."""
     limits: tuple[str, ...] = ()
     wall_s: float = 0.0
     interrupted: bool = False
@@ -376,7 +378,7 @@ class _Explorer(Examiner):
             faults=dict(sorted(Counter([*hits, *(one.way for one in faults)]).items())),
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
             violation=violation, undecided=tuple(dict.fromkeys(undecided)), 
-            limits=(*found.notes, *found.power_cuts.values()),
+            limits=found.notes, power_cuts=tuple(found.power_cuts.values()),
             warnings=tuple(text for text in dict.fromkeys(warnings) if text not in undecided),
             wall_s=round(time.monotonic() - self.trial.began, 3), interrupted=searched.interrupted, **more,
         )  # fmt: skip

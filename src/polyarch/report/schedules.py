@@ -97,7 +97,7 @@ def _document(record: SystemCheck) -> Document:
             *([_story(record, record.violation)] if record.violation else []),
             *call_grids(record.calls, wrong=True),
             Grid("", [""], [[line] for line in coverage_sentences(record.calls)]),
-            verdicts_grid(record.verdicts, " ".join([_PAGE_CACHE, *untried])),
+            verdicts_grid(record.verdicts, " ".join([*(record.power_cuts or [_PAGE_CACHE]), *untried])),
         ],
         notes=record.limits,
         commands=[record.command] if record.command else [],
