@@ -151,6 +151,12 @@ class CallFaults(Series):
         return [Experiment(aim.part, aim.way, functools.partial(self._run, r, aim)) for r, aim in aims]
 
     def _run(self, request: Request, aim: Aim) -> None:
+        wedged = {one.aims[0].call.caller for one in self.results if one.cure == "restart"}
+        if self.choice.quick and aim.call.caller in wedged:  # each further call would cost another long wait
+            self.limits.append(
+                f"{aim.call.caller} stops working after a failed call, so --quick left out its others."
+            )
+            return
         result, call = self.examine(request, [aim]), aim.call
         # The caller has neither retried nor complained, so it may not notice a lost request either.
         unnoticed = result.confirmed and replace(call, occurrence=call.occurrence + 1) not in result.calls

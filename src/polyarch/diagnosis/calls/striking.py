@@ -241,7 +241,7 @@ class Striker:
         if (late := await self._control(x, route)) is not None:
             result.change = total([result.change, late])
             return
-        if await self.works(x, route, 0.0):  # a pool had a dead connection
+        if ("stuck", link) not in self.in_vain and await self.works(x, route, 0.0):  # a pool may be stale
             return
         old = {(store, row.name) for store, row in before}
         new = [(store, row) for store, row in after if (store, row.name) not in old]
