@@ -18,6 +18,12 @@ REDIS = {"image": "redis:7"}
 DURABLE = {**REDIS, "command": "redis-server --appendonly yes", "volumes": ["/data"]}
 
 
+@pytest.fixture(autouse=True)
+def _only_whole_parts(monkeypatch):
+    """These programs also lose or repeat work at single calls, which test_bugs_between_calls.py covers."""
+    monkeypatch.setattr("polyarch.diagnosis.calls.series.CallFaults.aims", lambda self: [])
+
+
 def program(command, **more):
     return {
         "image": "python:3-slim",
