@@ -53,7 +53,7 @@ def description_of(profile: Profile, name: str) -> str:
     total = sum(weight for _, weight, _ in ways)
     lines: dict[str, str] = {}
     for request, weight, span in sorted(ways, key=lambda way: -way[1])[:MOST]:
-        kind = stem = _name(request.partition("?")[0])
+        kind = stem = _name(" ".join(request.partition("?")[0].split()[:2]))  # without a query or a body
         for number in range(2, MOST + 2):
             kind = f"{stem}-{number}" if kind in lines else kind
         steps = list(_steps(span))
