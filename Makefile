@@ -209,6 +209,7 @@ bench: install $(INSTALLED_BENCH)
 	$(BIN)/python benchmarks/switches.py --json out/benchmarks/switches.json
 	$(BIN)/python benchmarks/wires.py --json out/benchmarks/wires.json
 	$(BIN)/python benchmarks/restarts.py --json out/benchmarks/restarts.json
+	$(BIN)/python benchmarks/costs.py --json out/benchmarks/costs.json
 	$(BIN)/python benchmarks/overlays.py --sizes 100,1000,10000 --json out/benchmarks/overlays.json
 	$(BIN)/python benchmarks/waiting.py --json out/benchmarks/waiting.json
 
