@@ -56,7 +56,8 @@ def test_what_maelstrom_rejects_is_named_and_what_it_ignores_is_no_violation(tes
 
 
 @pytest.mark.parametrize(("hops", "named"), [(10**9, True), (100, False)])
-def test_messages_that_circle_for_ever_are_named(tested, hops, named):
+def test_messages_that_circle_for_ever_are_named(tested, hops, named, monkeypatch):
+    monkeypatch.setattr("polyarch.foreign.chains._SLOW", 200)
     onward = "print(json.dumps(dict(src=m['dest'], dest=to, body=dict(type='ball', n=n + 1))), flush=True)"
     node = answering(
         "to = 'n1' if m['dest'] == 'n0' else 'n0'; "
@@ -65,6 +66,7 @@ def test_messages_that_circle_for_ever_are_named(tested, hops, named):
     )
     record = tested("-w g-set --node-count 2 --time-limit 1 --latency 20", node)[2]
     assert ["ball messages seem to circle for ever" in one for one in record["warnings"]] == [True] * named
+    assert record["messages"]["servers"] < 900  # two balls make over 1,000 unless they are slowed down
 
 
 @pytest.mark.slow

@@ -70,9 +70,15 @@ class Endpoint(Node):
         if target is None:
             return
         if linked:
-            fleet.chains.sent(number, Link(1, fleet.requests, self._kernel.now, kind, src, dest), cause)
+            held = fleet.chains.sent(
+                number, Link(1, fleet.requests, self._kernel.now, kind, src, dest), cause
+            )
             reference: Any = self.at(target.address, Endpoint)
-            self._env.send(reference, _labelled(target.__class__, kind[:40]), (line,))
+            message = reference, _labelled(target.__class__, kind[:40]), (line,)
+            if held:
+                self.after(held, self._env.send, *message)
+            else:
+                self._env.send(*message)
             return
         target.after(_NEARBY, target.take, line)
         if fleet.log is not None:
