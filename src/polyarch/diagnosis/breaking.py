@@ -270,6 +270,8 @@ class Breaker:
         seen.outage.back = self._repaired[seen.part] = x.now
         if not seen.peers:  # at once, before new writes hide the loss
             await self._compare(seen)
+            if seen.compared:  # a database listens while it recovers, which is not its clients' fault
+                seen.outage.back = x.now
 
     def _recent(self) -> list[Done]:
         return [done for done in self.users.history[self._first :] if done.name in self.usual]
