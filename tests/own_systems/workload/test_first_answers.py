@@ -82,8 +82,12 @@ FORMS = """
 F = "<form method=post action=/%s><input type=hidden name=csrf value=0123456789abcdef><input name=t></form>"
 posts = {"fatal": [], "all": [], "latest": [], "reset": []}
 
-def answer(request, body, _):
+def answer(request, body, headers):
     method, name = request.split(" /")
+    if name in ("signup", "login"):  # both log the user in, and the cookie is set only once
+        return (200, "") if headers["cookie"] else (200, "", ("set-cookie", "id=1"))
+    if not headers["cookie"]:
+        return 200, (F % "signup" + F % "login").replace("name=t", "name=t type=password")
     if name not in posts:
         return (404, "") if name else (200, "".join(F % name for name in posts))
     if method == "GET":

@@ -184,7 +184,7 @@ class Discovery:
         logins = [one for one in accounts if _is_login(one)]
         registrations = [one for one in accounts if _REGISTER.search(one.path)]
         for registration in registrations[:3] if logins else ():
-            if not 0 < (await self._try(self._steps(registration), SETUP)).status < 400:
+            if not 0 < (await self._try(self._steps(registration))).status < 400:
                 continue
             # It is refused when the setup is repeated.
             *page, last = self._steps(registration)
