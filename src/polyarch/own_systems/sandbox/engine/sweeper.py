@@ -21,6 +21,8 @@ from typing import Any
 __all__ = ["LABEL", "RUN", "abandoned", "start_sweeper", "sweep"]
 
 LABEL = "com.docker.compose.project"
+BORROWS = "polyarch.borrows"
+"""Marks a container that mounts another one's volumes.  It is removed first, or anonymous ones would stay."""
 RUN = re.compile(r"polyarch-[0-9a-f]{10}")
 """The name of a run's project."""
 _BUILDING = re.compile(r"^Step \d+/\d+ : .*\n ---> Running in ([0-9a-f]{12})$", re.MULTILINE)
@@ -44,8 +46,9 @@ def sweep(client: Any, run: str, logs: Path | None = None) -> bool:
         for log in logs.glob("*-build.txt") if logs is not None else ():
             list(pool.map(container, _BUILDING.findall(log.read_text(errors="replace"))[-1:]))
         while time.monotonic() < deadline:
-            containers = [one["Id"] for one in client.containers(all=True, filters=mine)]
-            list(pool.map(container, containers))
+            containers = client.containers(all=True, filters=mine)
+            for first in True, False:
+                list(pool.map(container, [c["Id"] for c in containers if (BORROWS in c["Labels"]) == first]))
             networks = [one["Id"] for one in client.networks(filters=mine)]
             volumes = [one["Name"] for one in client.volumes(filters=mine)["Volumes"] or ()]
             if not (containers or networks or volumes):

@@ -11,7 +11,7 @@ from polyarch.own_systems.sandbox.engine.connection import reason_of
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.derive import SHARED, Run
 from polyarch.own_systems.sandbox.engine.own_image import SITE
-from polyarch.own_systems.sandbox.engine.sweeper import LABEL
+from polyarch.own_systems.sandbox.engine.sweeper import BORROWS, LABEL
 from polyarch.own_systems.sandbox.messages import PowerCut
 
 _EXTENTS = ("python", "-S", "-B", "-P", f"{SITE}/polyarch/own_systems/sandbox/power/extents.py")
@@ -59,8 +59,8 @@ class Volumes:
         )  # fmt: skip
         self.helper = self.client.create_container(
             self.run.image, ["python", "-S", "-c", "import signal; signal.pause()"],
-            name=f"{self.run.name}-disk-{self.container.process}", labels={LABEL: self.run.name},
-            host_config=options,
+            name=f"{self.run.name}-disk-{self.container.process}",
+            labels={LABEL: self.run.name, BORROWS: ""}, host_config=options,
         )["Id"]  # fmt: skip
         self.client.start(self.helper)
 
