@@ -21,6 +21,7 @@ from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.moments import BRIEF, in_a_sentence, is_of_one_message
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.experiment.check.simulated.subjects import probes_of
+from polyarch.experiment.check.strategies.hold_and_release import stale_copies
 from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.check.strategies.support.profile import heartbeats
 from polyarch.experiment.check.strategies.support.strategy import Options
@@ -77,6 +78,18 @@ def without_slack(schedule):
 
 
 @pytest.mark.slow
+def test_copies_of_old_messages_arrive_beside_new_ones_and_replay(monkeypatch, only_preset):
+    monkeypatch.setattr(stale_copies, "_SHARE", 1.0)
+    only_preset("stale_copies")
+    made, twice = setting(Register()), 0
+    for seed in range(3):
+        first = attempt(made, seed)
+        assert perform(first.schedule, made=(made.architecture, made.job)).history == first.history
+        copied = [(f.start, f.text) for f in first.schedule.faults if f.kind == "duplicate"]
+        twice += len(copied) - len(set(copied))
+    assert twice, "a second copy is late after the first, not after the message"
+
+
 def test_an_answer_that_does_not_name_its_question_is_found():
     assert explore(setting(Handover(bug="read_state_unmatched")), range(400), workers=1).failing is not None
 
@@ -286,7 +299,7 @@ def test_no_strategy_uses_a_fault_that_is_left_out(unwanted):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("preset", ["per_event", "preemption", "stale_leader"])
+@pytest.mark.parametrize("preset", ["per_event", "preemption", "stale_copies", "stale_leader"])
 @pytest.mark.parametrize("kind", [Raft, MultiPaxos, Register])
 def test_what_is_decided_after_a_message_has_left_replays(kind, preset, only_preset):
     only_preset(preset)

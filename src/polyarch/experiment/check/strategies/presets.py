@@ -18,6 +18,7 @@ from polyarch.experiment.check.simulated.moments import LASTING
 from polyarch.experiment.check.simulated.schedule import Routine, Setting
 from polyarch.experiment.check.strategies.hold_and_release.first_decision import FirstDecision
 from polyarch.experiment.check.strategies.hold_and_release.preemption import Preemption
+from polyarch.experiment.check.strategies.hold_and_release.stale_copies import StaleCopies
 from polyarch.experiment.check.strategies.hold_and_release.stale_leader import StaleLeader
 from polyarch.experiment.check.strategies.long_waits.expiries import Expiries
 from polyarch.experiment.check.strategies.long_waits.idle import idle, lengths_of
@@ -36,6 +37,7 @@ from polyarch.runtimes.hints import expect
 
 _QUIET = 15.0  # events per second of an idle system, above which waiting is costly
 _GOLDEN = 0x9E3779B97F4A7C15  # 2⁶⁴ divided by the golden ratio, whose multiples spread most evenly
+_STALE_COPIES = 18  # a part of the weight of preemptions
 _HINTED = 32  # schedules whose length counts for a hint, because one alone may be too short
 
 
@@ -67,7 +69,7 @@ def _busy_clients(setting: Setting, usual: Routine) -> float:
 
 
 def _preemption(setting: Setting, usual: Routine) -> float:
-    return 45 - _stale_leader(setting, usual)
+    return 45 - _stale_leader(setting, usual) - _STALE_COPIES * ("duplicate" in setting.kinds)
 
 
 def _stale_leader(setting: Setting, usual: Routine) -> float:
@@ -115,6 +117,7 @@ PRESETS = {
     "from_boot": Preset("swarm", FromBoot, 10),
     "busy_clients": Preset("swarm", BusyClients, _busy_clients, "any_length mild", Options(visits=2)),
     "preemption": Preset("hold_and_release", Preemption, _preemption, "late loss partition"),
+    "stale_copies": Preset("hold_and_release", StaleCopies, _STALE_COPIES, "late loss partition duplicate"),
     "stale_leader": Preset("hold_and_release", StaleLeader, _stale_leader, "partition peers"),
     "first_decision": Preset("hold_and_release", FirstDecision, _first_decision, "any_length mild"),
     "expiries": Preset("long_waits", Expiries, _expiries, "any_length lasting"),
