@@ -77,7 +77,6 @@ def without_slack(schedule):
     return msgspec.structs.replace(schedule, faults=tuple(faults))
 
 
-@pytest.mark.slow
 def test_copies_of_old_messages_arrive_beside_new_ones_and_replay(monkeypatch, only_preset):
     monkeypatch.setattr(stale_copies, "_SHARE", 1.0)
     only_preset("stale_copies")
@@ -90,6 +89,7 @@ def test_copies_of_old_messages_arrive_beside_new_ones_and_replay(monkeypatch, o
     assert twice, "a second copy is late after the first, not after the message"
 
 
+@pytest.mark.slow
 def test_an_answer_that_does_not_name_its_question_is_found():
     assert explore(setting(Handover(bug="read_state_unmatched")), range(400), workers=1).failing is not None
 
