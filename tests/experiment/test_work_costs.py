@@ -92,3 +92,10 @@ def test_an_impossible_cost_is_refused(profile, cost):
 def test_the_options_of_one_system_require_its_name():
     with pytest.raises(pa.BadUse, match="require a system"):
         pa.calibrate(describe="app.yaml")
+
+
+@pytest.mark.slow
+def test_a_system_that_a_lock_limits_is_saturated_although_its_cores_are_idle():
+    given = {"on": "sim", "nodes": 4, "stay": 0.001, "kills": False, "rounds": 1, "workers": 1}
+    (run,) = pa.compare("mutex", "token_ring", **given).runs
+    assert 250 < run.saturation_throughput_per_s.median < 300

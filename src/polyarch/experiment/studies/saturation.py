@@ -37,6 +37,8 @@ _TELLS = 0.005
 """Minimum utilisation from which the number of clients for saturation can be extrapolated."""
 _GAIN = 1.05
 """Minimum increase of the throughput that justifies more clients."""
+_DOUBLED = 1.7
+"""If twice the clients raise the throughput by this factor, no limit is near."""
 _LESS = 0.7
 """If more clients reduce the throughput to this fraction, they have overloaded the system."""
 _LONGEST = 100.0
@@ -113,7 +115,10 @@ def saturated(trial: Trial, effort: Effort) -> Saturated:
     while (busiest := _busiest(now)) < (FULL if spacing and simulated else _BRIM):
         needed = round(clients / busiest) if busiest > _TELLS else None
         if simulated and not spacing and needed is not None and needed > effort.most_clients:
-            return Saturated(clients, throughput(now), False, needed, spacing)
+            # No utilisation shows a limit such as a lock, so see whether more clients help at all.
+            twice = closed_loop(trial, 2 * clients, effort, 2 * throughput(now), probe=True)
+            if throughput(twice) > _DOUBLED * throughput(now) or 2 * clients > effort.most_clients:
+                return Saturated(clients, throughput(now), False, needed, spacing)
         step = min(most, max(2.0, 1.3 / busiest if busiest else most))
         more = min(round(step * clients), effort.most_clients)
         if more < _GAIN * clients:
