@@ -46,6 +46,15 @@ def test_a_worker_and_its_database_are_exercised_through_the_queue():
     assert (reach.consumes("worker", [POLL] * 9), reach.consumes("worker", [POLL, insert])) == (False, True)
 
 
+def test_an_acknowledgement_is_work_although_nothing_answers_it():
+    ack, heartbeat = (
+        Exchange("listener-0", "redis-0", 1, "AMQP message", 0.0, 0.0, size, 0, 0, "", "", 0, "AMQP")
+        for size in (21, 8)
+    )
+    reach = reach_of([ack, PUSH] * 100)
+    assert [reach.consumes("listener", [one], ["redis"]) for one in (ack, heartbeat)] == [True, False]
+
+
 @pytest.mark.parametrize(("timer", "reached"), [(False, True), (True, False)])
 def test_rare_work_is_told_from_a_timer_by_a_longer_rest(timer, reached):
     done = call("worker-0", "redis-0", "LREM storing")

@@ -171,8 +171,12 @@ class Reach:
         """Whether a consumer does jobs, and writes to those of the ``broken`` services to which it wrote
         before.  Its reads prove nothing, because a cache may have replaced them."""
         usual = {call for call in self.caused if call[0] == service and _verb(call) not in _GREETINGS}
-        answered = (e for e in exchanges if e.received and (e.protocol, e.sent) != ("AMQP", _HEARTBEAT))
-        made = {call_of(e) for e in answered if call_of(e) not in self._idle or self._fetches(e)} & usual
+        # Nothing answers an acknowledgement or a blocking read until the next job comes.
+        sent = [e for e in exchanges if (e.protocol, e.sent) != ("AMQP", _HEARTBEAT)]
+        answered = [e for e in sent if e.received or service_of(e.target) == self.indirect.get(service)]
+        made = {
+            call_of(e) for e in answered if call_of(e) not in self._idle or not e.received or self._fetches(e)
+        } & usual
         writes = {
             call
             for call in usual & self._lately
@@ -180,7 +184,7 @@ class Reach:
         }
         wanted, written = {call[1] for call in writes}, {call[1] for call in made & writes}
         if not wanted and not any(call not in self._idle or _verb(call) in _POLLS for call in usual):
-            return any(call_of(e) in usual and e.received for e in exchanges)  # its jobs look like its polls
+            return any(call_of(e) in usual for e in answered)  # its jobs look like its polls
         return bool(written if wanted else made) and wanted & {*broken} <= written
 
 
