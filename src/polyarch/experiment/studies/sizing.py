@@ -286,7 +286,10 @@ class Search:
         """The cheapest tests first."""
         sized = self.sized(size)
         shape = _shape(size)
-        if self.wanted.survive:
+        full = fullest(self._predicted(size))
+        feasible = any(not one.sized.limit for one in self.roomy.values())
+        ruled_out = feasible and full is not None and full.share > _OVERLOADED  # as is found below
+        if self.wanted.survive and not ruled_out:
             if shape not in self.losses:
                 self.losses[shape] = self._simulated(
                     partial(self.tester.after_losses, self.question(size), sized)
