@@ -12,6 +12,8 @@ import re
 from collections import Counter
 from typing import Literal
 
+import msgspec
+
 from polyarch.components.call_names import SESSION, Namer
 from polyarch.core.records import Record
 
@@ -61,7 +63,7 @@ class Orders(Record, frozen=True, kw_only=True):
     faults: tuple[tuple[Point, Action], ...] = ()
 
 
-class Hit(Record, frozen=False):
+class Hit(msgspec.Struct):
     """A fault that has struck."""
 
     point: Point

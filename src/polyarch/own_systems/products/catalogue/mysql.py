@@ -106,7 +106,7 @@ def _guarantees(cursor: Any) -> Guarantees:
     cursor.execute("SHOW VARIABLES")
     values = dict(cursor.fetchall())
     syncing = [_FLUSH, *["sync_binlog"] * (values["log_bin"] == "ON")]
-    called = values.setdefault("transaction_isolation", values.get("tx_isolation", ""))
+    called = str(values.setdefault("transaction_isolation", values.get("tx_isolation", "")))
     repeatable = LEVELS[values.get(_SNAPSHOTS) == "ON"]
     level = {"SERIALIZABLE": LEVELS[2], "REPEATABLE-READ": repeatable, "READ-COMMITTED": LEVELS[0]}
     return Guarantees(
