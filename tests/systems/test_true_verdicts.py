@@ -18,8 +18,8 @@ REDIS = {"image": "redis:7"}
 DURABLE = {**REDIS, "command": "redis-server --appendonly yes", "volumes": ["/data"]}
 
 
-@pytest.fixture(autouse=True)
-def _only_whole_parts(monkeypatch):
+@pytest.fixture
+def only_whole_parts(monkeypatch):
     """These programs also lose or repeat work at single calls, which test_bugs_between_calls.py covers."""
     monkeypatch.setattr("polyarch.diagnosis.calls.series.CallFaults.aims", lambda self: [])
 
@@ -167,6 +167,7 @@ def test_a_counter_that_starts_again_is_lost_and_the_remedy_is_tried(project, tm
 
 
 @pytest.mark.parametrize("copied", [False, True], ids=["mounted", "copied"])
+@pytest.mark.usefixtures("only_whole_parts")
 def test_a_proxy_that_prolongs_an_outage_gets_a_shorter_fail_timeout(project, copied):
     site = (
         "upstream site { server web1:8000; server web2:8000; }\n"
@@ -201,6 +202,7 @@ def test_rows_of_an_unlogged_table_are_lost(project):
     assert found.findings[0].evidence.endswith("carts has 0 of 3 rows.")
 
 
+@pytest.mark.usefixtures("only_whole_parts")
 def test_lost_jobs_fail_the_run_whatever_a_dashboard_says(project, tmp_path):
     dashboard = program("python3 -m http.server 5555", ports=["5555:5555"], depends_on=["web"])
     services = {"flower": dashboard, "web": WEB, "worker": program("python3 worker.py"), "store": REDIS}
@@ -215,6 +217,7 @@ def test_lost_jobs_fail_the_run_whatever_a_dashboard_says(project, tmp_path):
     assert "are lost" in ElementTree.parse(junit).find("*/testcase[@name='crash']/failure").get("message")
 
 
+@pytest.mark.usefixtures("only_whole_parts")
 def test_a_worker_that_runs_on_without_working_is_stuck(project):
     services = {"web": WEB, "worker": program("python3 worker.py sulk"), "store": DURABLE}
     found = run(project, services, ask="POST /jobs/{unique}", parts="store", expect="stuck=0")
