@@ -133,7 +133,7 @@ def test_a_schedule_is_replayed_and_shown_with_a_corrected_copy(polyarch, store,
 
 
 def test_the_list_has_whole_summaries(polyarch):
-    assert "finds the owner of any key through them." in " ".join(polyarch("list")[1].split())
+    assert "finds the owner of any key through them." in " ".join(polyarch("list", "--full")[1].split())
 
 
 ASKING = """
