@@ -339,7 +339,10 @@ class Web(Http):
     title: ClassVar[str] = ""
 
     async def http(self, request: Request) -> Response:
-        if seconds := getattr(getattr(self._env, "process", None), "http_seconds", 0.0):  # in a simulation
+        process = getattr(
+            getattr(self, "_env", None), "process", None
+        )  # a unit test may call an unbound node
+        if seconds := getattr(process, "http_seconds", 0.0):  # in a simulation
             await self.work(seconds)
         try:
             segments, query = request.parts()
