@@ -27,5 +27,5 @@ def test_a_runtime_passes_and_repeats(runtime, tmp_path):
 
 
 def test_an_endless_loop_gets_a_sentence():
-    with pytest.raises(ValueError, match="without waiting for anything: an endless loop"):
+    with pytest.raises(ValueError, match="the tracer gave up, because n0 computed for 5 s without waiting"):
         maelstrom.check([sys.executable, "-c", "while True: pass"], "echo", nodes=1)
