@@ -29,3 +29,21 @@ def test_a_runtime_passes_and_repeats(runtime, tmp_path):
 def test_an_endless_loop_gets_a_sentence():
     with pytest.raises(ValueError, match="the tracer gave up, because n0 computed for 5 s without waiting"):
         maelstrom.check([sys.executable, "-c", "while True: pass"], "echo", nodes=1)
+
+
+BLOCKS = """
+import json, os, sys
+asked = json.loads(input())
+body = {"type": "init_ok", "in_reply_to": asked["body"]["msg_id"]}
+print(json.dumps({"src": asked["dest"], "dest": asked["src"], "body": body}), flush=True)
+os.system("head -c 200000 /dev/zero | wc -c >/dev/null")
+for asked in map(json.loads, sys.stdin):
+    body = {"type": "echo_ok", "in_reply_to": asked["body"]["msg_id"], "echo": "wrong"}
+    print(json.dumps({"src": asked["dest"], "dest": asked["src"], "body": body}), flush=True)
+"""
+
+
+def test_a_failure_after_a_call_that_the_tracer_does_not_control_gives_no_verdict(tmp_path):
+    found = maelstrom.check([sys.executable, "-c", BLOCKS], "echo", nodes=1, seeds=1, folder=tmp_path)
+    assert (found.exit_code, found.violation) == (3, None)
+    assert "blocked in system call 1" in found.limit

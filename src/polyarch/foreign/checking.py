@@ -79,7 +79,11 @@ class Performance:
         if adversary is not None:
             faults = tuple(among_nodes(result.given.faults))
             result.given = result.schedule = msgspec.structs.replace(result.given, faults=faults)
-        if WITHIN_LIMITS in (fleet := made[0].latest[0]).problems:
+        fleet = made[0].latest[0]
+        blocked = [note for note in fleet.notes if note.startswith("blocked in")]
+        if blocked and result.violations and not fleet.problems:  # virtual time went on without that thread
+            fleet.problems[WITHIN_LIMITS] = f"a thread {blocked[0]}"
+        if WITHIN_LIMITS in fleet.problems:
             result = dataclasses.replace(result, violations=[], history=[], tested={}, undecided=[])
         return cls(made, result, fleet)
 
