@@ -69,9 +69,19 @@ def in_a_sandbox(target: Any, options: Mapping[str, Any], work: Callable[[dict[s
         found: Any = work({"on": "local"})
     finally:
         FALLBACK.reset(token)
+    return cast("T", _marked(found, said))
+
+
+def _marked(found: Any, fallback: str) -> Any:
+    """A result that says, in itself or in each of its runs, that the images were not tested."""
     if hasattr(found, "warnings"):  # a check
-        found = msgspec.structs.replace(found, warnings=(*found.warnings, said))
-    return cast("T", found)
+        return msgspec.structs.replace(found, warnings=(*found.warnings, fallback))
+    if hasattr(found, "fallback"):
+        return msgspec.structs.replace(found, fallback=fallback)
+    for field in "runs", "points":
+        if isinstance(parts := getattr(found, field, None), tuple):
+            return msgspec.structs.replace(found, **{field: tuple(_marked(one, fallback) for one in parts)})
+    return found
 
 
 def _check(values: Mapping[str, Any], *, chosen: bool) -> None:

@@ -373,7 +373,7 @@ def unsustained(runs: Sequence[RunRecord]) -> list[str]:
 
 def warnings(runs: Sequence[RunRecord]) -> list[str]:
     """Reasons why figures may reflect the machine or the load generator, not the architectures."""
-    found = []
+    found = list(dict.fromkeys(run.fallback.rstrip(".") for run in runs if run.fallback))
     busy = [run.other_programs_percent or 0.0 for run in runs]
     if max(busy, default=0.0) > BUSY:
         share = " to ".join(dict.fromkeys(f"{share:.0f}" for share in (min(busy), max(busy))))

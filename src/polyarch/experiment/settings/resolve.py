@@ -22,6 +22,7 @@ from polyarch.core.listing import compact
 from polyarch.core.overrides import check_hooks, check_plain
 from polyarch.core.parameters import field_of
 from polyarch.core.redaction import remember
+from polyarch.core.suggestions import shell_line
 from polyarch.core.system import MOST_NODES
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.simulated.fault_kinds import CLIENT_CRASH
@@ -216,7 +217,9 @@ def values_of(
         values = settled(values, chosen[0].settings["file"], on)
     elif on == "docker":
         name = chosen[0].file or chosen[0].kind.name
-        raise BadUse(f"--on docker runs a Compose file; `polyarch export {name}` writes one for {name}")
+        own = {key: value for key, value in values.items() if key in chosen[0].kind.parameters}
+        command = shell_line("export", name, options={"to": "compose", **chosen[0].settings, **own})
+        raise BadUse(f"--on docker runs a Compose file; to write one, run: {command}")
     for name in values:
         those: list[Chosen[Any]] = [*chosen, job]
         having = [one for one in those if one.has(name)]
