@@ -128,6 +128,12 @@ paths:
         ('[{"jsonrpc": "2.0", "result": 1}]', '[{"jsonrpc": "2.0", "error": {"code": -1}}]', True),
         ('{"success": true}', '{"success": false}', True),
         ('{"code": 0, "data": 1}', '{"code": 500, "msg": "busy"}', True),
+        ('{"code": 0, "msg": "ok"}', '{"code": 50001, "msg": "system busy"}', True),
+        ('{"code": 1, "data": 5}', '{"code": 0, "data": null}', True),
+        ('{"errno": 0, "errmsg": ""}', '{"errno": 1, "errmsg": "redis down"}', True),
+        ('{"isSuccess": true}', '{"isSuccess": false}', True),
+        ('{"code": 200, "msg": "known"}', '{"code": 201, "msg": "created"}', False),
+        ('{"id": 1, "status": 0, "message": "a"}', '{"id": 1, "status": 1, "message": "a"}', False),
         ("[1]", '{"message": "try later"}', True),
         ("[1]", "<html>Back soon</html>", True),
         ("7 visits", "Error: connection refused", True),
@@ -142,6 +148,12 @@ def test_an_answer_that_turns_into_an_error_has_failed(usual, now, fails):
     shapes.error("kind", shape_of(Response(200, usual.encode())))
     shapes.learning = False
     assert bool(shapes.error("kind", shape_of(Response(200, now.encode())))) == fails
+
+
+def test_a_file_of_requests_may_have_read_backs(tmp_path):
+    lines = ["POST /notes -d id={unique} => GET /notes/{unique}", "GET /notes"]
+    (tmp_path / "asks.txt").write_text("\r\n".join(["# notes", *lines, ""]), encoding="utf-8-sig")
+    assert scripts_of("asks.txt", tmp_path) == [one for line in lines for one in scripts_of(line, tmp_path)]
 
 
 @pytest.mark.parametrize("settings", ["", "# nothing yet\n", "---\n"])

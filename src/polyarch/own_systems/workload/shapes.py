@@ -21,6 +21,13 @@ _ERRORS = ("errors", "error", "err", "exception", "errormessage", "error_message
 _NO_ERROR = ("0", "ok", "none", "false", "success")
 _MESSAGES = ("message", "msg", "detail", "reason")
 _STATES = ("status", "result", "state", "type", "code", "statuscode", "status_code")
+_RESULT = re.compile(
+    r"(?:is_?)?(?:success(?:ful)?|succeeded|ok)|(?:is|has)_?errors?|errno"
+    r"|(?:err|error|ret|return|result|response|status)_?code"
+)
+"""Fields that report the result of a request.  A bare ``code`` or ``status`` may be data."""
+_GOOD = re.compile(r"true|false|ok|success|0+|[12]00+|1")
+_ACCEPTED = re.compile(r"20\d")
 _TROUBLE = re.compile(
     r"error|exception|traceback|\bfail|refused|unavailable|unreachable|timed? ?out|went wrong|maintenance"
     r"|(?:cannot|can't|could not|unable to) ",
@@ -40,6 +47,9 @@ class Shape(NamedTuple):
     """Its words that may describe an error."""
     is_error: bool = False
     """Whether it is an error by a convention, such as GraphQL's or JSON-RPC's."""
+    results: tuple[tuple[str, str], ...] = ()
+    """The names and values of its result codes."""
+    message: str = ""
 
     @property
     def gist(self) -> tuple[str, ...]:
@@ -65,7 +75,7 @@ def shape_of(response: Response) -> Shape:
                 if isinstance(one, dict) and ("jsonrpc" in one or {*one} <= {"data", "errors"})
             )
             return next((shape for shape in map(_of_object, calls) if shape.is_error), Shape("json"))
-        return _of_object(value)
+        return _with_results(_of_object(value), value)
     if not body and response.content_type == EVENTS:
         return Shape("silence", "the stream delivers nothing")
     form = "page" if first == b"<" else "text"
@@ -75,6 +85,21 @@ def shape_of(response: Response) -> Shape:
         if certain or _TROUBLE.search(words):
             return Shape(form, words)
     return Shape(form)
+
+
+def _with_results(shape: Shape, given: dict[str, Any]) -> Shape:
+    fields = {name.lower(): value for name, value in given.items()}
+    messages = [value for name, value in fields.items() if name.endswith(_MESSAGES)]
+    is_envelope = "data" in fields or (bool(messages) and "id" not in fields)
+    results = tuple(
+        (name, str(value)[:40].lower())
+        for name, value in fields.items()
+        if isinstance(value, int | str)
+        and (_RESULT.fullmatch(name) or (is_envelope and name in ("code", "status")))
+    )
+    return shape._replace(
+        results=results, message=next(map(_words, filter(None, messages)), "") if results else ""
+    )
 
 
 def _of_object(given: dict[str, Any]) -> Shape:
@@ -118,6 +143,20 @@ class Shapes:
         """None: each kind's first answers are the usual ones."""
         self._usual: defaultdict[str, Counter[tuple[str, ...]]] = defaultdict(Counter)
         self._working: set[str] = set()
+        self._results: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
+
+    def _other_result(self, kind: str, shape: Shape) -> str:
+        """A result code that has always had one good value, and now has another."""
+        for name, value in shape.results:
+            usual = self._results.get((kind, name), ())
+            if (
+                len(usual) == 1
+                and value not in usual
+                and _GOOD.fullmatch(min(usual))
+                and not _ACCEPTED.fullmatch(value)
+            ):
+                return words_of(f"{name}: {value} {shape.message}")
+        return ""
 
     def error(self, kind: str, shape: Shape, *, varies: bool = False) -> str:
         """What is wrong with an answer; empty if nothing is, or if such answers are usual."""
@@ -125,10 +164,14 @@ class Shapes:
         turned = shape.is_error and kind in self._working and not varies
         if self.learning or (self.learning is None and usual.total() < _ENOUGH and not turned):
             usual[gist] += 1
+            for name, value in shape.results:
+                self._results[kind, name].add(value)
             if not shape.is_error:
                 self._working.add(kind)
             return ""
-        if gist in usual or kind not in self._working:
+        if other := self._other_result(kind, shape):
+            shape = shape._replace(trouble=shape.trouble or other)
+        if (gist in usual and not other) or kind not in self._working:
             return ""
         if shape.trouble:
             return (

@@ -4,7 +4,9 @@
 from __future__ import annotations
 
 import difflib
+import itertools
 import json
+import os
 import re
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -20,7 +22,7 @@ from polyarch.core.limits import HAR
 from polyarch.own_systems.readers.located_yaml import Map, Place, Plain, place_of
 from polyarch.own_systems.workload.curl import Field
 from polyarch.own_systems.workload.documents import parsed
-from polyarch.own_systems.workload.har_and_logs import from_har, own_entries
+from polyarch.own_systems.workload.har_and_logs import from_har, lines_of, own_entries
 from polyarch.own_systems.workload.redirects import REDIRECTS
 from polyarch.own_systems.workload.sessions import check_capture
 from polyarch.own_systems.workload.sources import collection_in, requests
@@ -33,6 +35,7 @@ SETUP = "setup"
 USERS = 4
 """Number of users who send the single requests."""
 _READ_BACK = re.compile(r"\s+=>\s+(?=[A-Z]+ +(?:/|http|ws)|curl )")
+_MOST_WITH_READ_BACKS = 10_000
 _OF_VALUES = ("expect", "eventually", "within")
 _FIELDS = ("ask", "status", "capture", "read_back", *_OF_VALUES)
 _EVENTUALLY, _LONGEST = 10.0, 60.0
@@ -177,7 +180,30 @@ def scripts_of(line: str, folder: str | Path, captured: Collection[str] = ()) ->
     if _READ_BACK.search(line) or any(f"{{{name}}}" in line for name in captured):
         step = _written(line, captured, folder)
         return [Script(steps=(step,), weight=step.request.weight)]
+    if steps := _with_read_backs(Path(folder, line.strip()), captured):
+        return [Script(steps=(step,), weight=step.request.weight) for step in steps]
     return [Script(steps=(Step(request=one),), weight=one.weight) for one in requests(line, folder)]
+
+
+def _with_read_backs(path: Path, captured: Collection[str]) -> list[Step]:
+    """The steps of a file that lists requests, if any of them has a read-back."""
+    if not os.path.isfile(path) or {".json", ".yaml", ".yml", ".log", ".gz"} & {path.suffix.lower()}:
+        return []
+    try:
+        lines = list(itertools.islice(lines_of(path), _MOST_WITH_READ_BACKS + 1))
+    except OSError:  # ``requests`` says what is wrong
+        return []
+    if not any(map(_READ_BACK.search, lines)):
+        return []
+    if len(lines) > _MOST_WITH_READ_BACKS:
+        raise ValueError(f"{path}: too many lines: with read-backs, the limit is {_MOST_WITH_READ_BACKS:,}")
+    steps = []
+    for number, line in enumerate(map(str.strip, lines), 1):
+        try:
+            steps += [_written(line, captured, path.parent)] if line and line[0] != "#" else []
+        except ValueError as error:
+            raise ValueError(f"{path}:{number}: {error}") from None
+    return steps
 
 
 def _written(line: str, captured: Collection[str], folder: str | Path) -> Step:
