@@ -19,7 +19,7 @@ def coverage_sentences(calls: Calls | None) -> Iterator[str]:
     every = [call for request in calls.requests for call in request.calls]
     if faults := sum(one.outcome != "missed" for call in every for one in call.struck):
         yield (
-            f"{calls.hit} of the {counted(len(every), 'call')} of requests that write "
+            f"Requests that write make {counted(len(every), 'call')}, of which {calls.hit} "
             f"{'was' if calls.hit == 1 else 'were'} hit, with {counted(faults, 'fault')}."
         )
     yield from calls.limits

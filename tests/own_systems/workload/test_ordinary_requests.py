@@ -7,11 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.core import Response
+from polyarch.core import Request, Response
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.guessing import way_out
 from polyarch.diagnosis.traffic import _Connection
 from polyarch.own_systems.description import Description, Project, Service, Volume
+from polyarch.own_systems.workload.connections import Door
 from polyarch.own_systems.workload.discovery import Discovery
 from polyarch.own_systems.workload.draft import draft
 from polyarch.own_systems.workload.job import Requests
@@ -148,6 +149,31 @@ def test_an_answer_that_turns_into_an_error_has_failed(usual, now, fails):
     shapes.error("kind", shape_of(Response(200, usual.encode())))
     shapes.learning = False
     assert bool(shapes.error("kind", shape_of(Response(200, now.encode())))) == fails
+
+
+@pytest.mark.parametrize(
+    ("line", "why"), [("POST /a => /a", "with its method"), ("GET /a -H 'Authorization: ***'", "is masked")]
+)
+def test_what_cannot_be_meant_literally_is_not_sent(line, why):
+    with pytest.raises(ValueError, match=why):
+        scripts_of(line, ".")
+
+
+@pytest.mark.parametrize("connection", [b"close", b"keep-alive"])
+def test_bytes_beyond_the_stated_length_do_not_fail_the_request(connection):
+    async def answer(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 200 OK\r\nConnection: %b\r\nContent-Length: 2\r\n\r\nokay" % connection)
+        writer.close()
+
+    async def ask_twice():
+        async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+            door = Door(server.sockets[0].getsockname()[1])
+            bodies = [(await door.exchange(Request("GET", "/"), None)).body for _ in range(2)]
+            await door.close()
+            return bodies
+
+    assert asyncio.run(ask_twice()) == [b"ok", b"ok"]
 
 
 def test_a_file_of_requests_may_have_read_backs(tmp_path):

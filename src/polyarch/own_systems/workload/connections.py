@@ -37,6 +37,17 @@ _ANY_CERTIFICATE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 _ANY_CERTIFICATE.check_hostname, _ANY_CERTIFICATE.verify_mode = False, ssl.CERT_NONE
 
 
+class _Lenient(aiohttp.client_proto.ResponseHandler):
+    """Keeps an answer that is longer than it says, as curl and browsers do.  aiohttp drops all that it has
+    parsed together with the surplus, so the head is parsed first."""
+
+    def data_received(self, data: bytes) -> None:
+        if data.startswith(b"HTTP/") and 4 <= (end := data.find(b"\r\n\r\n") + 4) < len(data):
+            super().data_received(data[:end])
+            data = data[end:]
+        super().data_received(data)
+
+
 class _Connector(aiohttp.BaseConnector):
     """Connects to one door, whatever the URL names.  aiohttp's connector for Unix sockets has no TLS."""
 
@@ -47,7 +58,7 @@ class _Connector(aiohttp.BaseConnector):
     async def _create_connection(
         self, req: aiohttp.ClientRequest, traces: object, timeout: object
     ) -> aiohttp.client_proto.ResponseHandler:
-        protocol = self._factory()
+        protocol = _Lenient(asyncio.get_running_loop())
         await self.door.connect(protocol, _server_name(req.headers["host"]) if req.is_ssl() else "")
         return protocol
 

@@ -165,6 +165,10 @@ def template(text: str, captured: Collection[str] = (), folder: str | Path = "."
         whole_files = sum(not one.name for one in options.form)
         if bool(options.text) + bool(options.data) + any(one.name for one in options.form) + whole_files > 1:
             raise ValueError("a request has one body: give a text, -d or -F")
+        if options.text.startswith("=>"):
+            raise ValueError("write a read-back with its method, as in POST /items/1 => GET /items/1")
+        if any(value.endswith("***") for value in options.headers.values()):
+            raise ValueError("a secret in this request is masked: replace *** with its value")
     except ValueError as error:
         raise ValueError(f"{text!r}: {error}") from None
     if found is None:
