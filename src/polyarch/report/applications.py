@@ -29,6 +29,10 @@ def application_answer(choice: Choice) -> tuple[str, ...]:
     where = f" in {several(best.regions)}" if best.regions else ""
     said = [f"Choose {_named(best)}{where}: for {_price(best)} it handles {load}."]
     said += [f"The next, {one.architecture}, costs {_money(one)}." for one in choice.runners_up[:1]]
+    if choice.survive == "any" and best.machines:
+        said.append(
+            "While a machine is lost, the others are busier, and requests may be slower than the targets."
+        )
     said += ["Its latency is close to the target: confirm it with a longer --duration."] * best.close
     return (*said, *_outlook(choice, best), *ending, choice.costs)
 

@@ -49,7 +49,9 @@ def _unavailable(model: Model, layout: Layout, target: Target, found: Availabili
 
 def _slow(model: Model, layout: Layout, target: Target, measured: float) -> str:
     if (steps := unloaded(model, layout, target, nearby=True)) >= 0.95 * target.value:
-        return f", because the steps take about {steps:,.{int(steps < 10)}f} ms even on idle machines"
+        way = unloaded(model, layout, target) - steps
+        more = f", and the distance to the users adds {way:,.0f} ms" * (way > max(1.0, 0.1 * steps))
+        return f", because the steps take about {steps:,.{int(steps < 10)}f} ms even on idle machines{more}"
     if unloaded(model, layout, target) >= 0.95 * target.value:
         flows = [flow for flow in model.demands(layout).flows if kind_of(target) in ("", flow.kind.name)]
         far = max(flows, key=lambda flow: flow.distance)
