@@ -61,7 +61,7 @@ def test_the_command_of_a_finding_finds_it_again(polyarch):
     Path("my app").mkdir()
     Path("my app/Procfile").write_text(f"web: {sys.executable} -m http.server --bind 127.0.0.1 $PORT\n")
     options = ["--ask", "GET /?a={1-9}&b=2", "--rate", 12.5, "--seed", 3, "--expect", "findings.down=0"]
-    code, out, _ = polyarch("run", "my app/Procfile", "--quick", *options, "--json", "first.json")
+    code, out, _ = polyarch("run", "my app/Procfile", "--quick", "--full", *options, "--json", "first.json")
     again = pasted(out, "run")
     assert {*map(str, options)} <= {*again}
     assert polyarch(*again, "--json", "again.json")[0] == code == 1

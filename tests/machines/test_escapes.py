@@ -28,7 +28,7 @@ def test_each_server_is_started_asked_and_weighed() -> None:
     found = asyncio.run(Isolation(servers=2, requests=5)._costs(["none", "namespaces"]))
     assert [row["isolation"] for row in found.rows] == ["none", "namespaces"]
     assert all(value for row in found.rows for value in row.values())
-    assert found.sentences[0].startswith("namespaces: ")
+    assert found.sentences[0].startswith("Compared with a server without isolation, one in namespaces ")
 
 
 @pytest.mark.systems
