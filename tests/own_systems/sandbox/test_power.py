@@ -29,7 +29,8 @@ def everything():
     os.close(write("b", b"kept", os.O_SYNC)), os.rename("b", "o_sync")
     os.close(write("o_dsync", b"kept", os.O_DSYNC))
     os.write(early, b"kept"), os.close(early)
-    os.pwritev(write("rwf_dsync", b""), [b"kept"], 0, os.RWF_DSYNC)
+    vector = (ctypes.c_char_p * 2)(b"kept", 4)  # some builds of Python lack os.RWF_DSYNC, which is 2
+    libc.pwritev2(write("rwf_dsync", b""), vector, 1, ctypes.c_long(0), 2)
     mapped = mmap.mmap(write("msync", b"...."), 4)
     mapped[:] = b"kept"; mapped.flush(); mapped[:] = b"XXXX"
     os.fsync(write("large", b"." * 3_000_000)), os.fsync(write("large", b"kept"))
