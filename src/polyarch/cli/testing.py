@@ -23,6 +23,7 @@ from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.report.exhaustive import escapes
 from polyarch.report.story import diagram, tell
+from polyarch.runtimes.loading import ImportPath
 
 
 class Check:
@@ -94,7 +95,7 @@ class Check:
             _fail(with_classes(example, paths_of(made)), made, again, command(path, example))
         if result.undecided or result.doubt:
             warnings.warn(f"{path} is kept, because its replay was inconclusive", stacklevel=3)
-        elif saved.architecture == paths_of(made)[0]:
+        elif _identity(saved.architecture) == _identity(paths_of(made)[0]):
             path.unlink()
         else:  # it may belong to a later check in the same test
             self._passed.add(path)
@@ -103,6 +104,11 @@ class Check:
         """When the test has passed, delete the schedules that passed with a changed architecture."""
         for path in self._passed - self._failing:
             path.unlink(missing_ok=True)
+
+
+def _identity(named: ImportPath) -> tuple[object, ...]:
+    """Without the path of its file, which a schedule in an unrelated folder does not keep."""
+    return named.module, named.name, named.values
 
 
 def _unwanted(example: Example, setting: Setting) -> list[str]:
