@@ -4,14 +4,15 @@ import dataclasses
 
 import pytest
 from msgspec.structs import replace
-from tests.report.test_true_stories import crash, late, slow_disk
-from tests.report.test_view import SCHEDULES
 
 from polyarch.experiment.check.loop import search
 from polyarch.faults.spec import Fault
 from polyarch.report.closing_sentence import headlined, history
 from polyarch.report.fault_sentences import FaultSentences
 from polyarch.report.view.telling import tell
+
+from .test_true_stories import crash, late, slow_disk
+from .test_view import SCHEDULES
 
 SENTENCES = FaultSentences(
     2.0, {"sieve": ["sieve-0"], "pulse": ["pulse-0"], "client": ["client"]}, {"client": "client-0"}
