@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from polyarch.components.base import ComponentError
 from polyarch.core import Verdict
+from polyarch.core.printable import printable
 from polyarch.diagnosis.findings import Repeat
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.rows import Sql
@@ -129,7 +130,7 @@ class Invariants(Series):
                     errors.append(_printable(str(error)) or type(error).__name__)
             await reader.close()
         if not answers:
-            raise _Unknown(errors[0] if errors else "there is no database")
+            raise _Unknown(errors[0] if errors else "no database was found")
         return Counter(
             _printable(", ".join(f"{k} = {v}" for k, v in row.items())) for rows in answers for row in rows
         )
@@ -196,4 +197,4 @@ class Invariants(Series):
 
 
 def _printable(text: str) -> str:
-    return "".join(c if c.isprintable() else "?" for c in " ".join(text.split()))
+    return printable(" ".join(text.split()))

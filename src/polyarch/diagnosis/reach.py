@@ -41,7 +41,7 @@ class Reach:
         self._rests = [(self._idle, seconds)]
         """The calls and the seconds of each time without requests."""
         self._empty = {call_of(e): e.received for e in sorted(idle, key=lambda e: e.received)}
-        """The largest answer to each call while there is no work."""
+        """The largest answer to each call while the system is idle."""
         self._lately: set[Call] = set()
         """The calls at the end of the load, when caches are warm."""
         self.caused: set[Call] = set()

@@ -58,7 +58,7 @@ def _unjudged(results: Sequence[Result]) -> Iterator[str]:
         reasons.setdefault(one.note or _WHY[one.outcome], []).append(one)
     for why, (first, *others) in reasons.items():
         more = f" The same goes for {counted(len(others), 'other fault')}." if others else ""
-        yield f"There is no verdict on what happens if {clause(first.request, first.aims[0])}: {why}.{more}"
+        yield f"It is unknown what happens if {clause(first.request, first.aims[0])}: {why}.{more}"
     if patient := list(
         dict.fromkeys(one.note for one in results if one.note and one.outcome not in UNJUDGED)
     ):

@@ -190,7 +190,7 @@ class Door:
     async def _message(
         self, socket: aiohttp.ClientWebSocketResponse, request: Request, until: Until
     ) -> Response:
-        """Send the body, if there is one, and return the reply.  A greeting is no reply."""
+        """Send the body, if there is one, and return the reply.  The server's greeting is skipped."""
 
         async def receive() -> Response:
             message = await socket.receive()
