@@ -99,9 +99,9 @@ class LocalSession(Session):
             if port and (trouble := port_trouble(port)):
                 raise SessionError(f"{trouble}: choose another for {address}, or 0 for any")
         _hear_interrupts()
-        if sys.platform != "linux":  # only on Linux can the janitor adopt the starter's forks
-            _allow_more_files()
-        elif placement.isolation == "none":
+        _allow_more_files()
+        # Only on Linux can the janitor adopt the starter's forks.
+        if sys.platform == "linux" and placement.isolation == "none":
             self.home.launch()  # their imports overlap with that of the event loop
         self._runner = asyncio.Runner(loop_factory=loop_factory())
         self._closed = False
@@ -584,7 +584,7 @@ async def _await(awaitable: Awaitable[T]) -> T:
 
 
 def _allow_more_files() -> None:
-    """macOS starts programs with a limit of 256 open files, which the users' connections would exceed."""
+    """The users' connections would exceed the usual limit of open files: 256 on macOS, 1,024 on Ubuntu."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(ValueError, OSError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 10_240)), hard))
