@@ -1,5 +1,6 @@
 """Timeouts and everyday events: an application with bugs, and its correct twin."""
 
+import resource
 import shutil
 import subprocess
 from pathlib import Path
@@ -46,6 +47,24 @@ def test_a_hanging_dependency_shows_timeouts_and_shared_threads(twins):
     assert wait.timeout_s == pytest.approx(1, abs=0.5)
     assert [wait.words for wait in flawed.timeouts] == ["no timeout within 5 s"]
     assert (effects(sound)["GET /home"], effects(flawed)["GET /cart"]) == ("degrades", "hangs")
+
+
+@pytest.fixture
+def as_few_files_as_on_ubuntu():
+    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (1024, before[1]))
+    yield
+    resource.setrlimit(resource.RLIMIT_NOFILE, before)
+
+
+@pytest.mark.usefixtures("as_few_files_as_on_ubuntu")
+@pytest.mark.parametrize(("threads", "effect"), [(150, "hangs"), (1000, "works")])
+def test_calls_without_a_timeout_fill_a_large_pool_at_any_rate(monkeypatch, tmp_path, threads, effect):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("THREADS", str(threads))
+    found = examined(monkeypatch, ["missing-timeout"], planted=True, rate=10)
+    assert effects(found)["GET /cart"] == effect, found.text()
+    assert (BUGS["all-threads-taken"] in alarms(found)) == (effect == "hangs")
 
 
 def test_everyday_events_show_their_bugs(twins):

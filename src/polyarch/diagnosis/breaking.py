@@ -115,6 +115,8 @@ class Observed:
     waits: Sequence[Wait] = ()
     bystanders: Sequence[str] = ()
     """The kinds of request that do not call the hanging part."""
+    piled_up: int = 0
+    """The number of requests that were waiting at the end of the hang."""
     balanced: Sequence[str] = ()
     """See ``_Outage``."""
     together: Sequence[str] = ()

@@ -77,6 +77,10 @@ _ADVICE = {
 }
 
 
+_SHED_LOAD = (
+    "The requests that piled up in the meantime may be blocking each other: refuse requests when too many "
+    "are waiting."
+)
 _START_ORDER = (
     "Let {service} retry at its start, set restart: unless-stopped, or let it depend on {part} with the "
     "condition service_healthy."
@@ -126,6 +130,7 @@ class Findings:
             (kind, effect), more = next(iter(stopped.items())), len(stopped) - 1
             evidence = f"When {name} hangs, {kind} {effect} too, although it does not call {name}."
             evidence += f" The same holds for {counted(more, 'other request')}." if more else ""
+            evidence += f" By then, {seen.piled_up} requests were waiting." if seen.piled_up > 1 else ""
             caller = next((wait.caller for wait in seen.waits if wait.request), self.fronts[0])
             yield self._finding("down", seen, evidence, "shared-threads", caller)
         for wait in {(w.caller, w.request): w for w in seen.waits if w.timeout_s is None}.values():
@@ -232,10 +237,13 @@ class Findings:
             how = f"{late[-1].name} still fails ({late[-1].code})" if late else "requests still get no answer"
             evidence = f"After {then}, {how} {outage.end - outage.back:.0f} s after the repair."
             cause = seen.loss.cause if seen.loss else "slow-recovery"
-            yield self._finding("stuck", seen, evidence, cause)
+            found = self._finding("stuck", seen, evidence, cause)
+            yield msgspec.structs.replace(found, advice=_SHED_LOAD + NOT_TRIED) if blocked(seen) else found
 
     def _felt(self, seen: Observed) -> Iterator[Finding]:
         """What users notice."""
+        if not seen.recovered and blocked(seen):  # two findings say so already
+            return
         outage = seen.outage
         when = f"When {self.name(seen.part)} {PHRASES[seen.way][0]} for {seen.seconds:g} s"
         bad, recovery = outage.bad, outage.recovery if seen.recovered else None

@@ -3,6 +3,8 @@ fired."""
 
 from __future__ import annotations
 
+import math
+
 import msgspec
 
 from polyarch.core import Task
@@ -15,6 +17,7 @@ from polyarch.diagnosis.stores import Stores
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.timeouts import Stopwatch
 from polyarch.diagnosis.ways import WAYS, kills
+from polyarch.own_systems.workload.statuses import CONNECTIONS
 
 _UNMEASURED = 5.0
 """Seconds for which a fault stays while requests wait, if their timeouts are not known."""
@@ -94,6 +97,12 @@ class Holder(Breaker):
             await x.sleep(_LOOK)
         watch.quiet, begin = False, x.now
         await self.users.begin(x)
+        if bystanders:  # as many must wait as in a long outage, or a large pool would never fill up
+            slow = [wait for wait in watch.waits or () if wait.waited_s > _PILING_UP]
+            if endless := {probe.kind for probe in probes if probe.is_open}:
+                self.users.catch_up(x, endless, math.inf)
+            elif slow:
+                self.users.catch_up(x, {wait.request for wait in slow}, _until_fired(slow) - _PILING_UP)
         await self._hold(x, seen)
         await watching
         waits = [msgspec.structs.replace(w, caller=self.twins(w.caller)[0]) for w in watch.waits or ()]
@@ -103,7 +112,9 @@ class Holder(Breaker):
         await x.sleep(max(0.0, begin + loaded - x.now))
         calls = [c for c in await awaited(self.subject.connections()) if c.target == seen.process and c.waits]
         # If each waiting request has a call of its own, all need the part, as when a cache has expired.
-        if not 0 < self.users.under_way(seen.outage.struck) <= len(calls) + 1:
+        # If our own connections are used up, the others wait for those.
+        seen.piled_up = self.users.under_way(seen.outage.struck)
+        if not 0 < seen.piled_up <= len(calls) + 1 and seen.piled_up < CONNECTIONS:
             seen.bystanders = bystanders
         seen.prolonged, seen.seconds = True, round(x.now - seen.outage.struck, 1)
         await self._repair(x, seen, repair)

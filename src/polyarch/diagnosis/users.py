@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import abc
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 import msgspec
 
@@ -15,7 +15,7 @@ from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.trial.trial import Trial
 from polyarch.measure.histogram import Histogram
 from polyarch.own_systems.workload.statuses import NO_VERDICT, RATE_LIMITED
-from polyarch.own_systems.workload.visits import Script
+from polyarch.own_systems.workload.visits import Script, label
 
 __all__ = ["Scripted", "Users"]
 
@@ -23,6 +23,8 @@ _WINDOW = 65.0
 """Seconds for which users wait for a rate limit: enough for one that counts by the minute."""
 _SLOWEST = 0.5
 """Requests per second below which they do not slow down."""
+_BACKLOG, _BURST = 220, 3.0
+"""The most visits in a backlog (Tomcat has 200 threads), and the seconds over which so many begin."""
 
 
 class Users(abc.ABC):
@@ -43,6 +45,11 @@ class Users(abc.ABC):
     async def slow_down(self, x: Experimenter) -> bool:
         """Wait for a rate limit, and stay below it from now on.  Returns whether that can be done."""
         return False
+
+    def catch_up(self, x: Experimenter, kinds: Collection[str], seconds: float) -> None:
+        """Add to the running load those requests of these kinds that it would send in so many seconds.  The
+        user's own tool cannot be asked to."""
+        return
 
     def result(self, history: Sequence[Done], seconds: float) -> LoadResult:
         """The figures of these requests."""
@@ -145,6 +152,25 @@ class Scripted(Users):
 
         self._open = True
         self._tasks.append(x.spawn(arrive()))
+
+    def catch_up(self, x: Experimenter, kinds: Collection[str], seconds: float) -> None:
+        def steps(script: Script) -> int:
+            return next((n for n, step in enumerate(script.steps, 1) if label(step.request) in kinds), 0)
+
+        async def arrive() -> None:
+            due, begun, until = 0.0, 0, x.now + 1.5 * _BURST
+            for script in self._turns():
+                due += len(script.steps) / self.rate
+                limited = any(done.code == RATE_LIMITED for done in self.set_aside)
+                if due > seconds or begun == _BACKLOG or x.now > until or limited or not self._open:
+                    return
+                if count := steps(script):
+                    self._tasks.append(x.spawn(self.follow(x, self.operations(script)[:count], waits=False)))
+                    begun += 1
+                    await x.sleep(_BURST / _BACKLOG)
+
+        if any(map(steps, self.scripts)):
+            self._tasks.append(x.spawn(arrive()))
 
     def _turns(self) -> Iterator[Script]:
         """The scripts by their weights, of which none is below half the mean."""

@@ -19,7 +19,7 @@ from yarl import URL
 
 from polyarch.core import BadArguments, Request, Response, Timeout, Unreachable
 from polyarch.core.errors import Broken, failure_from_wire
-from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
+from polyarch.own_systems.workload.statuses import CONNECTIONS, EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
 
 Until = Callable[[Response], bool] | None
@@ -52,7 +52,7 @@ class _Connector(aiohttp.BaseConnector):
     """Connects to one door, whatever the URL names.  aiohttp's connector for Unix sockets has no TLS."""
 
     def __init__(self, door: Door) -> None:
-        super().__init__(limit=256, keepalive_timeout=_FRESH)
+        super().__init__(limit=CONNECTIONS, keepalive_timeout=_FRESH)
         self.door = door
 
     async def _create_connection(

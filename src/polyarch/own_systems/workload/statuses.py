@@ -10,6 +10,8 @@ from polyarch.core.printable import printable
 
 __all__ = ["Statuses", "place_of", "words_of"]
 
+CONNECTIONS = 1024
+"""The most connections to one port.  Further requests wait in the client."""
 PATIENCE = 10.0
 """The users' timeout in seconds."""
 EVENTS = "text/event-stream"

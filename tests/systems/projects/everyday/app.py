@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler
 
 BUGS = os.environ["BUGS"].split(",")
 pool, stopping = [], threading.Event()
-threads = threading.Semaphore(3 if "all-threads-taken" in BUGS else 1000)
+threads = threading.Semaphore(int(os.environ.get("THREADS") or (3 if "all-threads-taken" in BUGS else 1000)))
 
 
 def connection():

@@ -3,7 +3,7 @@ x-app: &app
   image: python:3-slim
   working_dir: /app
   volumes: [".:/app"]
-  environment: {BUGS: "${BUGS:-}"}
+  environment: {BUGS: "${BUGS:-}", THREADS: "${THREADS:-}"}
 services:
   web: {<<: *app, command: python3 app.py web, ports: ["8000:8000"], depends_on: [tips, store]}
   tips: {<<: *app, command: python3 app.py tips, expose: ["8000"]}
