@@ -8,6 +8,17 @@ the two live runs differ by, and which error the prediction stated.
     python benchmarks/fidelity.py --only raft,Procfile
 
 ``Procfile`` stands for users' own systems: a service that asks another one.
+
+The model was developed without ``quorum`` and ``session_store``.  These are their results on a virtual
+machine with two AMD EPYC cores.  Throughput is that of 32 clients, and latency is measured at 30 % of it.
+
+    calibrated                predicted  figure          simulated  live     error  runs differ  stated
+    quorum, 5 servers         3 servers  throughput      1,498/s    1,719/s  -13 %  6 %          27 %
+                                         median latency  5.19 ms    5.18 ms  0 %    27 %         42 %
+                              9 servers  throughput      1,108/s    795/s    +39 %  21 %         27 %
+                                         median latency  5.03 ms    4.73 ms  +6 %   12 %         42 %
+    session_store, 3 servers  6 servers  throughput      1,130/s    997/s    +13 %  13 %         24 %
+                                         median latency  8.55 ms    7.54 ms  +13 %  13 %         43 %
 """
 
 from __future__ import annotations

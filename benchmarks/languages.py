@@ -13,6 +13,18 @@ messages show the clock and its random numbers, and all of them are part of the 
 A runtime that cannot be built is named.  The file is written after each runtime.
 
     python benchmarks/languages.py --json out/benchmarks/languages.json
+
+These results are from two busy AMD EPYC cores.  Python and Node.js spend most of their time starting.
+
+    runtime                       short: same trace  full: same trace  full schedules per second and core
+    Go 1.26                       1,000 of 1,000     10 of 10          4.9
+    Rust 1.95, threads (-O)       1,000 of 1,000     10 of 10          6.7
+    Rust 1.95, tokio (--release)  1,000 of 1,000     10 of 10          4.3
+    Node.js 20                    1,000 of 1,000     10 of 10          0.89
+    Python 3.11, threads          1,000 of 1,000     10 of 10          1.6
+    Python 3.11, asyncio          1,000 of 1,000     10 of 10          1.2
+    Java 17                       1,000 of 1,000     10 of 10          0.68
+    Ruby 3.1                      100 of 100         10 of 10          1.8
 """
 
 from __future__ import annotations

@@ -1,4 +1,13 @@
-"""Tries rounds on a store until one breaks a promise, and repeats saved ones."""
+"""Tries rounds on a store until one breaks a promise, and repeats saved ones.
+
+The first round cuts the leader off, and measures how long it takes until writes succeed again.  If the leader
+is unknown, every machine gets such a round, because a follower's failure can stall writes too.  The next
+rounds crash all machines and cut their power; a store that does not promise to survive a power cut gets it
+last.  Random faults last from half to twice as long as the measured failover.
+
+A failing round runs again without faults, and then with fewer of them.  If none can be dropped, it is
+repeated at most twice.  A violation counts even if it does not happen again.
+"""
 
 from __future__ import annotations
 

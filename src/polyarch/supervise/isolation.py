@@ -11,6 +11,10 @@ the mounts, so nothing is left whichever process is killed.  runc creates no cgr
 remain.
 
 Virtual machines run in QEMU (``vm.py``); their requirements are also checked here.
+
+A container can read programs, the file of the user's architecture and, with ``--handler``, the current
+folder, but nothing else in home folders.  As root it keeps only ``CAP_DAC_OVERRIDE``, to use other users'
+files in the run's folder.
 """
 
 from __future__ import annotations

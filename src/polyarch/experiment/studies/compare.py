@@ -6,6 +6,10 @@ advance, so each architecture gets the same ones at the same times, and its metr
 load.  Then each is saturated, with further rounds for those whose lead is open.  Then each role of each
 architecture is killed under load; a simulation also loses its machine.  Simulations do not disturb each
 other, so these two parts use all cores.
+
+Normally the rounds share the duration.  With faults, churn, a trace or targets, the first round takes all of
+it, and gives the same figures as ``run``.  Live systems are broken side by side, so their rate may be lowered
+by up to half unless the user gave one.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 ``polyarch calibrate -o src/polyarch/runtimes/sim/costs.json`` measures the defaults.  Laws and ``check`` do
 not use them.
+
+Other programs used a third of the machine when the defaults were measured.  The costs of a query at its
+client and of waking a function were fitted to that measurement afterwards.  An idle process needs more time
+for each message than these busy ones did.
 """
 
 from __future__ import annotations
