@@ -97,6 +97,9 @@ def _asides(found: Diagnosis) -> Iterator[str]:
         if asked.no_verdict:
             yield f"{asked.request} gives no verdict: {asked.no_verdict}."
     yield from coverage_sentences(found.calls)
+    for verdict in found.run.verdicts:
+        if verdict.holds and verdict.name.startswith("invariant "):
+            yield f"The {verdict.name} held; it was {verdict.detail}."
     yield from _side_effects(found)
     if harmless := _harmless(found):
         yield f"Users notice nothing when {several(harmless, 'or')} is killed."
@@ -193,6 +196,10 @@ def diagnosis_document(found: Diagnosis) -> Document:
 
 def _gist(finding: Finding) -> tuple[str, ...]:
     """What findings have in common if one of them can stand for all."""
+    if finding.cause == "not-atomic":  # the same damage, whichever call was hit
+        return finding.request, finding.evidence.rpartition(", but the work ")[2]
+    if finding.cause in ("no-restart-policy", "slow-recovery") and not finding.new:  # stuck implies down
+        return finding.cause, finding.service, finding.part * (finding.fault == LATE_START)
     of_the_part = finding.cause == "no-timeout" or finding.fault == LATE_START
     request = finding.request if finding.call or finding.new else ""
     return finding.kind, finding.cause, finding.service, finding.part * of_the_part, request
