@@ -5,6 +5,7 @@ import pytest
 from polyarch.cli import lesson
 from polyarch.cli.stored_answers import stored_topic
 from polyarch.evidence.subjects import SUBJECTS
+from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 
 
@@ -26,6 +27,12 @@ def test_a_word_of_a_textbook_leads_to_a_stored_answer(polyarch, word, topic):
     code, out, _ = polyarch("answer", word, "--stored")
     assert code == 0
     assert f"by polyarch answer {topic} " in " ".join(out.split())
+
+
+def test_containers_get_their_stored_answer_before_anything_is_measured(polyarch, monkeypatch):
+    monkeypatch.setattr(topics()["isolation"], "measure", lambda *_: ())
+    _, out, _ = polyarch("answer", "containers")
+    assert out.index("Stored answer") < out.index("Measured now")
 
 
 def test_a_misspelled_word_gets_that_word_suggested(polyarch):

@@ -13,7 +13,7 @@ from rich.markup import escape
 
 from polyarch import api
 from polyarch.cli import options, output
-from polyarch.cli.stored_answers import print_grid, print_stored, stored_answer, stored_topic
+from polyarch.cli.stored_answers import MEASURED_NOW, print_grid, print_stored, stored_answer, stored_topic
 from polyarch.cli.topics import answer_topic
 from polyarch.cli.topics import question_of as question_of_topic
 from polyarch.core import Architecture
@@ -111,7 +111,7 @@ def answer_(
         print_stored(text, out)
         if stored:
             return 0
-        out.print("\n[bold cyan]Measured now[/]  Ctrl-C stops this; --stored skips it.\n")
+        out.print(MEASURED_NOW)
     seen, codes = [], []
     for shown in subject.shown:
         with output.progress(quiet=quiet) as tell:

@@ -133,7 +133,7 @@ def _document(record: LawsRecord) -> Document:
         about=f"{sum(law.seconds for law in laws):.0f} s of measurements",
         answer=[hold, *([f"These do not: {several(failed)}."] if failed else [])],
         brief=[
-            Grid("", ["law", "claim", ""], rows, words=True),
+            Grid("What was tested", ["law", "claim", "verdict"], rows, words=True),
             Grid("What does not hold", ["law", "figure"], wrong, words=True),
         ],
         details=[_figures(law) for law in laws],

@@ -15,6 +15,8 @@ from polyarch.experiment import catalogue
 from polyarch.report.document import Grid
 from polyarch.report.table import grid_lines
 
+MEASURED_NOW = "\n[bold cyan]Measured now[/]  Ctrl-C stops this; --stored skips it.\n"
+
 
 def stored_answer(kind: type[Architecture]) -> str:
     """The stored answer in Markdown.  It is empty for a user's own architecture, whatever its name is."""

@@ -10,6 +10,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from polyarch.cli import output
+from polyarch.cli.stored_answers import MEASURED_NOW, print_stored, stored_topic
 from polyarch.evidence.topics import topics
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord, save
@@ -38,7 +39,7 @@ def question_of(kind: type[Topic]) -> str:
 
 
 def answer_topic(name: str, parameters: Mapping[str, Any], json: str | None) -> int:
-    """Measure, and print each part of the answer as soon as it is known."""
+    """Show the stored answer, unless options ask for another.  Then measure, and print each part."""
     kind, values = topics()[name], {given.replace("-", "_"): value for given, value in parameters.items()}
     if unknown := [given for given in values if given not in kind.parameters]:
         known = ", --".join(p.option for p in kind.parameters.values())
@@ -47,12 +48,17 @@ def answer_topic(name: str, parameters: Mapping[str, Any], json: str | None) -> 
     check_file("--json", json)
     quiet, out = json == "-", output.console()
     found: list[Found] = []
+    title, stored = f"[bold cyan]{name}[/]  {escape(question_of(kind))}\n", stored_topic(name) * (not values)
+    if stored and not quiet:
+        out.print(title)
+        print_stored(stored, out)
+        out.print(MEASURED_NOW)
     with output.progress(quiet=quiet) as tell:
         for part in topic.measure(tell):
             tell("", 0, None)
             if not quiet:
-                if not found:
-                    out.print(f"[bold cyan]{name}[/]  {escape(question_of(kind))}\n")
+                if not (found or stored):
+                    out.print(title)
                 _print(part, out)
             found.append(part)
     if json:

@@ -178,7 +178,7 @@ def verdicts_grid(verdicts: Sequence[Verdict], note: str = "") -> Grid:
     """A row for each promise."""
     words = [_WORDS.get(v.outcome, (v.outcome, "")) if v.promised else ("not promised", "") for v in verdicts]
     rows = [(v.name, Cell(*word), v.detail) for v, word in zip(verdicts, words)]
-    return Grid("", ("promise", "verdict", "evidence"), rows, words=True, note=note)
+    return Grid("Promises", ("promise", "verdict", "evidence"), rows, words=True, note=note)
 
 
 def _whole(line: str) -> RenderableType:
