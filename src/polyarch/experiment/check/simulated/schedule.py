@@ -144,6 +144,9 @@ class Routine(NamedTuple):
     clients_write: bool = False
     """Whether clients use their disks."""
     clients_read_clocks: bool = False
+    constants: tuple[float, ...] = ()
+    """The numbers from 5 on that the user's nodes hold or refer to, whatever they are called.  Any may be a
+    time or a size, so waits and bursts try them.  No deadline may depend on them."""
 
 
 @dataclasses.dataclass

@@ -2,7 +2,7 @@
 
 A preset is a strategy with its parameters.  A seed decides its preset and its schedule alone, so no answer
 depends on the number of workers.  The weights go by what the system was seen to do (``support/profile.py``)
-and by what its architecture declares, never by its source.
+and by the numbers that it declares or holds, never by their names.
 """
 
 from __future__ import annotations
@@ -37,7 +37,6 @@ from polyarch.runtimes.hints import expect
 
 _QUIET = 15.0  # events per second of an idle system, above which waiting is costly
 _GOLDEN = 0x9E3779B97F4A7C15  # 2⁶⁴ divided by the golden ratio, whose multiples spread most evenly
-_STALE_COPIES = 18  # a part of the weight of preemptions
 _HINTED = 32  # schedules whose length counts for a hint, because one alone may be too short
 
 
@@ -69,7 +68,8 @@ def _busy_clients(setting: Setting, usual: Routine) -> float:
 
 
 def _preemption(setting: Setting, usual: Routine) -> float:
-    return 45 - _stale_leader(setting, usual) - _STALE_COPIES * ("duplicate" in setting.kinds)
+    """Schedules with stale copies have preemptions too."""
+    return (27 if "duplicate" in setting.kinds else 45) - _stale_leader(setting, usual)
 
 
 def _stale_leader(setting: Setting, usual: Routine) -> float:
@@ -87,7 +87,8 @@ def _expiries(setting: Setting, usual: Routine) -> float:
     if not (setting.architecture.time_scales or (timed and usual.own_nodes)):
         return 0
     cost = max(1.0, usual.bustle / _QUIET)
-    if max(usual.periods, default=0) >= LASTING or setting.architecture.recovers_within > RECOVERY:
+    held = [one for one in usual.constants if type(one) is float] * usual.reads_clocks
+    if max((*usual.periods, *held), default=0) >= LASTING or setting.architecture.recovers_within > RECOVERY:
         return 150 / cost
     return (35 if usual.periods or usual.reads_clocks else 4) / cost**2  # clients mostly time retries
 
@@ -117,7 +118,7 @@ PRESETS = {
     "from_boot": Preset("swarm", FromBoot, 10),
     "busy_clients": Preset("swarm", BusyClients, _busy_clients, "any_length mild", Options(visits=2)),
     "preemption": Preset("hold_and_release", Preemption, _preemption, "late loss partition"),
-    "stale_copies": Preset("hold_and_release", StaleCopies, _STALE_COPIES, "late loss partition duplicate"),
+    "stale_copies": Preset("hold_and_release", StaleCopies, 36, "late loss partition duplicate"),
     "stale_leader": Preset("hold_and_release", StaleLeader, _stale_leader, "partition peers"),
     "first_decision": Preset("hold_and_release", FirstDecision, _first_decision, "any_length mild"),
     "expiries": Preset("long_waits", Expiries, _expiries, "any_length lasting"),

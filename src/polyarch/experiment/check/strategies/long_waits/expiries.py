@@ -48,6 +48,8 @@ class Expiries(Strategy):
 
     def __init__(self, setting: Setting, seed: int, options: Options) -> None:
         super().__init__(setting, seed, options)
+        guessed = () if setting.architecture.time_scales else self.usual.constants
+        self.times = (*self.usual.periods, *guessed)
         self.steps: dict[Kind, _Step] = {}
         self.stalls = Stalls(self.control, self.period)
         self.moves = (self.visit, self.stall, self.wait, self.release, self.restart)
@@ -84,7 +86,7 @@ class Expiries(Strategy):
     def round(self) -> Steps:
         """One move.  A stall calls for a wait, and then for its release, the more so if nothing works."""
         old, stuck = (
-            self.kernel.now - ns(min(self.usual.periods, default=_LADDER[0])),
+            self.kernel.now - ns(min(self.times, default=_LADDER[0])),
             1 + min(6, self.clients.failures) / 2,
         )
         aged, young = any(s.since < old for s in self.stalls), any(s.since >= old for s in self.stalls)
@@ -192,8 +194,9 @@ class Expiries(Strategy):
         """One of the system's own times, or of the ladder.  Those that cost many events are rarer."""
         bustle = bustle_of(self.usual, long_timers(self.kernel, self.control.own))
         longest = min(self.clients.left(self.run.end) / 3, _MOST / max(bustle, 1e-9))
-        times = dict.fromkeys((one for one in self.usual.periods if one < longest), 1.0)
-        if not (times and self.random.chance(0.85 if self.setting.architecture.time_scales else 0.4)):
+        times = dict.fromkeys((one for one in self.times if one < longest), 1.0)
+        named = self.setting.architecture.time_scales or self.usual.constants
+        if not (times and self.random.chance(0.85 if named else 0.4)):
             times = {one: one**-0.25 for one in _LADDER if one < longest}
         weights = {one: weight / (_CHEAP + bustle * one) for one, weight in times.items()}
         return weighted(self.random, weights) if weights else longest

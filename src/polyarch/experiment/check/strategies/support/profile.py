@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from polyarch.core import Architecture, Done, Random
-from polyarch.experiment.check.diagnostics.own_code import functions_of
+from polyarch.experiment.check.diagnostics.own_code import functions_of, reached
 from polyarch.experiment.check.rules.progress import Tries
 from polyarch.experiment.check.simulated.execute import Performance, perform
 from polyarch.experiment.check.simulated.moments import Arrivals, value_name, without_digits
@@ -104,8 +104,14 @@ def routine(setting: Setting) -> Routine:
             ended=_ended(setting, history) if setting.has_own_job else frozenset(),
             clients_write=any(env._disk is not None for env in clients),
             clients_read_clocks="client-0" in readers,
+            constants=_constants(setting.architecture),
         )
     return setting.routine
+
+
+def _constants(architecture: Architecture) -> tuple[float, ...]:
+    numbers = [one for one in reached(architecture.system()) if type(one) in (int, float)]
+    return tuple(sorted(one for one in numbers if _LONG <= one < _NEVER))
 
 
 def _distinct(timers: Sequence[float]) -> list[float]:

@@ -30,6 +30,7 @@ _OF_A_RUNG = 25.0  # the mean number of events that each adds to a schedule
 _OF_PARAMETERS = 45.0  # the mean number of changes that these add
 _OFTEN = 0.1  # of the schedules at most
 _SIZES = range(40, 2**20 + 1)  # ordinary schedules pass smaller ones, and no burst a larger one
+_SMALL = 100  # up to which a constant is mostly a time or a share
 _LONGEST = 20_000  # changes
 _MOST = 1_000_000  # events of a schedule's bursts
 _CHEAP = 1500  # changes up to which another burst is likely
@@ -44,9 +45,15 @@ def declared_sizes(setting: Setting) -> tuple[int, ...]:
     return tuple(sorted({value for value in values if type(value) is int and value in _SIZES}))
 
 
+def _exact_sizes(setting: Setting) -> list[int]:
+    """The declared sizes, and the constants that may be sizes."""
+    held = (one for one in routine(setting).constants if type(one) is int and _SMALL < one <= _LONGEST)
+    return sorted({*declared_sizes(setting), *held})
+
+
 def sizes_of(setting: Setting) -> dict[int, float]:
     """The numbers of changes that a schedule's bursts may go by, each with its share of all schedules."""
-    declared, effort = declared_sizes(setting), routine(setting).effort
+    declared, effort = _exact_sizes(setting), routine(setting).effort
     shares = {size: _OF_A_RUNG / (size * max(effort, 10.0)) for size in _LADDER}
     shares |= {size: min(_OFTEN, _OF_PARAMETERS / size) / len(declared) for size in declared}
     return {size: share for size, share in shares.items() if size <= _LONGEST and size * effort < _MOST / 3}
@@ -70,7 +77,7 @@ class Bursts:
         self.control, self.clients, self.usual = strategy.control, strategy.clients, strategy.usual
         self.run, self.kernel, self.patience = strategy.run, strategy.kernel, 2 * strategy.scale
         self.size = size_of(strategy.setting, strategy.opening.seed)
-        self.declared = self.size in declared_sizes(strategy.setting)
+        self.declared = self.size in _exact_sizes(strategy.setting)
         self.made = 0
         """The number of changes in bursts; in wide ones, only those of new subjects count."""
         self.goal = self.until = 0
