@@ -11,6 +11,7 @@ import heapq
 import itertools
 import os
 import random
+import re
 import select
 import socket
 import struct
@@ -36,6 +37,8 @@ SEND_AGAIN = 0.2
 """Seconds until TCP retransmits a lost packet; doubled each time."""
 PATIENCE = 0.005
 """Maximum seconds for which this loop may delay others in the process."""
+_AWAITS_WORK = re.compile(rb"(\*\d+\r\n\$\d+\r\n)?(B[LRZ]M?POP|BLMOVE|XREAD)", re.IGNORECASE)
+"""Redis's blocking reads, which are meant to wait."""
 RELAYED = "(relayed)"
 """The source of connections that a wire on another machine has already disturbed and recorded."""
 _NEVER = float("inf")
@@ -436,7 +439,9 @@ class Wires(Pairs[Side]):
     def give_up(self, client: Side) -> None:
         """End a connection whose latest request has waited too long."""
         exchange = client.exchange
-        if exchange is not None and not exchange[7] and self.now >= exchange[4] + client.wire.patience:
+        if exchange is None or exchange[7] or _AWAITS_WORK.match(exchange[3]):
+            return
+        if self.now >= exchange[4] + client.wire.patience:
             self.reset(client)
 
     def closed(self, end: Side) -> None:

@@ -30,6 +30,8 @@ _HAS_WORKERS = ("gunicorn", "uvicorn", "hypercorn", "puma")
 _WORKERS = "4"
 _MOST = 4
 """Maximum number of processes of a service that runs as a function."""
+_BROKERS = ("RabbitMQ", "NATS")
+"""They do not answer every message."""
 _PATIENCE = 1.0
 """Timeout of a request between two services, in seconds."""
 
@@ -98,7 +100,8 @@ def kept_for(seconds: float, description: Description) -> Description:
 
 def timeout(description: Description, front: str) -> Description:
     """Requests between services have a timeout of one second."""
-    others = [msgspec.structs.replace(s, patience=_PATIENCE) for s in description.services if s.name != front]
+    called = [s for s in description.services if s.name != front and s.what not in _BROKERS]
+    others = [msgspec.structs.replace(s, patience=_PATIENCE) for s in called]
     if not others:
         raise ValueError("timeouts between services require at least two services")
     return _replaced(description, others)

@@ -259,7 +259,7 @@ class Laboratory:
             for instance in self.instances.values():
                 if instance.running and instance.remote is None:
                     instance.look()
-                    if instance.service.idle and instance.ready:
+                    if instance.service.idle and instance.ready and instance.ports:  # nothing wakes a worker
                         await self.rest(instance)
             if self.meter.starts:
                 self.read_wires()
