@@ -165,6 +165,6 @@ def test_a_jobs_own_figures_are_rows_and_what_was_not_measured_is_a_gap() -> Non
 
 def test_what_does_not_fit_beside_each_other_comes_below_with_the_best_of_all_marked() -> None:
     said = text(measured_comparison(), 70)
-    lines = [line.split() for line in said.splitlines() if "success (%)" in line]
+    lines = [line.split() for line in said.splitlines() if line.startswith(" success (%)")]
     assert lines == [["success", "(%)", "98.5", "100", "*"], ["success", "(%)", "50"]]
-    assert text(measured_comparison(), 90).count("success (%)") == 1
+    assert text(measured_comparison(), 90).count("\n success (%)") == 1

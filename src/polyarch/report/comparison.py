@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import textwrap
 from collections.abc import Mapping, Sequence
 
 from polyarch.core.job import Measure
@@ -12,6 +13,7 @@ from polyarch.report import contestants, silence
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
 from polyarch.report.complexity import complexity
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
+from polyarch.report.effects import plain
 from polyarch.report.figures import (
     CLIENTS,
     FIGURES,
@@ -178,7 +180,7 @@ def _columns(c: Comparison, *, wide: bool = False) -> list[Grid]:
     speed = {f"{kind} latency (ms)": latency_of_kind(kind) for kind in main_kinds(runs)}
     speed |= {f"{tail.name.removeprefix('latency ')} (ms)": tail} if tail else {}
     own = [f for f in map(measured, c.measures) if any(f.value(run) for run in runs)]
-    speed |= {f"{plain_name(f)} {f.unit}".rstrip(): f for f in own}
+    speed |= {textwrap.fill(plain(f.name) + f" ({f.unit})" * bool(f.unit), 20): f for f in own}
     means = "Latencies by kind are means." * bool(main_kinds(runs))
     saturated = any(SATURATION.value(run) for run in runs)
     busy = "Only busy cores are counted." * (c.runtime != "sim" and any(map(PER_CORE.value, runs)))

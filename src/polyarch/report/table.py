@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from rich import box
@@ -78,7 +79,7 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
         for at in range(len(grid.names))
     ]
     texts = [[cell if isinstance(cell, str) else cell.text for cell in row] for row in grid.rows]
-    names = [name.replace(":", "\n") for name in grid.names]
+    names = [_in_lines(name) for name in grid.names]
     sizes = [  # words can be wrapped
         min(
             _PROSE if 0 < at < grid.texts else 999,
@@ -88,7 +89,7 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
         for at in range(len(grid.names))
     ]
     if tight := grid.folds and sum(sizes) + len(sizes) - 1 > width:
-        words = [word for row in [grid.names, *texts] for word in row[0].replace(":", " ").split()]
+        words = [word for row in [grid.names, *texts] for word in _in_lines(row[0]).split()]
         sizes[0] = min(sizes[0], max(map(len, words), default=0) + 2)
     groups = [[*range(grid.texts)]]
     for at in range(grid.texts, len(grid.names)):
@@ -110,11 +111,16 @@ def grid_lines(grid: Grid, width: int) -> Iterator[RenderableType]:
         yield Text(grid.note, style="dim")
 
 
+def _in_lines(name: str) -> str:
+    """The parameters of ``raft:nodes=5`` get a line of their own.  A request's body is broken at a comma."""
+    return re.sub(r':(?=[\w.-]+=)|(?<=,) (?=")', "\n", name)
+
+
 def _table(grid: Grid, columns: Sequence[int], marked: Sequence[bool], tight: bool) -> Table:
     table = Table(show_header=any(grid.names), box=box.SIMPLE_HEAD, show_edge=False, header_style="bold")
     for at in columns:
         figures = at >= grid.texts and not grid.words
-        name = grid.names[at].replace(":", "\n") + " " * len(_MARK) * (marked[at] and figures)
+        name = _in_lines(grid.names[at]) + " " * len(_MARK) * (marked[at] and figures)
         table.add_column(
             escape(name),
             justify="right" if figures else "left",
@@ -126,6 +132,8 @@ def _table(grid: Grid, columns: Sequence[int], marked: Sequence[bool], tight: bo
         if grouped and row[0]:
             table.add_section()  # related rows share one name
         cells = [*row[:-1], Cell(_PLACEHOLDER, "quiet")] if _is_command(row) else row
+        if tight and isinstance(cells[0], str):
+            cells = [_in_lines(cells[0]), *cells[1:]]
         table.add_row(*(_cell(cells[at], marked[at], at >= grid.texts and not grid.words) for at in columns))
     return table
 
