@@ -14,6 +14,7 @@ from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
 from polyarch.experiment.check.strategies.presets import attempt, preset_of
 from polyarch.experiment.check.strategies.support.profile import routine
+from polyarch.experiment.check.strategies.volume.bursts import sizes_of
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv, Value
 
@@ -234,6 +235,23 @@ class Timed(Redlock):
 def test_times_are_observed_or_declared_and_never_read_from_the_source():
     assert routine(setting(Timed())).periods == (30, 45, 600)
     assert routine(setting(Redlock())).periods == ()
+
+
+def holding(**constants):
+    class Holding(Redlock):
+        def build(self, system):
+            system.role("locks", locks := type("Held", (Locks,), {**constants, "__module__": __name__})())
+            system.clients(Locking(locks=locks, atomic=True))
+
+    return setting(Holding())
+
+
+def test_constants_choose_schedules_by_their_values_alone():
+    plain, named = holding(a=420.0, b=700), holding(lease_ms=420.0, ttl=700)
+    assert routine(plain).constants == routine(named).constants == (420.0, 700)
+    assert routine(named).periods == (), "deadlines go by these"
+    assert 700 in sizes_of(named)
+    assert of_expiries(plain, 50) == of_expiries(named, 50) != of_expiries(holding(), 50)
 
 
 @pytest.mark.parametrize("wrong", [30, "30", (0,), (float("nan"),), ("1h",), lambda self: (30,)])

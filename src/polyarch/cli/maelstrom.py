@@ -158,7 +158,8 @@ class ProgramSearch:
     strategy: Annotated[
         tuple[str, ...],
         Option(
-            help=f"How schedules are made: some of {', '.join(NAMES)}, with commas.  [default: all]",
+            help=f"How schedules are made: some of {', '.join(NAMES)}, with commas.  "
+            "[default: all but volume]",
             negative=(),
             show_default=False,
         ),
