@@ -96,7 +96,7 @@ def application_document(choice: Choice) -> Document:
         "architecture",
         "machines",
         "cost a\nmonth",
-        f"{kind}\np99 ms".lstrip(),
+        f"{kind}\np99 (ms)".lstrip(),
         "downtime\na year",
         "bottleneck",
     ]

@@ -81,7 +81,7 @@ def choice_document(choice: Choice) -> Document:
     if any(one.cost is not None for one in (*filter(None, [choice.best]), *choice.others)):
         return application_document(choice)
     enough = [*filter(None, [choice.best]), *choice.runners_up]
-    names = ["architecture", "size", "cores", "machines", *(choice.targets or ["p99 ms"]), "busiest"]
+    names = ["architecture", "size", "cores", "machines", *(choice.targets or ["p99 (ms)"]), "busiest"]
     others: list[Row] = [
         [one.architecture, f"{one.limit[:1].upper()}{one.limit[1:]}"] for one in choice.others
     ]

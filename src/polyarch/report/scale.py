@@ -154,7 +154,7 @@ def scale_document(scale: Scale) -> Document:
             number(p.clients),
             Cell(percent(p.unsuccessful, 2), "bad") if p.unsuccessful else "0",
         ])  # fmt: skip
-    names = [_name(scale), "throughput /s", "of linear", "p99 ms", "messages", "clients", "failed"]
+    names = [_name(scale), "throughput /s", "of linear", "p99 (ms)", "messages", "clients", "failed"]
     return Document(
         title=f"{scale.architecture}: {scale.job} on {scale.runtime} with more {_name(scale)}",
         about="; ".join(filter(None, (counted(scale.rounds, "round"), scale.placement))),
