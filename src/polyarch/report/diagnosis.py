@@ -25,8 +25,6 @@ _CAUSES = {
     "no-timeout": "no timeout",
 }
 _BAR = 20
-_SHOWN = 8
-"""Number of findings that are shown without ``--full``."""
 
 
 def diagnosis_sentences(found: Diagnosis) -> tuple[str, ...]:
@@ -161,7 +159,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
     rest = [line for line in found.sentences if line not in {*answer, *(one.evidence for one in findings)}]
     ordered = _surprises_first(findings)
     distinct = list({_gist(one): one for one in reversed(ordered)}.values())
-    shown = [one for one in ordered if one in distinct and one.surprises][:_SHOWN]
+    shown = [one for one in ordered if one in distinct and one.surprises]
     others = [one for one in ordered if one not in shown]
     more = (
         f"Similar and unsurprising findings are left out here ({len(others)}); --full lists them."
