@@ -177,7 +177,7 @@ class _MongoDb(Reader):
                 address, directConnection=True, timeoutMS=1000 * PATIENCE, **user
             )
         for database in {*self.open[0].list_database_names()} - {"admin", "config", "local"}:
-            for name in self.open[0][database].list_collection_names():
+            for name in self.open[0][database].list_collection_names(filter={"type": {"$ne": "view"}}):
                 documents = self.open[0][database][name]
                 if self.large.setdefault((database, name), (n := documents.count_documents({})) > MOST_ROWS):
                     yield Row(name, "document", b"", "", database, n)
