@@ -13,7 +13,7 @@ from polyarch.diagnosis.calls.aims import Call, parse_call
 from polyarch.diagnosis.calls.figures import Figure, change_between
 from polyarch.diagnosis.calls.outcomes import Effect
 from polyarch.diagnosis.rows import EXPIRING, Row
-from polyarch.diagnosis.stores import Contents
+from polyarch.diagnosis.stores import Contents, loss_of
 
 POSTGRESQL = b"\0\0\0\x08\x04\xd2\x16\x2f"
 
@@ -119,6 +119,14 @@ def test_ignore_names_stores_tables_columns_and_keys():
 )
 def test_only_keys_that_come_back_are_a_cache(before, now, refilled):
     assert has_refilled(Contents("key", before), Contents("key", now), named=False) == refilled
+
+
+def test_keys_from_a_snapshot_do_not_make_a_store_a_cache():
+    before = Contents("key", {"0 order:1": 1, "0 order:2": 1}, forgets={"": "no-append-only-file"})
+    saved = Contents("key", {"0 order:1": 1})
+    lost = loss_of(before, saved, ()).names
+    assert not has_refilled(before, saved, named=False, lost=lost)
+    assert has_refilled(before, before, named=False, lost=lost)
 
 
 def test_a_call_is_read_as_it_is_written():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from polyarch.components.call_names import without_values
 from polyarch.diagnosis.breaking import Observed
@@ -26,14 +26,18 @@ class Caches(Series):
             if seen.loss and seen.before and seen.before.unit == "key":
                 subject = self.stores.subject
                 now = subject.session.outside(self.stores.look(seen.part, seen.before.sizes))
-                if now is not None and has_refilled(seen.before, now, named=subject.is_cache(seen.part)):
+                named = subject.is_cache(seen.part)
+                if now is not None and has_refilled(seen.before, now, named=named, lost=seen.loss.names):
                     seen.loss, seen.before = None, dataclasses.replace(seen.before, forgets={}, folder="")
         self.reviewed = len(self.observed)
 
 
-def has_refilled(before: Contents, now: Contents, *, named: bool) -> bool:
+def has_refilled(before: Contents, now: Contents, *, named: bool, lost: Collection[str] = ()) -> bool:
     """Whether in each family of keys, some of the same keys are back.  New sessions have other keys, and a
-    counter begins again.  ``named``: the store is called a cache, so new keys that expire count as well."""
+    counter begins again.  ``named``: the store is called a cache, so new keys that expire count as well.
+    Only the ``lost`` keys can come back, if the others may be from a snapshot."""
+    if lost and not now.started_empty:
+        before = dataclasses.replace(before, sizes={key: before.sizes[key] for key in lost})
     same = [
         key for key, size in before.sizes.items() if now.sizes.get(key) == size and key not in before.queues
     ]

@@ -34,6 +34,8 @@ class Loss:
 
     words: str
     cause: str
+    names: Collection[str] = ()
+    """The keys or tables that have lost something."""
 
 
 class Stores:
@@ -149,13 +151,13 @@ def loss_of(before: Contents, after: Contents, volatile: Collection[str]) -> Los
     fewer = [name for name, size in judged.items() if after.sizes.get(name, -1) < size]
     causes = {name: before.forgets.get(name) or before.forgets.get("", "") for name in fewer}
     if explained := [name for name in fewer if causes[name]]:
-        return Loss(_told(explained, before, after), causes[explained[0]])
+        return Loss(_told(explained, before, after), causes[explained[0]], explained)
     if before.unit == "key":
         lasting = [name for name in judged if name not in before.queues]
         emptied = fewer if lasting and all(name in fewer for name in lasting) else []
     else:
         emptied = [n for n in fewer if n not in after.sizes or _FEW <= judged[n] > 2 * after.sizes[n]]
-    return Loss(_told(emptied, before, after), "came-back-empty") if emptied else None
+    return Loss(_told(emptied, before, after), "came-back-empty", emptied) if emptied else None
 
 
 def _told(names: list[str], before: Contents, after: Contents) -> str:

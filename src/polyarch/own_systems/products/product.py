@@ -34,6 +34,8 @@ class Contents:
     """Where it keeps its files."""
     primary: bool = True
     guarantees: Guarantees = dataclasses.field(default_factory=Guarantees)
+    started_empty: bool = False
+    """Whether it is known to have loaded nothing from its disk at its start."""
 
 
 class Remedy(NamedTuple):

@@ -165,6 +165,7 @@ def _read(path: str, login: Login, names: Collection[str]) -> Contents | None:
         with contextlib.suppress(redis.ResponseError):  # the command may be disabled
             found.folder = server.config_get("dir").get("dir", found.folder)
             found.guarantees = _guarantees(server.config_get("*append*"))
+    found.started_empty = not info.get("aof_enabled") and info.get("rdb_last_load_keys_loaded") == 0
     if not info.get("aof_enabled") and info.get("rdb_changes_since_last_save"):
         found.forgets[""] = "no-append-only-file"
     for number in (int(name[2:]) for name in info if re.fullmatch(r"db\d+", name)):
