@@ -68,6 +68,16 @@ def test_the_twins_raise_no_alarm(diagnosed):
         assert set() < outcomes <= {"nothing", "once"}, request
 
 
+def test_an_unsent_message_and_a_crash_count_although_the_stores_are_in_order(namespaces, monkeypatch):
+    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    ask = [f"POST /{name}/{{unique}}" for name in ("notify", "notify_again", "uncaught")]
+    found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, parts="redis", fault_kinds="partition")
+    unsent, crash = found.findings
+    assert (unsent.kind, unsent.request, crash.kind, crash.request) == ("partial", ask[0], "stuck", ask[2])
+    assert "redis never gets the message (PUBLISH joined)" in unsent.evidence
+    assert crash.evidence.endswith("web crashes, and nothing starts it again: Error: read ECONNRESET.")
+
+
 def test_a_saved_pair_of_faults_strikes_a_call_and_its_retry(namespaces, tmp_path, monkeypatch):
     monkeypatch.setattr("polyarch.api.stores._RUNS", 1)
     ask = "POST /retried_counter/{unique}"

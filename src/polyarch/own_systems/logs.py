@@ -18,8 +18,8 @@ _KEPT = 20
 """Number of runs whose logs stay in the cache."""
 _DAY = 86_400.0
 _COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|ERROR|FATAL|panic|fatal|error)\b( \[\w+\])?:")
-_FRAME = re.compile(r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw ")
-"""Lines of a traceback that contain a location and not the error."""
+_FRAME = re.compile(r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw |\w+: (true|false|null|undefined),?$")
+"""Lines of a traceback that contain a location, or a flag of an error, and not the error itself."""
 
 
 def log_folder(project: str, chosen: str = "") -> Path:

@@ -46,7 +46,7 @@ def _of_request(request: Request, results: Sequence[Result]) -> RequestCalls:
 
 
 def _struck(one: Result) -> Struck:
-    changes = () if one.outcome in ("nothing", "once", "missed") else differences(one)
+    changes = () if one.outcome in ("nothing", "once", "missed") or one.crashed else differences(one)
     return Struck(
         fault=one.aims[0].way, outcome=one.outcome, confirmed=one.confirmed, changes=changes, note=one.note
     )

@@ -26,6 +26,11 @@ _ADVICE = {
     ),
     "lock-without-expiry": "Give the lock an expiry, so that it ends even if {caller} never releases it.",
     "no-reconnect": "Let {caller} reconnect after a failed call, or exit under a restart policy.",
+    "no-restart-policy": "Let {caller} handle the error of a failed call, or set restart: unless-stopped.",
+    "unsent-message": (
+        "Store the message in the same transaction as the data, and publish it from there (an outbox). If it "
+        "may be lost, list its channel or its broker under ignore."
+    ),
     "left-behind": "Look for data that the interrupted request has left behind, such as a lock.",
 }
 
@@ -54,9 +59,10 @@ def premise(result: Result, repeat: Repeat) -> Finding:
 def finding_of(result: Result, repeat: Repeat) -> Finding:
     """The finding of a wrong outcome."""
     begun, cause = premise(result, repeat), _cause(result)
+    service = result.crashed[0] if result.crashed else begun.service
     return replace(
         begun, kind=cast("Kind", result.outcome), evidence=f"{begun.evidence}, {_consequence(result)}.",
-        cause=cause, advice=_ADVICE[cause].format(caller=begun.service) + NOT_TRIED,
+        cause=cause, service=service, advice=_ADVICE[cause].format(caller=service) + NOT_TRIED,
     )  # fmt: skip
 
 
@@ -64,20 +70,27 @@ def differences(result: Result) -> tuple[Difference, ...]:
     """What the request has changed, beside what it usually changes."""
     read = [] if result.found is None else [Difference("results of the read-back", 1, result.found)]
     changes = result.request.effect.differences(result.change).items()
-    return *(Difference(str(figure), *pair) for figure, pair in changes), *read
+    unsent = (Difference(f"messages to {call.callee} ({call.name})", 1, 0) for call in result.unsent)
+    return *(Difference(str(figure), *pair) for figure, pair in changes), *unsent, *read
 
 
 def _cause(result: Result) -> str:
+    if result.crashed:
+        return "no-restart-policy"
     if result.outcome == "stuck":
         return {"unlock": "lock-without-expiry", "restart": "no-reconnect"}.get(result.cure, "left-behind")
     if result.outcome == "twice":
         return "retry"
+    if result.unsent:
+        return "unsent-message"
     if not result.request.is_awaited(result.aims[0].call):
         return "job-taken"
     return "swallowed-error" if result.confirmed else "not-atomic"
 
 
 def _consequence(result: Result) -> str:
+    if result.crashed:
+        return f"{result.crashed[0]} crashes, and nothing starts it again: {result.crashed[1].rstrip('.')}"
     if result.outcome == "stuck":
         locks = " and ".join(f"{without_values(row.name)} in {store}" for store, row in result.locks[:2])
         return {
@@ -92,6 +105,7 @@ def _consequence(result: Result) -> str:
     ]
     right = [f.told(*pair) for f, pair in changes if pair[0] == pair[1] and result.outcome == "partial"]
     wrong = [f.told(*pair) for f, pair in changes if pair[0] != pair[1]]
+    wrong += [f"{call.callee} never gets the message ({call.name})" for call in result.unsent[:1]]
     wrong = wrong or [f"the read-back {'finds it twice' if result.found else 'does not find it'}"]
     said = ", while ".join(" and ".join(clauses[:2]) for clauses in (right, wrong) if clauses)
     return f"{told}, but the work {work}: {said}"

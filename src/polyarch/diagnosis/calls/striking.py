@@ -16,7 +16,8 @@ from polyarch.diagnosis.calls.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST,
 from polyarch.diagnosis.calls.figures import Change, Snapshot, change_between, total
 from polyarch.diagnosis.calls.learning import QUIET, Request, Route, Timed, calls_in
 from polyarch.diagnosis.calls.outcomes import Effect, is_queue
-from polyarch.diagnosis.calls.record import Outcome
+from polyarch.diagnosis.calls.publishing import published, unsent
+from polyarch.diagnosis.calls.record import WRONG, Outcome
 from polyarch.diagnosis.calls.visits import LOOK, Visitor, mark_of
 from polyarch.diagnosis.rows import EXPIRING, Redis, Row
 from polyarch.diagnosis.subject import awaited
@@ -49,6 +50,10 @@ class Result:
     """What made later visits work again: ``unlock`` or ``restart``; ``none`` if nothing did."""
     locks: Sequence[tuple[str, Row]] = ()
     note: str = ""
+    unsent: Sequence[Call] = ()
+    """The messages that are missing although the stores have changed as usual."""
+    crashed: tuple[str, str] | None = None
+    """A service that has exited without a restart policy, and its error."""
 
     @property
     def confirmed(self) -> bool:
@@ -60,6 +65,8 @@ class Result:
         request, effect = self.request, self.request.effect
         names = " ".join(call.name for call in request.calls)
         outcome = effect.outcome(change, confirmed=self.confirmed, calls=names)
+        if outcome == "once" and self.unsent:
+            outcome = "partial"
         if request.template.method == "GET" and not request.is_read_back and outcome in ("lost", "partial"):
             return "nothing"  # a read promises no write
         if self.found is None or outcome == "late":
@@ -99,6 +106,7 @@ class Striker:
         if not await self._undisturbed(x, request.route.requests, operations[: request.at]):
             return
         before, crashes = await visitor.snapshot(), len(visitor.ended)
+        visitor.left_down.clear()
         result.done = await self._disturbed(x, result, operations[request.at])
         hit = len(visitor.hits) == len(result.aims)
         if result.note or not all(request.is_awaited(aim.call) for aim in result.aims):
@@ -106,6 +114,10 @@ class Striker:
         link = result.aims[0].call.caller, result.aims[0].call.callee, result.aims[0].way == KILLED
 
         def deserved(change: Change) -> float:
+            if request.effect.usual and request.effect.is_done(change) and not request.effect.extra(change):
+                result.unsent = unsent(published(request, visitor.ignored), visitor.messages, result.aims)
+            else:
+                result.unsent = ()
             outcome = result.judged(change)
             if outcome == "late":
                 return _KNOWN if link in self.in_vain else _RECOVERY
@@ -125,6 +137,10 @@ class Striker:
         if hit and not earlier:  # the late work of an earlier visit would be taken for this one's
             outcome = result.judged(result.change)
             result.outcome = "stuck" if result.cure and outcome not in ("lost", "twice") else outcome
+            involved = {name for call in request.calls for name in (call.caller, call.callee)}
+            crashed = [one for one in visitor.left_down.items() if one[0] in involved]
+            if crashed and result.outcome not in WRONG:
+                result.outcome, result.crashed = "stuck", crashed[0]
         # A restart policy waits twice as long after each crash, until the service is started by hand.
         ended = [name for name in visitor.ended[crashes:] if self.subject.services[name].restarts]
         await self.subject.restart(x, [name for name in ended if visitor.ended.count(name) % 3 == 0])

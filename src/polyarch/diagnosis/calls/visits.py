@@ -54,6 +54,8 @@ class Visitor:
         """The time of the latest message."""
         self.ended: list[str] = []
         """The services that have ended by themselves, once for each time."""
+        self.left_down: dict[str, str] = {}
+        """Those that no restart policy would have started again in this experiment, with their errors."""
 
     # -- stores -------------------------------------------------------------------------------------------
 
@@ -135,8 +137,11 @@ class Visitor:
         seen = await awaited(self.subject.sandbox.calls(step))
         new = [one for one in seen.messages if one.point.caller not in self.stores.names]
         self.messages, self.hits = self.messages + new, seen.hits
-        for process in (ended := {one.process for one in await awaited(self.subject.sandbox.ended())}):
+        ended = {one.process: one for one in await awaited(self.subject.sandbox.ended())}
+        for process, end in ended.items():
             self.ended.append(service_of(process))
+            if not self.subject.services[service_of(process)].returns_after(end.status):
+                self.left_down[self.services[process]] = end.cause
             with contextlib.suppress(ComponentError):
                 await awaited(self.subject.programs[process].revive())
         if news := bool(new or ended or step != "look"):

@@ -103,6 +103,25 @@ def ack_before_work(name):
     redis(f"LPUSH reports {name}")
 
 
+def notify(name):
+    redis(f"SADD members {name}")
+    with contextlib.suppress(OSError):
+        redis(f"PUBLISH joined {name}")
+
+
+def notify_again(name):
+    redis(f"SADD members {name}")
+    retried(lambda: redis(f"PUBLISH joined {name}"))
+
+
+def uncaught(name):
+    try:
+        redis(f"SADD members {name}")
+    except OSError:  # as Node.js does
+        print("Error: read ECONNRESET\n  at TCP (node:1) {\n  fatal: true\n}\nNode.js v20", flush=True)
+        os._exit(1)
+
+
 def consume(queue, *steps):
     while True:
         try:
