@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from types import SimpleNamespace
 
 import pytest
 
 from polyarch.components.ledger import Exchange
+from polyarch.core import Done
 from polyarch.diagnosis.baseline import expectations, is_new, judged, unmeasured
+from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.findings import Findings
+from polyarch.diagnosis.needs import needs_of
 from polyarch.diagnosis.reach import Reach
 from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.stores import loss_of
+from polyarch.experiment.studies.outage import Outage
 from polyarch.own_systems.products.product import Contents
 
 
@@ -146,3 +152,20 @@ def test_targets_count_findings():
     ours, others = expectations(["lost=0", "findings.down<=1", "p99<50ms"])
     assert others == ["lost=0", "p99<50ms"]
     assert [one.met for one in judged(ours, [finding("lost"), finding("down")])] == [False, True]
+
+
+def failed_after(seconds, **reaches):
+    done = Done(0, "pay", (), 1.0, 1.0, 1.0 + seconds, "fail", None, "http-502", "")
+    outage = Outage(frozenset(), {"pay": 0.01}, restart=34.0, back=34.0, end=35.0, hit=[done])
+    return Observed("db", "db-0", "pause", outage, reaches=reaches)
+
+
+def test_an_error_after_users_have_given_up_is_a_hang():
+    assert [need.effect for n in (2, 30) for need in needs_of(failed_after(n))] == ["fails", "hangs"]
+
+
+@pytest.mark.parametrize(("needed", "what"), [("db", "the site is"), ("stock", "pay is")])
+def test_the_site_is_not_down_if_an_untried_step_does_without_the_part(needed, what):
+    findings = Findings(SimpleNamespace(name=str, services={}), lambda *_: "", ["web"], set())
+    (found,) = findings.of(failed_after(2, pay=["db"], browse=[needed]), Counter(), 0)
+    assert what in found.evidence

@@ -77,6 +77,25 @@ def test_a_polling_worker_is_stuck_and_a_later_step_meets_the_kill(twins):
     assert effects(sound)["POST /orders/{unique}"] == "fails"
 
 
+@pytest.mark.parametrize("project", ["everyday"], indirect=True)
+@pytest.mark.parametrize(
+    ("bug", "visit"),
+    [("all-threads-taken", "GET /home, GET /cart"), ("dies-at-start", "GET /home")],
+    ids=["a step after the one that hangs", "a dependency that only the start needs"],
+)
+def test_what_the_load_does_not_reach_is_tried_too(project, monkeypatch, bug, visit):
+    monkeypatch.setenv("BUGS", f"missing-timeout,{bug}")
+    monkeypatch.setenv("POLYARCH_LONGEST_TIMEOUT", "2s")
+    (project / "polyarch.yaml").write_text(f"visits: {{only: [{visit}]}}")
+    found = pa.run(project / "compose.yaml", on="local", parts=BUGS[bug][0], fault_kinds=BUGS[bug][1])
+    assert BUGS[bug] in alarms(found), found.text()
+
+
+def test_a_service_that_calls_its_own_gateway_is_deployed_without_an_alarm():
+    found = pa.run(PROJECTS / "everyday/gateway.yaml", on="local", ask="GET /home", fault_kinds="deploy")
+    assert ([card.role for card in found.events], alarms(found)) == (["web"], set()), found.text()
+
+
 def test_the_address_of_a_killed_replica_does_not_answer():
     found = pa.run(
         PROJECTS / "everyday/balanced.yaml", on="local", ask="GET /", parts="web1", fault_kinds="crash"

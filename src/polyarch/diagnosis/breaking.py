@@ -6,7 +6,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import cast
 
 from polyarch.components.base import ComponentError
@@ -84,6 +84,8 @@ class Observed:
     """The services that fetch their work from a queue."""
     exercised: Collection[str] = ()
     """The services that requests reach."""
+    reaches: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict, kw_only=True)
+    """The same for each kind of request, up to its answer."""
     careless: str = ""
     """If the part is a consumer that can lose a job: how it takes them."""
     retried: str = ""
@@ -194,6 +196,7 @@ class Breaker:
 
     async def _experiment(self, x: Experimenter, seen: Observed) -> None:
         outage, seen.exercised = seen.outage, self.reach.services
+        seen.reaches = {kind: self.reach.direct.get(kind, []) for kind in self.usual}
         await x.client.turn_to(tuple(self.prover.members))
         await self._reset_balancers(x)
         if seen.peers and seen.part in self.stores.names:

@@ -38,7 +38,7 @@ from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.users import Scripted, Users
-from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, POWER, USUAL, WAYS, kills
+from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, USUAL, WAYS, kills
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
 from polyarch.experiment.studies.outage import card_of
@@ -209,7 +209,7 @@ class Examiner:
             for part in parts
             if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
             and (WAYS[way].process or part in wired)
-            and (way == scope.ways[0] or part in reached or part not in wired)
+            and (way in (scope.ways[0], LATE_START) or part in reached or part not in wired)
             and (way not in EVENTS or self.operator.applies(part, way, named=scope.ways[0] in EVENTS))
         ]  # fmt: skip
 
@@ -438,9 +438,10 @@ class Examiner:
         for name in (seen.part for seen in self.observed if seen.way == self.scope.ways[0]):
             if contents := next((s.before for s in self.observed if s.part == name and s.before), None):
                 findings += self.compared(list(self.findings.of_store(name, contents)), None)
-        exercised = prover.reach.services | {f.part for f in findings if f.kind == "down"}
-        exercised |= {s.part for s in self.observed if s.outage.dead}
-        exercised |= {s.part for at, s in enumerate(self.observed) if work.get(at, Counter())["lost"]}
+        felt = {(f.part, f.fault) for f in findings if f.kind == "down"}
+        felt |= {(s.part, s.way) for s in self.observed if s.outage.dead}
+        felt |= {(s.part, s.way) for at, s in enumerate(self.observed) if work.get(at, Counter())["lost"]}
+        exercised = prover.reach.services | {part for part, way in felt if way != LATE_START}
         behind = [
             n for n in subject.parts if n not in prover.fronts and not is_dashboard(subject.services[n])
         ]

@@ -46,14 +46,17 @@ class Operator(Holder):
         """Whether an event can happen to a part.  Unless it was ``named``, it is also left out if the Compose
         file or the lack of open connections rules its effect out."""
         service = self.subject.services[part]
-        if not self.can(way) or part not in self.reach.services or service.idle:
+        if not self.can(way) or service.idle:
+            return False
+        if way == LATE_START:
+            early = (named or not self._waits_for(name, part) for name in self._own_callers(part))
+            return not self.peers(part) and any(early)
+        if part not in self.reach.services:
             return False
         if way == DEPLOY:
             return not service.what and self._deployed_with(part)[:1] == [part]
         if self.peers(part) or not self.callers(part):
             return False
-        if way == LATE_START:
-            return any(named or not self._waits_for(name, part) for name in self._own_callers(part))
         if way == BACKLOG:
             return service.what == "RabbitMQ" and bool({*self.callers(part)} & {*self.consumers})
         connections = self.subject.wait(self.subject.connections)
@@ -167,9 +170,12 @@ class Operator(Holder):
             seen.interrupted = seen.dropped is not None
 
     def _called_by(self, part: str) -> list[str]:
-        """The processes that a part calls, apart from its queue."""
+        """The processes that a part calls, apart from its queue and its own callers.  A delay of those would
+        hold up the request before it arrives."""
         called = {target for source, target, _ in self.reach.caused if source == part}
-        return self._processes(called - {self.reach.indirect.get(part, ""), *self.twins(part)})
+        return self._processes(
+            called - {self.reach.indirect.get(part, ""), *self.twins(part), *self.callers(part)}
+        )
 
     async def _slow_down(self, x: Experimenter, part: str, processes: Sequence[str]) -> None:
         if called := self._called_by(part):
@@ -198,8 +204,10 @@ class Operator(Holder):
         seen.seconds, seen.steady = _IDLE, not self.prover.failing(0.0)
 
     def _own_callers(self, part: str) -> list[str]:
+        """Including those that connect to the part at their start, and not for any request."""
         services = self.subject.services
-        return [name for name in self.callers(part) if not services[name].what and not services[name].idle]
+        names = {*self.callers(part), *(a for a, b in self.prover.links if b == part)} - {part}
+        return [n for n in self.subject.parts if n in names and not services[n].what and not services[n].idle]
 
     def _waits_for(self, name: str, part: str) -> bool:
         """Whether Compose starts a service only when a part is healthy."""
@@ -212,7 +220,7 @@ class Operator(Holder):
         early = [name for name in callers if not self._waits_for(name, seen.part)]
         await x.sleep(self.down / 2)
         # Those who call others stop first, so that none of them loses a connection.
-        callers.sort(key=lambda name: len({*self.callers(name)} & {*callers}))
+        callers.sort(key=lambda name: len({*self._own_callers(name)} & {*callers}))
         for process in (process for name in (*callers, seen.part) for process in self._processes([name])):
             await self._stop(process)
         for process in self._processes(early):

@@ -132,6 +132,11 @@ class Findings:
             evidence += f" The same holds for {counted(more, 'other request')}." if more else ""
             evidence += f" By then, {seen.piled_up} requests were waiting." if seen.piled_up > 1 else ""
             caller = next((wait.caller for wait in seen.waits if wait.request), self.fronts[0])
+            waiting = {name for names in seen.reaches.values() if seen.part in names for name in names}
+            shared = [
+                n for n in seen.reaches.get(kind, ()) if n in waiting and not self.subject.services[n].what
+            ]
+            caller = shared[0] if shared and caller not in shared else caller
             yield self._finding("down", seen, evidence, "shared-threads", caller)
         for wait in {(w.caller, w.request): w for w in seen.waits if w.timeout_s is None}.values():
             purpose = f" for {wait.request}" if wait.request else ""
@@ -257,7 +262,9 @@ class Findings:
                 within = f" within {recovery:.2g} s" if recovery else ""
                 effect = f"{len(bad)} of {len(outage.hit)} requests fail{within}"
             else:
-                what = "the site" if len(outage.dead) == len(outage.kinds) else " and ".join(stopped[:2])
+                # The later steps of a visit that has failed were not tried, and may not need the part.
+                others = {kind for kind, names in seen.reaches.items() if names and seen.part not in names}
+                what = "the site" if {*outage.dead} >= {*outage.kinds, *others} else " and ".join(stopped[:2])
                 verb = "are" if " and " in what else "is"
                 seconds = outage.end - outage.kill
                 length = (

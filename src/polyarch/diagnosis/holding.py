@@ -23,6 +23,8 @@ _UNMEASURED = 5.0
 """Seconds for which a fault stays while requests wait, if their timeouts are not known."""
 _PILING_UP = 8.0
 """Seconds for which requests may pile up in front of a hanging part.  Users give up after 10."""
+_SEVERAL, _ANSWERED = 3, 1.5
+"""Probes for each later step of a visit, and the seconds that are left to the last of them."""
 _LOOK = 0.1
 
 
@@ -61,7 +63,8 @@ class Holder(Breaker):
             await task
 
     async def _isolate(self, x: Experimenter, seen: Observed) -> list[Task]:
-        probes = await prepared(x, self.users, shielded(self.users, self.reaching(seen.part)))
+        kinds = self.reaching(seen.part)
+        probes = await prepared(x, self.users, shielded(self.users, kinds, kinds))
         repair = await self._strike(x, seen)
         tasks, begin = [probe.send(x) for probe in probes], x.now
         await self._hold(x, seen)
@@ -84,6 +87,11 @@ class Holder(Breaker):
         await self.users.end(x)
         kinds = self.reaching(*twins)
         bystanders = [] if seen.peers or not kinds else [kind for kind in self.usual if kind not in kinds]
+        # The load will not get beyond the first step of each visit that needs the part.
+        later = shielded(self.users, kinds, kinds) if bystanders else []
+        needing = await prepared(x, self.users, later * _SEVERAL)
+        later = shielded(self.users, kinds, bystanders)
+        others = await prepared(x, self.users, sorted(later * _SEVERAL))
         if any(name in self.reach.indirect for name in self.callers(part)):
             queues = (self.reach.indirect[name] for name in self.consumers)
             kinds = list(dict.fromkeys(kinds + self.reaching(*queues)))
@@ -97,6 +105,7 @@ class Holder(Breaker):
             await x.sleep(_LOOK)
         watch.quiet, begin = False, x.now
         await self.users.begin(x)
+        tasks = [probe.send(x) for probe in needing]
         if bystanders:  # as many must wait as in a long outage, or a large pool would never fill up
             slow = [wait for wait in watch.waits or () if wait.waited_s > _PILING_UP]
             if endless := {probe.kind for probe in probes if probe.is_open}:
@@ -109,7 +118,11 @@ class Holder(Breaker):
         seen.waits = self._waits[part] = list(dict.fromkeys(waits))
         if all(wait.gave_up for wait in waits):
             loaded = min(_PILING_UP, _until_fired(waits) + self.down + 3.0 * bool(bystanders))
-        await x.sleep(max(0.0, begin + loaded - x.now))
+        await x.sleep(max(0.0, begin + loaded - _ANSWERED * bool(others) - x.now))
+        for probe in others:
+            tasks.append(probe.send(x))
+            await x.sleep(min(_LOOK, 1 / self.users.rate))
+        await x.sleep(_ANSWERED * bool(others))
         calls = [c for c in await awaited(self.subject.connections()) if c.target == seen.process and c.waits]
         # If each waiting request has a call of its own, all need the part, as when a cache has expired.
         # If our own connections are used up, the others wait for those.
@@ -118,7 +131,7 @@ class Holder(Breaker):
             seen.bystanders = bystanders
         seen.prolonged, seen.seconds = True, round(x.now - seen.outage.struck, 1)
         await self._repair(x, seen, repair)
-        return watch.tasks
+        return [*watch.tasks, *tasks]
 
 
 def _until_fired(waits: list[Wait]) -> float:

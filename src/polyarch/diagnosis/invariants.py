@@ -88,6 +88,8 @@ class Invariants(Series):
                 shown = state.output or f"it returns {counted(new.total(), 'row')}, such as {min(new)[:200]}"
                 evidence = f'{blamed.evidence}, the invariant "{state.invariant.name}" is broken: {shown}.'
                 advice = "Make the writes that it relates atomic, or let a later step complete or undo them."
+                if experiment < 0:
+                    advice = "Look for a race between requests, or for initial data that breaks it."
                 found = replace(blamed, kind="partial", cause=CAUSE, evidence=evidence, advice=advice)
                 state.breaches.append((experiment, found))
             elif not state.wrong:  # the work was only late, unless a broken store has lost the evidence

@@ -11,6 +11,8 @@ from polyarch.diagnosis.record import Effect, Need
 _HELD_UP, _WINDOW = 0.7, 2.0
 """Seconds by which a request must be late to count as blocked, and for which that must last."""
 _FEW = 3
+_TOO_LATE = 10.0
+"""Seconds after which users have given up, and no longer see an error."""
 
 
 def needs_of(seen: Observed) -> Iterator[Need]:
@@ -26,6 +28,7 @@ def _effect(seen: Observed, kind: str) -> Effect | None:
     outage, kinds = seen.outage, seen.balanced if kind in seen.balanced else [kind]
     met = [d for d in outage.hit if d.name in kinds and outage.struck <= d.start < outage.restart]
     answered = [d for d in met if d.end <= outage.restart and d.code != "timeout"]
+    answered = [d for d in answered if d.outcome == "ok" or d.end - d.start < _TOO_LATE]
     waited = [d for d in met if d not in answered and outage.restart - d.start > _late(seen, d)]
     good = [d for d in answered if d.outcome == "ok"]
     if not good:

@@ -48,8 +48,9 @@ async def prepared(x: Experimenter, users: Users, kinds: Iterable[str]) -> list[
     return found
 
 
-def shielded(users: Users, kinds: Collection[str]) -> list[str]:
-    """Those of these kinds that follow another of them in a visit."""
+def shielded(users: Users, kinds: Collection[str], wanted: Collection[str]) -> list[str]:
+    """Those of the ``wanted`` kinds that follow one of these ``kinds`` in a visit."""
     scripts = users.scripts if isinstance(users, Scripted) else []
-    visits = ([kind for step in one.steps if (kind := label(step.request)) in kinds] for one in scripts)
-    return list(dict.fromkeys(kind for visit in visits for kind in visit[1:]))
+    visits = ([label(step.request) for step in one.steps] for one in scripts)
+    later = (kind for visit in visits for at, kind in enumerate(visit) if {*visit[:at]} & {*kinds})
+    return list(dict.fromkeys(kind for kind in later if kind in wanted))
