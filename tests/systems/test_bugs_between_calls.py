@@ -78,6 +78,16 @@ def test_an_unsent_message_and_a_crash_count_although_the_stores_are_in_order(na
     assert crash.evidence.endswith("web crashes, and nothing starts it again: Error: read ECONNRESET.")
 
 
+def test_a_program_that_erases_its_data_at_its_start_is_named(namespaces, tmp_path):
+    folder = shutil.copytree(PROJECT, tmp_path / "calls")
+    (folder / "erase").touch()
+    ask = "POST /charges/{unique}"
+    found = pa.run(folder / "compose.yaml", on="local", ask=ask, parts="web", fault_kinds="crash")
+    said = {one.kind: one.evidence for one in found.findings if one.cause == "erased-at-start"}
+    assert "earlier data is gone" in said["lost"]
+    assert "web sends FLUSHALL to redis when it starts" in said["risk"]
+
+
 def test_a_saved_pair_of_faults_strikes_a_call_and_its_retry(namespaces, tmp_path, monkeypatch):
     monkeypatch.setattr("polyarch.api.stores._RUNS", 1)
     ask = "POST /retried_counter/{unique}"

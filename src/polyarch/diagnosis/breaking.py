@@ -15,7 +15,7 @@ from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import repeated_writes, service_of
 from polyarch.diagnosis.proof import Prover
-from polyarch.diagnosis.reach import delivered
+from polyarch.diagnosis.reach import Call, call_of, delivered
 from polyarch.diagnosis.record import Wait
 from polyarch.diagnosis.stores import Contents, Loss, Stores, loss_of
 from polyarch.diagnosis.subject import awaited
@@ -47,6 +47,7 @@ BACKING_OFF = 20.0
 """Seconds within which a consumer must work again."""
 _LATE = 0.3
 """Seconds by which a request must be late to count as slow."""
+_ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSHDB|dropDatabase)\b")
 
 
 class _Outage(Outage):
@@ -131,6 +132,8 @@ class Observed:
     """Whether a process outlasted its grace period."""
     steady: bool = False
     """Whether no request fails without a fault, so that a single failure is evidence."""
+    erasure: Call | None = dataclasses.field(default=None, kw_only=True)
+    """A call with which a restarted program has erased a table or a store."""
 
 
 class Breaker:
@@ -153,6 +156,7 @@ class Breaker:
         self.consumers = self.reach.consumers(own)
         self._ended: list[Ended] = []
         self._first = 0
+        self._erasures: list[Call] = []
         self._repaired: dict[str, float] = {}
         """When each service was last repaired."""
 
@@ -210,6 +214,7 @@ class Breaker:
         seen.reached = seen.process in await self._until_whole(x) or seen.part in self.reach.subscribers
         if self._losing_power(seen):  # only the writes of this experiment can be lost
             await x.sleep(self.down)
+        self._erasures = []
         await self._fault(x, seen)
         muted = await self._exchanges() if WAYS[seen.way].answers_only else []
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
@@ -232,6 +237,8 @@ class Breaker:
         if seen.idle or {*seen.ended} & {*self.consumers}:
             seen.waiting = await awaited(self.stores.waiting())
         await self._revive(x, seen)
+        await self._exchanges()
+        seen.erasure = next(iter(self._erasures), None)
 
     async def _reset_balancers(self, x: Experimenter) -> None:
         """Restart each nginx that may still avoid a repaired replica, which is quicker than waiting."""
@@ -282,7 +289,12 @@ class Breaker:
         return [done for done in self.users.history[self._first :] if done.name in self.usual]
 
     async def _exchanges(self) -> list[Exchange]:
-        return await awaited(self.subject.sandbox.exchanges())
+        found = await awaited(self.subject.sandbox.exchanges())
+        for call in (call_of(one) for one in found if _ERASES.match(one.what)):
+            routine = call in self.reach.caused or self.reach.is_background(call)
+            if not routine and not self.subject.is_cache(call[1]) and call[1] not in self.stores.ignored:
+                self._erasures.append(call)
+        return found
 
     def _failing(self, since: float) -> set[str]:
         """The regular kinds of request without a success after that time and after the latest trouble."""

@@ -37,6 +37,7 @@ _ADVICE = {
     "replication": "{service} may confirm writes that no replica has yet: let clients wait for one.",
     "job-taken": "{service} takes a job off the queue before it is done: acknowledge jobs only afterwards.",
     "confirmed-early": "Confirm a write only when a store has it on disk, not while it is only in memory.",
+    "erased-at-start": "Let {service} keep the existing data when it starts.",
     "retry": "A retry repeats the work: give each write a key, and ignore a key that was seen before.",
     "no-restart-policy": "Nothing restarts {service}: set restart: unless-stopped, or let it reconnect.",
     "no-reconnect": "Let {service} reconnect and time out its reads, or exit under a restart policy.",
@@ -84,6 +85,9 @@ _SHED_LOAD = (
 _START_ORDER = (
     "Let {service} retry at its start, set restart: unless-stopped, or let it depend on {part} with the "
     "condition service_healthy."
+)
+_NEVER_READY = (
+    "Let the clients of {part} retry at their start, or depend on it with the condition service_healthy."
 )
 
 
@@ -193,7 +197,12 @@ class Findings:
             verb = "are" if lost > 1 else "is"
             said.insert(0, f"{lost} of {counted(checked, 'confirmed write')} {verb} lost")
         settings = seen.before.guarantees.syncing if seen.before and seen.cut else ""
-        if said:
+        if seen.erasure and not seen.loss and (lost or (not checked and kills(seen.way))):
+            caller, store, command = seen.erasure
+            said.append(f"{caller} sends {command} to {store} when it starts")
+            evidence = f"{after}, {': '.join(said)}."
+            yield self._finding("lost" if lost else "risk", seen, evidence, "erased-at-start", caller)
+        elif said:
             yield self._finding(
                 "lost",
                 seen,
@@ -243,7 +252,11 @@ class Findings:
             evidence = f"After {then}, {how} {outage.end - outage.back:.0f} s after the repair."
             cause = seen.loss.cause if seen.loss else "slow-recovery"
             found = self._finding("stuck", seen, evidence, cause)
-            yield msgspec.structs.replace(found, advice=_SHED_LOAD + NOT_TRIED) if blocked(seen) else found
+            if seen.way == LATE_START:
+                found = msgspec.structs.replace(found, advice=_NEVER_READY.format(part=seen.part) + NOT_TRIED)
+            elif blocked(seen) or (seen.piled_up > 1 and late and late[-1].code == "timeout"):
+                found = msgspec.structs.replace(found, advice=_SHED_LOAD + NOT_TRIED)
+            yield found
 
     def _felt(self, seen: Observed) -> Iterator[Finding]:
         """What users notice."""

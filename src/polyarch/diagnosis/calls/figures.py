@@ -55,7 +55,11 @@ class Figure(NamedTuple):
         """A clause about its change: ``credit rises by 10 instead of 5``."""
         place = f"{self.column or 'a key'} in {self.store}" if self.group == "*" else self.place
         size, rises = abs(observed), (observed or usual) > 0
-        instead = f" instead of {usual if rises else -usual:g}" if usual and usual != observed else ""
+        instead = (
+            f" instead of {usual if rises else -usual:g}"
+            if usual * observed > 0 and usual != observed
+            else ""
+        )
         if self.measure in ("sum", "fall"):
             verb = "rise" if rises else "fall"
             return f"{place} {verb}s by {size:g}{instead}" if size else f"{place} does not {verb}"

@@ -27,6 +27,7 @@ _ADVICE = {
     "lock-without-expiry": "Give the lock an expiry, so that it ends even if {caller} never releases it.",
     "no-reconnect": "Let {caller} reconnect after a failed call, or exit under a restart policy.",
     "no-restart-policy": "Let {caller} handle the error of a failed call, or set restart: unless-stopped.",
+    "erased-at-start": "Let {caller} keep the existing data when it starts.",
     "unsent-message": (
         "Store the message in the same transaction as the data, and publish it from there (an outbox). If it "
         "may be lost, list its channel or its broker under ignore."
@@ -79,6 +80,8 @@ def _cause(result: Result) -> str:
         return "no-restart-policy"
     if result.outcome == "stuck":
         return {"unlock": "lock-without-expiry", "restart": "no-reconnect"}.get(result.cure, "left-behind")
+    if result.erased(result.change):
+        return "erased-at-start"
     if result.outcome == "twice":
         return "retry"
     if result.unsent:
@@ -97,6 +100,8 @@ def _consequence(result: Result) -> str:
             "unlock": f"the key {locks} stays without an expiry, and later visits fail until it is deleted",
             "restart": "later visits fail or stay undone until the programs are restarted",
         }.get(result.cure, "later visits fail or stay undone, even after the programs are restarted")
+    if gone := result.erased(result.change):
+        return f"earlier data is gone when it has started again: {gone[0].told(0, result.change[gone[0]])}"
     told = "the user sees a success" if result.confirmed else "the user sees an error"
     work = {"twice": "is done twice", "lost": "is lost"}.get(result.outcome, "is only partly done")
     every = sorted(result.request.effect.differences(result.change).items(), key=lambda one: -one[1][0])

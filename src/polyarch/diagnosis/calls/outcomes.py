@@ -51,6 +51,11 @@ class Effect:
         unsent = [f for f in outboxes if any(g[:2] == f[:2] and g not in change for g in self.steady)]
         return [*queues, *unsent]
 
+    def erased(self, change: Change) -> list[Figure]:
+        """The tables and families of keys that usually grow, and have shrunk."""
+        growing = (f for f, n in self.steady.items() if n > 0 and f.measure == "count" and not is_queue(f))
+        return [f for f in growing if change.get(f, 0) < 0]
+
     def is_done(self, change: Change) -> bool:
         """Whether all of the usual work is there."""
         return all(change.get(f, 0) / n >= 1 for f, n in self.steady.items()) and not self.waiting(change)

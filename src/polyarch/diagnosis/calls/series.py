@@ -224,6 +224,7 @@ class CallFaults(Series):
     def review(self) -> None:
         """Withdraw the findings whose missing work has arrived since."""
         doubted = [one for one in self.results if one.outcome in ("lost", "partial")]
+        doubted = [one for one in doubted if not one.erased(one.change)]
 
         async def look(x: Experimenter) -> None:
             data = await self.visitor.snapshot()

@@ -13,7 +13,7 @@ from polyarch.components.call_names import may_write, without_values
 from polyarch.core import Done, Operation, Task
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST, Aim, Call
-from polyarch.diagnosis.calls.figures import Change, Snapshot, change_between, total
+from polyarch.diagnosis.calls.figures import Change, Figure, Snapshot, change_between, total
 from polyarch.diagnosis.calls.learning import QUIET, Request, Route, Timed, calls_in
 from polyarch.diagnosis.calls.outcomes import Effect, is_queue
 from polyarch.diagnosis.calls.publishing import published, unsent
@@ -63,6 +63,8 @@ class Result:
     def judged(self, change: Change) -> Outcome:
         """The outcome, if this is the change in the stores."""
         request, effect = self.request, self.request.effect
+        if self.erased(change):
+            return "lost"
         names = " ".join(call.name for call in request.calls)
         outcome = effect.outcome(change, confirmed=self.confirmed, calls=names)
         if outcome == "once" and self.unsent:
@@ -78,6 +80,10 @@ class Result:
         if self.found and outcome == "lost":  # the rest of its work is in a store that cannot be read
             return "partial"
         return outcome if effect.usual or self.found else "nothing"
+
+    def erased(self, change: Change) -> list[Figure]:
+        """Where the work of earlier visits has vanished with the restart of a killed caller."""
+        return self.request.effect.erased(change) if self.aims[0].way == KILLED else []
 
     def has_gone_on(self, data: Snapshot) -> bool:
         """Whether its rows have changed since in what was wrong.  Reading them may change something else."""

@@ -148,6 +148,8 @@ class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address, request_queue_size = True, 128
 
 
+if sys.argv[1] == "web" and os.path.exists("erase"):
+    redis("FLUSHALL")
 if sys.argv[1] != "worker":
     Server(("", 8000), Handler).serve_forever()
 for arguments in (
