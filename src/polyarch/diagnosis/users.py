@@ -25,6 +25,8 @@ _SLOWEST = 0.5
 """Requests per second below which they do not slow down."""
 _BACKLOG, _BURST = 220, 3.0
 """The most visits in a backlog (Tomcat has 200 threads), and the seconds over which so many begin."""
+_APPROACHING = 3
+"""The most visits of a backlog that are at their earlier steps.  More would overload the healthy parts."""
 
 
 class Users(abc.ABC):
@@ -157,6 +159,16 @@ class Scripted(Users):
         def steps(script: Script) -> int:
             return next((n for n, step in enumerate(script.steps, 1) if label(step.request) in kinds), 0)
 
+        approaching = 0
+
+        async def join(visit: Visit) -> None:
+            nonlocal approaching
+            approaching += 1
+            earlier = await self.follow(x, visit[:-1], waits=False)
+            approaching -= 1
+            if all(done.outcome == "ok" for done in earlier):
+                await self.follow(x, visit[-1:], waits=False)
+
         async def arrive() -> None:
             due, begun, until = 0.0, 0, x.now + 1.5 * _BURST
             for script in self._turns():
@@ -165,8 +177,10 @@ class Scripted(Users):
                 if due > seconds or begun == _BACKLOG or x.now > until or limited or not self._open:
                     return
                 if count := steps(script):
-                    self._tasks.append(x.spawn(self.follow(x, self.operations(script)[:count], waits=False)))
+                    self._tasks.append(x.spawn(join(self.operations(script)[:count])))
                     begun += 1
+                    await x.sleep(_BURST / _BACKLOG)
+                while approaching >= _APPROACHING:
                     await x.sleep(_BURST / _BACKLOG)
 
         if any(map(steps, self.scripts)):
