@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.components.ledger import Exchange
+from polyarch.components.ledger import Exchange, told
 from polyarch.core import Done
 from polyarch.diagnosis.baseline import expectations, is_new, judged, unmeasured
 from polyarch.diagnosis.breaking import Observed
@@ -169,3 +169,8 @@ def test_the_site_is_not_down_if_an_untried_step_does_without_the_part(needed, w
     findings = Findings(SimpleNamespace(name=str, services={}), lambda *_: "", ["web"], set())
     (found,) = findings.of(failed_after(2, pay=["db"], browse=[needed]), Counter(), 0)
     assert what in found.evidence
+
+
+def test_a_statement_that_erases_a_table_is_recognised():
+    head = b"P\0\0\0\x1cs1\0\nDROP TABLE orders\0\0\0"
+    assert told(["web-0", "db-0", 5432, head, 0.0, 0.1, 29, 5, b"", 1]).what == "DROP TABLE orders"

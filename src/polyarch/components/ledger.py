@@ -13,7 +13,9 @@ __all__ = ["Exchange", "told"]
 
 _HTTP = re.compile(rb"([A-Z]{3,7}) (\S+) HTTP/1")
 _TRACE = re.compile(rb"\r\ntraceparent: *[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})", re.IGNORECASE)
-_SQL = re.compile(rb"\b(?:BEGIN|COMMIT|ROLLBACK|SELECT|INSERT|UPDATE|DELETE|SAVEPOINT|CREATE)\b[^\0]*", re.I)
+_SQL = re.compile(
+    rb"\b(?:BEGIN|COMMIT|ROLLBACK|SELECT|INSERT|UPDATE|DELETE|SAVEPOINT|CREATE|DROP|TRUNCATE)\b[^\0]*", re.I
+)
 _RESP = re.compile(rb"\*\d+\r\n\$\d+\r\n([A-Za-z]+[.\w]*)\r\n(?:\$\d+\r\n([^\r]*)\r\n)?")
 """A Redis command: an array of strings."""
 _LINE = re.compile(rb"([A-Za-z]{3,12})(?: ([!-~]{1,80})[ -~]*)?\r\n$")

@@ -47,7 +47,7 @@ BACKING_OFF = 20.0
 """Seconds within which a consumer must work again."""
 _LATE = 0.3
 """Seconds by which a request must be late to count as slow."""
-_ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSHDB|dropDatabase)\b")
+_ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSHDB)\b")
 
 
 class _Outage(Outage):
