@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 
 from polyarch.architectures.peer_to_peer.scamp import Scamp
+from polyarch.blocks.stores.distributed_tables import DistributedTransaction
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Schedule, typed
@@ -18,7 +19,7 @@ def broken(name):
 
 
 async def nothing(*given):
-    pass
+    return ()
 
 
 def test_scamp_reaches_every_peer_after_nearly_all_have_restarted(monkeypatch):
@@ -37,3 +38,9 @@ def test_a_refusal_after_a_lost_answer_leaves_the_outcome_unknown():
 
 def test_a_repeated_publish_is_confirmed_only_when_its_message_is_on_disk():
     assert broken("anti_entropy") == []
+
+
+def test_a_row_is_locked_also_on_a_server_that_missed_its_insertion(monkeypatch):
+    assert broken("distributed_database") == []
+    monkeypatch.setattr(DistributedTransaction, "_lock_absent", nothing)
+    assert "transactions have snapshot isolation" in broken("distributed_database")

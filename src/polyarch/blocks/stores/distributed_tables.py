@@ -322,8 +322,20 @@ class DistributedTransaction(Transaction):
                 holders.append(server)
             if len(found) == self._of.majority:
                 self._holders[shard] = holders
-                return self._keep(found)
+                return self._keep([*found, *await self._lock_absent(holders, found)])
         raise problem
+
+    async def _lock_absent(
+        self, holders: Sequence[int], found: Sequence[Mapping[Key, Any]]
+    ) -> list[Mapping[Key, Any]]:
+        """A server that missed a row's insertion had nothing to lock, and may be the only one that two
+        majorities share.  Claim the row there; returns what these servers have by now."""
+        newest, claimed = _newest(found), []
+        for server, rows in zip(holders, found):
+            if absent := [row for key, row in newest.items() if key not in rows]:
+                marks = [msgspec.structs.replace(row, row_version=0, row_deleted=True) for row in absent]
+                claimed.append(await self._ask(server, _claiming(marks)))
+        return claimed
 
     async def _read(
         self, shards: Collection[int], ask: Callable[[Participant], Awaitable[T]]
