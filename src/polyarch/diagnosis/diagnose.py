@@ -480,6 +480,7 @@ class Examiner:
             examined=self.examined(),
             quick=self.scope.quick,
             writes_checked=checked,
+            writes_lost=sum(one["lost"] for one in work.values()),
             stores_checked={s.part: held(s.before) for s in self.observed if s.before and s.compared},
         )
         for series in self.series:

@@ -212,6 +212,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """The worst first; None in records of earlier releases."""
     writes_checked: int | None = None
     """The number of confirmed writes that were looked for after the faults; None if there was no way to."""
+    writes_lost: int = 0
+    """Those of them that are missing, also after faults at single calls.  Earlier releases lack it."""
     stores_checked: dict[str, str] = {}
     """By service: what it held when it was killed."""
     power_cuts: dict[str, str] = {}

@@ -72,6 +72,7 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         late = {one.fault for one in found.findings} - {card.way for card in found.failures}
         when = " before the power was cut" * ("power" in late)
         lost = sum(card.consequences.lost for card in found.experiments if card.consequences)
+        lost = max(lost, found.writes_lost)
         some = f"{lost} were" if lost > 1 else f"{lost or 'none'} was"
         if lost or not any(one.kind == "lost" and one.call for one in found.findings):
             yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost{when}."
