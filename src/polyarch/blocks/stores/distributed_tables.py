@@ -22,7 +22,6 @@ written again."""
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -31,6 +30,8 @@ from zlib import crc32
 import msgspec
 
 from polyarch.blocks.ports.tables import Participant, Tables, Transaction, table_name
+from polyarch.blocks.stores.row_copies import copy_of as copy_of
+from polyarch.blocks.stores.row_copies import newest_of, plain_row, table_of
 from polyarch.core import (
     BadArguments,
     Conflict,
@@ -67,15 +68,6 @@ class Decision(Row):
 
     transaction: str
     committed: bool
-
-
-@functools.cache
-def copy_of(table: type[Row]) -> Any:
-    """The row type that servers store: with a version, and a mark for deleted rows.  The mark is kept,
-    because a server that was unreachable may have an old copy."""
-    more = [("row_version", int, 0), ("row_deleted", bool, False)]
-    own = {"indexed": (*table.indexed, "row_deleted")}
-    return msgspec.defstruct(table.__name__, more, bases=(table,), module=table.__module__, namespace=own)
 
 
 class DistributedTables(Tables):
@@ -330,7 +322,7 @@ class DistributedTransaction(Transaction):
     ) -> list[Mapping[Key, Any]]:
         """A server that missed a row's insertion had nothing to lock, and may be the only one that two
         majorities share.  Claim the row there; returns what these servers have by now."""
-        newest, claimed = _newest(found), []
+        newest, claimed = newest_of(found), []
         for server, rows in zip(holders, found):
             if absent := [row for key, row in newest.items() if key not in rows]:
                 marks = [msgspec.structs.replace(row, row_version=0, row_deleted=True) for row in absent]
@@ -385,9 +377,9 @@ class DistributedTransaction(Transaction):
         elif shards:
             unknown = [key for some in shards.values() for key in some]
             found = await self._read(shards, lambda t: t.get_many(copy_of(table), unknown, lock=False))
-            read = _newest(found.values())
+            read = newest_of(found.values())
         rows = {key: self._rows.get((table, key)) or read.get(key) for key in wanted}
-        return {key: _plain(table, row) for key, row in rows.items() if row and not row.row_deleted}
+        return {key: plain_row(table, row) for key, row in rows.items() if row and not row.row_deleted}
 
     async def put(self, *rows: Row) -> None:
         await self._claim(rows)
@@ -431,8 +423,8 @@ class DistributedTransaction(Transaction):
         """Remember the newest copies of rows that a majority has locked."""
         if failure := next((one for one in told if isinstance(one, Failure)), None):
             raise failure
-        for row in _newest(one for one in told if not isinstance(one, Failure)).values():
-            self._rows[_table(row), key_of(row)] = row
+        for row in newest_of(one for one in told if not isinstance(one, Failure)).values():
+            self._rows[table_of(row), key_of(row)] = row
 
     def _write(self, row: Row, *, deleted: bool = False) -> None:
         place = type(row), key_of(row)
@@ -490,12 +482,13 @@ class DistributedTransaction(Transaction):
             lambda t: t.select(copy_of(table), limit=limit, after=after, row_deleted=False, **equals),
         )
         found = [{key_of(row): row for row in page} for page in pages.values()]
-        newest = _newest(found)
+        newest = newest_of(found)
         # A key that one server gives and another does not reach is among the first ones of both.
         keys = sorted(newest)[:limit]
         by_server = dict(zip(pages, found))
         rows: dict[Key, R | None] = {
-            key: _plain(table, newest[key]) if self._agreed(table, key, by_server) else None for key in keys
+            key: plain_row(table, newest[key]) if self._agreed(table, key, by_server) else None
+            for key in keys
         }
         doubtful = [key for key, row in rows.items() if row is None]
         if doubtful:
@@ -590,23 +583,3 @@ def _replacing(copies: Sequence[Any]) -> Callable[[Participant], Awaitable[None]
         await t.put(*newer)
 
     return replace
-
-
-def _newest(found: Iterable[Mapping[Key, Any]]) -> dict[Key, Any]:
-    """From several copies of the same rows, those with the highest versions."""
-    newest: dict[Key, Any] = {}
-    for rows in found:
-        for key, row in rows.items():
-            if key not in newest or newest[key].row_version < row.row_version:
-                newest[key] = row
-    return newest
-
-
-def _table(copy: Any) -> type[Row]:
-    """The table that a copy belongs to."""
-    return type(copy).__base__  # type: ignore[return-value]
-
-
-def _plain(table: type[R], copy: Any) -> R:
-    """The row without version and mark."""
-    return table(*msgspec.structs.astuple(copy)[:-2])
