@@ -3,8 +3,11 @@
 from pathlib import Path
 
 import msgspec
+import pytest
 
+import polyarch as pa
 from polyarch.architectures.peer_to_peer.scamp import Scamp
+from polyarch.blocks.code import sandbox
 from polyarch.blocks.stores.distributed_tables import DistributedTransaction
 from polyarch.experiment import catalogue
 from polyarch.experiment.check.simulated.execute import perform
@@ -44,3 +47,13 @@ def test_a_row_is_locked_also_on_a_server_that_missed_its_insertion(monkeypatch)
     assert broken("distributed_database") == []
     monkeypatch.setattr(DistributedTransaction, "_lock_absent", nothing)
     assert "transactions have snapshot isolation" in broken("distributed_database")
+
+
+@pytest.mark.parametrize("name", ["map_reduce", "volunteers"])
+def test_a_program_that_was_stopped_has_not_counted_zero_words(monkeypatch, name):
+    async def stopped(*_):
+        return sandbox.Ran(b"", 0, "it could not start")
+
+    monkeypatch.setattr(sandbox.Sandbox, "run", stopped)
+    run = pa.run(name, on="sim", rate=2, duration=1)
+    assert run.lost == run.operations.attempted > 0

@@ -171,9 +171,9 @@ class Worker(Node):
     async def map(self, code: bytes, task: Map) -> Outcome:
         """Count the words of a piece, in separate tables for the reducers."""
         await self.sandbox.work(task.work * self.pace.draw(self.random))
-        ran = await self.sandbox.run(code, "map", piece(task.text, task.piece, task.length))
+        table = await self.sandbox.output(code, "map", piece(task.text, task.piece, task.length))
         parts = [bytearray() for _ in range(self.reducers)]
-        for entry in entries(ran.output):
+        for entry in entries(table):
             parts[crc32(entry[:8]) % self.reducers] += entry
         if len(self.tables) >= KEPT:
             del self.tables[next(iter(self.tables))]
@@ -191,8 +191,8 @@ class Worker(Node):
         lost = tuple(number for number, table in enumerate(found) if isinstance(table, Failure))
         if lost:
             return Outcome(self.address, lost=lost)
-        ran = await self.sandbox.run(code, "reduce", b"".join(found))  # type: ignore[arg-type]
-        return Outcome(self.address, ran.output)
+        table = await self.sandbox.output(code, "reduce", b"".join(found))  # type: ignore[arg-type]
+        return Outcome(self.address, table)
 
     @rpc
     async def table(self, job: int, number: int, part: int) -> bytes:

@@ -24,7 +24,7 @@ from collections.abc import Callable
 from functools import cache, lru_cache
 from typing import Any, NamedTuple
 
-from polyarch.core import Future, Node, Record
+from polyarch.core import Future, Node, Record, Refused
 from polyarch.core.tasks import Suspension
 
 MB = 1 << 20
@@ -106,6 +106,8 @@ def _engine() -> Any:
     config.consume_fuel = True
     config.cranelift_nan_canonicalization = True  # identical results on all machines
     config.parallel_compilation = False  # threads would not survive a fork
+    # By default each program reserves over 4 GB of addresses, which fails under ``ulimit -v``.
+    config.memory_reservation = config.memory_reservation_for_growth = 16 * MB
     for feature in _LEFT_OUT:
         setattr(config, f"wasm_{feature}", False)
     for kept in _engine, _program, _types:  # wasmtime's objects cannot be deleted while Python shuts down
@@ -366,6 +368,13 @@ class Sandbox:
             lambda: self.thread.call(run, code, function, given, records, self.limits, image, onward)
         )
         return ran
+
+    async def output(self, code: bytes, function: str, given: bytes) -> bytes:
+        """The whole output of a program; ``Refused`` if it was stopped."""
+        ran = await self.run(code, function, given)
+        if ran.stopped:
+            raise Refused(f"the program was stopped: {ran.stopped}")
+        return ran.output
 
     async def work(self, seconds: float) -> None:
         """Occupy a core for ``seconds``, after the calls before this one, to emulate a larger program."""

@@ -99,7 +99,7 @@ class Project(Words, Web):
     ) -> tuple[Count, ...]:
         parts = (piece(text, number, length) for number in range(pieces))
         tables = await gather(*(self.desk.do((part, work)) for part in parts))
-        return commonest(counts_of((await self.sandbox.run(self.code, "reduce", b"".join(tables))).output))
+        return commonest(counts_of(await self.sandbox.output(self.code, "reduce", b"".join(tables))))
 
     @get("/program")
     async def program(self) -> bytes:
@@ -119,7 +119,7 @@ class Project(Words, Web):
         if unit is not None and self.random.chance(self.checks):
             text, work = unit.task
             await self.sandbox.work(work)
-            if (await self.sandbox.run(self.code, "map", text)).output != table:
+            if await self.sandbox.output(self.code, "map", text) != table:
                 self.desk.units.ban(volunteer)
                 raise Refused("the result is wrong")
         self.desk.finish(volunteer, number, table)
@@ -168,7 +168,7 @@ class Volunteer(Node):
     async def compute(self, given: Piece) -> bytes:
         """The word counts of a piece.  Dishonest volunteers do not compute: all return an empty table."""
         await self.sandbox.work(given.work * self.pace.draw(self.random))
-        return b"" if self.lies else (await self.sandbox.run(self.code, "map", given.text)).output
+        return b"" if self.lies else await self.sandbox.output(self.code, "map", given.text)
 
 
 class Volunteers(Architecture):
