@@ -57,3 +57,7 @@ def test_a_program_that_was_stopped_has_not_counted_zero_words(monkeypatch, name
     monkeypatch.setattr(sandbox.Sandbox, "run", stopped)
     run = pa.run(name, on="sim", rate=2, duration=1)
     assert run.lost == run.operations.attempted > 0
+
+
+def test_cyclon_forms_one_overlay_after_nearly_all_have_restarted():
+    assert broken("cyclon_restarts") == []

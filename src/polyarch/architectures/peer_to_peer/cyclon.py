@@ -21,7 +21,13 @@ from typing import Any, Literal
 
 from polyarch.blocks.overlays.broadcast import COVERAGE, BroadcastClient, News
 from polyarch.blocks.overlays.lost import remember, try_lost_one
-from polyarch.blocks.overlays.partial_views import ViewKeeper, ViewsOverlay, enter, try_to_join
+from polyarch.blocks.overlays.partial_views import (
+    ViewKeeper,
+    ViewsOverlay,
+    enter,
+    enter_and_link,
+    try_to_join,
+)
 from polyarch.core import Failure, Record, System, oneway, parameter, rpc
 
 
@@ -70,7 +76,7 @@ class Cyclon(ViewKeeper):
             self.made = {a: -self.random.below(self.capacity) for a in others}
             self.entered = True
         else:
-            self.spawn(enter(self))
+            self.spawn(enter_and_link(self, self.exchange_with) if self.cycle else enter(self))
         if self.cycle:
             self.every(self.cycle, self.exchange)
 

@@ -27,10 +27,8 @@ from math import inf
 from polyarch.blocks.overlays.broadcast import COVERAGE, BroadcastClient, News
 from polyarch.blocks.overlays.casualties import peers_lost
 from polyarch.blocks.overlays.lost import remember
-from polyarch.blocks.overlays.overlay import place_in
-from polyarch.blocks.overlays.partial_views import ViewKeeper, ViewsOverlay, enter, try_to_join
+from polyarch.blocks.overlays.partial_views import ViewKeeper, ViewsOverlay, enter_and_link, try_to_join
 from polyarch.core import Failure, Future, System, oneway, parameter, rpc
-from polyarch.core.retry import backoff
 
 _CHANCES = 10.0
 """A forwarded subscription is dropped when the probabilities with which it should have been kept add up to
@@ -201,27 +199,17 @@ class Scamp(ViewKeeper):
 
     async def take_part(self) -> None:
         """Subscribe, and again whenever the lease ends."""
-        await enter(self)
-        if self.restarted:
-            place = place_in(self.addresses, self.address)
-            for step in -1, 1:
-                self.spawn(self.link_with(self.addresses[(place + step) % len(self.addresses)]))
+        await enter_and_link(self, self.link_with)
         while self.lease:
             await self.sleep(self.lease)
             if self.entered:
                 await self.subscribe_again()
 
     async def link_with(self, peer: str) -> None:
-        """Not in the paper: when many peers restart at once, groups may form that know only each other.  So
-        a restarted peer links in both directions with the peers next to it in ``addresses``."""
-        pauses = backoff(0.5, 8.0)
-        while self.entered and peer != self.address:
-            try:
-                await self.at(peer).link(self.address)
-            except Failure:
-                await self.sleep(next(pauses))
-            else:
-                return self.keep(peer) if self.entered else None
+        """Not in the paper: link in both directions, after a restart."""
+        await self.at(peer).link(self.address)
+        if self.entered:
+            self.keep(peer)
 
     @rpc
     async def link(self, restarted: str) -> None:

@@ -4,7 +4,7 @@ This module contains joining, and metrics of all views together."""
 from __future__ import annotations
 
 import abc
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from math import inf
 from statistics import pstdev
 from typing import Any
@@ -16,6 +16,7 @@ from polyarch.blocks.overlays.forming import formed, until_joined
 from polyarch.blocks.overlays.graphs import clustering, components
 from polyarch.blocks.overlays.overlay import messages_in, place_in
 from polyarch.core import Architecture, Failure, Verdict, parameter, rpc
+from polyarch.core.retry import backoff
 from polyarch.jobs.broadcast import Broadcast, members_of
 
 VIEWS = {
@@ -87,6 +88,25 @@ async def enter(peer: ViewKeeper) -> None:
         tries -= 1
     peer.entered = True
     peer.since = peer.now
+
+
+async def enter_and_link(peer: ViewKeeper, link: Callable[[str], Awaitable[None]]) -> None:
+    """Like ``enter``.  When many peers restart at once, groups may form that know only each other.  So a
+    restarted peer also calls ``link`` with the peers next to it in ``addresses``, until that succeeds."""
+
+    async def insist(other: str) -> None:
+        pauses = backoff(0.5, 8.0)
+        while peer.entered and other != peer.address:
+            try:
+                return await link(other)
+            except Failure:
+                await peer.sleep(next(pauses))
+
+    await enter(peer)
+    if peer.restarted:
+        place = place_in(peer.addresses, peer.address)
+        for step in -1, 1:
+            peer.spawn(insist(peer.addresses[(place + step) % len(peer.addresses)]))
 
 
 async def try_to_join(peer: ViewKeeper, first: int | None = None) -> None:
