@@ -61,3 +61,7 @@ def test_a_program_that_was_stopped_has_not_counted_zero_words(monkeypatch, name
 
 def test_cyclon_forms_one_overlay_after_nearly_all_have_restarted():
     assert broken("cyclon_restarts") == []
+
+
+def test_a_burst_between_two_heartbeats_hides_no_missed_message():
+    assert broken("multicast_burst") == []

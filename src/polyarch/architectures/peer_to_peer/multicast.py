@@ -97,7 +97,7 @@ class Member(BroadcastMember):
     refresh_every: float = 0.5
     """Seconds between two heartbeats to the parent."""
     remember: int = 64
-    """How many recent messages parent and child report to each other."""
+    """How many recent messages parent and child report to each other, at least."""
 
     def is_member(self) -> bool:
         """Whether this peer has joined the overlay."""
@@ -121,6 +121,7 @@ class Member(BroadcastMember):
         self.children: dict[str, float] = {}  # address -> when it is forgotten without another heartbeat
         self.passed: dict[int, None] = {}  # messages that were passed on
         self.hops = self.deepest = self.counted = self.fresh = self.copies_out = 0
+        self.sizes = (0, 0, 0, 0)  # of the store, at the last heartbeats
         if not self.flood:
             self.every(self.refresh_every, self.keep_parent, jitter=0.1)
 
@@ -131,6 +132,7 @@ class Member(BroadcastMember):
 
     async def keep_parent(self) -> None:
         """Choose the next peer on the route to the root as the parent, and send it a heartbeat."""
+        self.sizes = (*self.sizes[1:], len(self.store))
         for _ in range(8):
             if not self.is_member():
                 return
@@ -166,8 +168,10 @@ class Member(BroadcastMember):
     # -- messages that a parent or child has missed ---------------------------------------------------------
 
     def recent(self) -> tuple[int, ...]:
-        """The last messages that were delivered here."""
-        return tuple(islice(reversed(self.store), self.remember))
+        """The last messages that were delivered here.  Each is named in several heartbeats, even in a
+        burst."""
+        count = self.remember and max(self.remember, len(self.store) - self.sizes[0])
+        return tuple(islice(reversed(self.store), count))
 
     async def fetch_missed(self, other: str, heard: tuple[int, ...]) -> None:
         """Fetch the messages that another member has and this one has not."""
