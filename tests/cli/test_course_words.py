@@ -19,6 +19,7 @@ from polyarch.experiment import catalogue
         ("multi-tier", "three_tier"),
         ("security", "security"),
         ("concurrency control", "concurrency_control"),
+        ("Two-phase commit", "two_phase_commit"),
         ("containers", "isolation"),
         ("heterogeneity", "technology_diversity"),
     ],

@@ -91,8 +91,9 @@ def answer_(
     elif name in SUBJECTS:
         subject, text = SUBJECTS[name], stored_topic(name)
     else:
+        is_built_in = word in catalogue.architectures()
         example = catalogue.example_of(architecture) if word in catalogue.WORDS else ""
-        kind = _architecture(called := catalogue.WORDS.get(word, architecture))
+        kind = _architecture(called := catalogue.WORDS.get(word, word if is_built_in else architecture))
         name, text = kind.name, stored_answer(kind)
         subject = Subject(question_of(kind), answers_of(kind, called))
     if parameters:

@@ -33,10 +33,11 @@ class Expect:
         """Expect a condition to be true.  A collection or a text is refused: compare it with something."""
         if isinstance(condition, str | list | tuple | set | frozenset | dict):
             raise TypeError(f"expect.that takes a condition, not a {type(condition).__name__}")
+        caller = sys._getframe(1)
         self._record(
             bool,
             note,
-            "" if note else f"a condition in {sys._getframe(1).f_code.co_name} is false",
+            "" if note else f"a condition in {caller.f_code.co_name} is false (line {caller.f_lineno})",
             condition,
         )
 

@@ -56,6 +56,7 @@ WORDS = {
     "fault_tolerance": "highly_available", "availability": "highly_available", "multi_tier": "three_tier",
     "n_tier": "three_tier", "tiers": "three_tier", "layers": "three_tier", "thin_client": "two_tier",
     "fat_client": "two_tier", "transactions": "two_phase_commit", "rpc": "two_computers",
+    "split_brain": "primary_backup",
     "threads": "thread_pool", "stateless": "signed_cookies", "stateful": "stateful_servers",
     "publish_subscribe": "message_broker", "messaging": "message_broker", "middleware": "message_broker",
     "clocks": "logical_clocks", "synchronization": "logical_clocks", "synchronisation": "logical_clocks",
