@@ -7,6 +7,7 @@ import shlex
 import shutil
 from pathlib import Path
 
+import msgspec
 import pytest
 
 import polyarch as pa
@@ -78,6 +79,23 @@ def test_an_unsent_message_and_a_crash_count_although_the_stores_are_in_order(na
     assert crash.evidence.endswith("web crashes, and nothing starts it again: Error: read ECONNRESET.")
 
 
+def test_a_read_back_misses_an_expiring_key_and_a_baseline_compares_each_call(namespaces, tmp_path):
+    folder = shutil.copytree(PROJECT, tmp_path / "calls")
+    visit = [{"ask": "POST /ticket/{unique}", "read_back": "GET /ticket/{unique}"}]
+    (folder / "polyarch.yaml").write_text(json.dumps({"visits": {"buy": visit}}))
+    options = {"on": "local", "parts": "redis", "fault_kinds": "mute"}
+    before = pa.run(folder / "compose.yaml", **options)
+    (finding,) = (one for one in before.findings if one.call)
+    assert finding.evidence.endswith("stock falls by 1, while the read-back does not find it.")
+    assert "because it expires: ticket:* in redis" in " ".join(before.calls.limits)
+    (baseline := tmp_path / "baseline.json").write_bytes(msgspec.json.encode(before))
+    (folder / "revenue").touch()
+    after = pa.run(folder / "compose.yaml", baseline=baseline, **options)
+    new = {one.call.split()[-1]: one.new for one in after.findings if one.call}
+    assert new == {"stock": False, "ticket:*": True}
+    assert after.exit_code == 1
+
+
 def test_a_program_that_erases_its_data_at_its_start_is_named(namespaces, tmp_path):
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     (folder / "erase").touch()
@@ -108,6 +126,7 @@ def test_an_invariant_fails_the_run_although_its_data_is_ignored(namespaces, tmp
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     get = "$(redis-cli -p $POLYARCH_PORT_REDIS get account:{})".format
     invariants = {"balanced": f"test {get('ada')} = -{get('bob')}", "easy": "true", "absent": "./none"}
+    invariants["no script"] = "sh none.sh"
     settings = {"ask": "POST /two_commits/1", "ignore": ["account:*"], "invariants": invariants}
     (folder / "polyarch.yaml").write_text(json.dumps(settings))
     call = "POST /two_commits/1: web>redis INCRBY account:bob"
@@ -120,4 +139,4 @@ def test_an_invariant_fails_the_run_although_its_data_is_ignored(namespaces, tmp
         (),
     )
     assert shlex.split(finding.repeat).count(call) == 1
-    assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [False, True, None]
+    assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [False, True, None, None]

@@ -8,8 +8,11 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
+from polyarch.diagnosis.calls.aims import parse_call
+from polyarch.diagnosis.calls.record import UNJUDGED
 from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Need, Wait
 from polyarch.diagnosis.ways import EVENTS
 from polyarch.experiment.results.run import load
@@ -42,7 +45,9 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
     known = [one for one in baseline.findings or () if (one.part, one.fault) == place]
     cards = baseline.events if finding.fault in EVENTS else baseline.failures
     card = next((card for card in cards if (card.role, card.way) == place), None)
-    if finding.call:  # the numbers of calls change with the code
+    if finding.call and finding.cause != "invariant" and (outcomes := _at_its_call(finding, baseline)):
+        return finding.kind not in outcomes
+    if finding.call:
         return not any(one.kind == finding.kind and _same(one.request, finding.request) for one in known)
     if finding.cause in _BY_CAUSE:
         return not any(one.cause == finding.cause for one in known)
@@ -63,6 +68,17 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
         return True  # the baseline lost only other data, such as sessions
     service = finding.service if finding.kind == "stuck" else None
     return not any(one.kind == finding.kind and service in (None, one.service) for one in known)
+
+
+def _at_its_call(finding: Finding, baseline: Diagnosis) -> set[str]:
+    """The baseline's outcomes of this fault at calls of this name, whose numbers change with the code.  A
+    call that it lacks has done no harm.  Empty if it has no verdict."""
+    call, requests = parse_call(finding.call), baseline.calls.requests if baseline.calls else ()
+    calls = [one for r in requests if _same(r.request, call.request) for one in r.calls]
+    same = [one for one in calls if _same(str(replace(one.call, occurrence=call.occurrence)), finding.call)]
+    if calls and not same:
+        return {"nothing"}
+    return {str(s.outcome) for one in same for s in one.struck if s.fault == finding.fault} - {*UNJUDGED}
 
 
 def _same(request: str, other: str) -> bool:

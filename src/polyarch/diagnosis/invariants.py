@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import re
 import time
 from collections import Counter
 from pathlib import Path
@@ -151,7 +152,7 @@ class Invariants(Series):
         with log.open("rb") as file:
             file.seek(max(0, log.stat().st_size - 1000))
             last = _printable(file.read().decode(errors="replace").strip().rpartition("\n")[2])[:200]
-        if status in (126, 127):
+        if status in (126, 127) or (status == 2 and re.search("can(not|'t) open", last, re.I)):  # sh, python
             raise _Unknown(last or "its command was not found")
         state.output = f"its command exits with {status}" + f" ({last})" * bool(last)
         return Counter(["failed"] if status else [])

@@ -163,7 +163,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
     shown = [one for one in ordered if one in distinct and one.surprises]
     others = [one for one in ordered if one not in shown]
     more = (
-        f"Similar and unsurprising findings are left out here ({len(others)}); --full lists them."
+        f"Similar and unsurprising findings are left out here ({len(others)}); --full adds them below."
         if others
         else ""
     )
@@ -196,7 +196,7 @@ def diagnosis_document(found: Diagnosis) -> Document:
 def _gist(finding: Finding) -> tuple[str, ...]:
     """What findings have in common if one of them can stand for all."""
     if finding.cause == "not-atomic":  # the same damage, whichever call was hit
-        return finding.request, finding.evidence.rpartition(", but the work ")[2]
+        return finding.request, finding.evidence.rpartition(", but the work ")[2], "new" * bool(finding.new)
     if finding.cause in ("no-restart-policy", "slow-recovery") and not finding.new:  # stuck implies down
         return finding.cause, finding.service, finding.part * (finding.fault == LATE_START)
     of_the_part = finding.cause == "no-timeout" or finding.fault == LATE_START

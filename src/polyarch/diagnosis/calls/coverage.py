@@ -81,6 +81,11 @@ def _uncompared(visitor: Visitor, requests: Sequence[Request]) -> Iterator[str]:
         {f"{key_prefix(f.place)} in {f.store}" for f in visitor.restless if f.measure != "set"}
     ):
         yield f"Not compared, because it changes without any request: {', '.join(restless[:5])}."
+    if expiring := sorted({name for request in requests for name in request.expiring}):
+        yield (
+            f"Not compared, because it expires: {', '.join(expiring[:5])}. If that is more than a cache, "
+            "only a read-back or an invariant can show that it is missing."
+        )
     if moving := sorted({str(f) for request in requests for f in request.effect.moving}):
         yield f"Repeated work would not show in what changes by varying amounts: {', '.join(moving[:5])}."
     services = visitor.subject.services

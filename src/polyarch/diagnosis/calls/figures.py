@@ -12,6 +12,7 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 
 from polyarch.components.call_names import without_values
+from polyarch.diagnosis.key_names import key_prefix
 from polyarch.diagnosis.rows import EXPIRING, Row
 
 Snapshot = Counter[tuple[str, Row]]
@@ -114,6 +115,12 @@ def change_between(before: Snapshot, after: Snapshot) -> dict[Figure, float]:
         }
         for (figure, _), d in deltas.items()
     )
+
+
+def new_expiring(before: Snapshot, after: Snapshot) -> set[str]:
+    """The families of the expiring keys that were added, such as ``ticket:* in redis``."""
+    added = (one for one in after - before if one[1].unit == EXPIRING)
+    return {f"{key_prefix(without_values(row.name))} in {store}" for store, row in added}
 
 
 def total(changes: Iterable[Change]) -> dict[Figure, float]:

@@ -15,7 +15,7 @@ from polyarch.components.call_faults import ANY_REPLY, Message
 from polyarch.components.call_names import may_write
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import HELD, KILLED, LOST_REPLY, LOST_REQUEST, Call
-from polyarch.diagnosis.calls.figures import Change
+from polyarch.diagnosis.calls.figures import Change, new_expiring
 from polyarch.diagnosis.calls.outcomes import Effect
 from polyarch.diagnosis.calls.visits import Visitor, mark_of
 from polyarch.own_systems.workload.job import is_confirmed
@@ -75,6 +75,8 @@ class Request:
         self.gap = 0.0
         """The longest silence between its messages."""
         self.is_read_back = False
+        self.expiring: set[str] = set()
+        """The families of the expiring keys that it adds.  Only a read-back can tell them from a cache."""
 
     def learn(self, messages: Sequence[Message], change: Change) -> None:
         """Add a sample.  The calls are those of the first samples, so that their numbers stay."""
@@ -193,6 +195,7 @@ class Learner:
             before, request.seconds = after, max(request.seconds, done.end - done.start)
             after = await visitor.settled(x, before, QUIET, lambda c, r=request: self._patience(r, c))  # type: ignore[misc]
             request.learn(visitor.messages, visitor.change(before, after))
+            request.expiring = new_expiring(before, after)
         route.changes.append(visitor.change(first, after))
         for request, done in zip(route.requests, made if self.audited else ()):
             request.is_read_back = is_confirmed(done) and await visitor.read_back(x, done) == 1

@@ -239,11 +239,12 @@ class CallFaults(Series):
     # -- results ------------------------------------------------------------------------------------------
 
     def findings(self) -> list[Finding]:
-        """The first for each place, request and cause.  The record's ``calls`` have all outcomes."""
+        """The first for each place, request and cause.  The record's ``calls`` have all outcomes.  A baseline
+        is compared with each call."""
         self.review()
         found: dict[object, Finding] = {}
         for one in (finding_of(r, self.choice.repeat) for r in self.results if r.outcome in WRONG):
-            found.setdefault((*one.place, one.request, one.cause), one)
+            found.setdefault((*one.place, one.request, one.cause, one.call * self.choice.has_baseline), one)
         return list(found.values())
 
     def covered(self) -> Calls | None:

@@ -13,7 +13,7 @@ from polyarch.components.call_names import may_write, without_values
 from polyarch.core import Done, Operation, Task
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST, Aim, Call
-from polyarch.diagnosis.calls.figures import Change, Figure, Snapshot, change_between, total
+from polyarch.diagnosis.calls.figures import Change, Figure, Snapshot, change_between, new_expiring, total
 from polyarch.diagnosis.calls.learning import QUIET, Request, Route, Timed, calls_in
 from polyarch.diagnosis.calls.outcomes import Effect, is_queue
 from polyarch.diagnosis.calls.publishing import published, unsent
@@ -52,6 +52,8 @@ class Result:
     note: str = ""
     unsent: Sequence[Call] = ()
     """The messages that are missing although the stores have changed as usual."""
+    lacks_expiring: bool = False
+    """Whether a key is missing that the request usually adds, and that expires."""
     crashed: tuple[str, str] | None = None
     """A service that has exited without a restart policy, and its error."""
 
@@ -78,6 +80,10 @@ class Result:
         if not self.found and self.done is not None and is_confirmed(self.done):
             return "lost"
         if self.found and outcome == "lost":  # the rest of its work is in a store that cannot be read
+            return "partial"
+        only_lasting = outcome == "once" and self.lacks_expiring and not self.found
+        only_expiring = request.expiring and self.found and not change
+        if effect.usual and (only_lasting or only_expiring):
             return "partial"
         return outcome if effect.usual or self.found else "nothing"
 
@@ -131,6 +137,7 @@ class Striker:
 
         after = await visitor.settled(x, before, quiet + request.gap, deserved)
         result.change, result.calls = visitor.change(before, after), calls_in(request.name, visitor.messages)
+        result.lacks_expiring = bool(request.expiring - new_expiring(before, after))
         if result.judged(result.change) == "late":
             self.in_vain.add(link)
         if result.done.outcome == "ok":

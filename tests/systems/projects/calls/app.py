@@ -114,6 +114,13 @@ def notify_again(name):
     retried(lambda: redis(f"PUBLISH joined {name}"))
 
 
+def ticket(name):
+    redis("DECR stock")
+    redis(f"SET ticket:{name} sold EX 86400")
+    if os.path.exists("revenue"):
+        redis("INCRBY revenue 5")
+
+
 def uncaught(name):
     try:
         redis(f"SADD members {name}")
@@ -133,6 +140,11 @@ def consume(queue, *steps):
 
 
 class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response_only(200 if redis(f"GET ticket:{self.path.rpartition('/')[2]}") else 404)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
     def do_POST(self):
         _, bug, name = self.path.split("/")
         try:
