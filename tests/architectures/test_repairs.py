@@ -14,11 +14,11 @@ from polyarch.experiment.check.simulated.execute import perform
 from polyarch.experiment.check.simulated.schedule import Schedule, typed
 
 
-def broken(name):
+def broken(name, simulator=20):
     catalogue.architectures()
     text = (Path(__file__).with_name("unshrunk") / f"{name}.json").read_bytes()
     schedule = msgspec.json.decode(text, type=Schedule)
-    return [one.kind for one in perform(typed(schedule, *schedule.make()), simulator=20).violations]
+    return [one.kind for one in perform(typed(schedule, *schedule.make()), simulator=simulator).violations]
 
 
 async def nothing(*given):
@@ -65,3 +65,8 @@ def test_cyclon_forms_one_overlay_after_nearly_all_have_restarted():
 
 def test_a_burst_between_two_heartbeats_hides_no_missed_message():
     assert broken("multicast_burst") == []
+
+
+def test_a_checkout_in_the_middle_of_the_audit_is_no_wrong_stock():
+    assert broken("shop_audit", 20) == ["stock adds up"]
+    assert broken("shop_audit", 21) == []

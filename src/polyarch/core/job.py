@@ -180,6 +180,11 @@ class Job(Parameterised, abc.ABC):
         ``check``."""
         return None
 
+    def may_be_torn(self, audit: Any) -> bool:
+        """Whether an audit of several reads contradicts itself.  A late operation may have taken effect
+        between them, so ``polyarch check`` then audits again, up to three times or until nothing changes."""
+        return False
+
     async def finally_ask(self, client: Any, history: Sequence[Done]) -> list[Verdict]:
         """In ``polyarch check``, after the audit: ask the healed system what the history calls for, such as
         each thing that was written, and judge its answers.  While this fails or breaks a promise, it is

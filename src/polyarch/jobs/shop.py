@@ -285,6 +285,10 @@ class ShopJob(Job):
             await _all(client.audit_shipments),
         )
 
+    def may_be_torn(self, audit: Any) -> bool:
+        verdicts = Checks((), audit, self.catalogue).verdicts() if isinstance(audit, Books) else []
+        return any(verdict.holds is False for verdict in verdicts)
+
     async def queued(self, client: Any, history: Sequence[Done]) -> list[tuple[float, float]]:
         """An order waits from its checkout until it is shipped, unless it is cancelled."""
         shipped = {shipment.order_id: shipment.at for shipment in await _all(client.audit_shipments)}

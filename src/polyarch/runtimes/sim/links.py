@@ -16,7 +16,7 @@ _Disturbance = tuple[float, float, float, int, tuple[float, ...]] | tuple[()]
 """The probabilities of loss, duplication and reordering of a message, its delay in ns, and the additional
 probabilities of losing an answer.  Empty if all are zero."""
 
-REVISION = 20
+REVISION = 21
 """Of the simulator's behaviour.  A saved schedule is replayed with the one that found it."""
 _MOST_WAYS = 10_000  # for which disturbances are cached
 

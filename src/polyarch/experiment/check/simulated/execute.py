@@ -255,6 +255,12 @@ class Performance:
         grace += _DRAINING * surged
         try:
             found = await with_grace(x, look, grace)
+            for _ in range(3 * (self.session.kernel.revision >= Since.TORN_AUDITS_ARE_REPEATED)):
+                if found.missing is not None or not found.audited or not self.job.may_be_torn(found.audit):
+                    break
+                earlier, found = found, await look(before_audit=None)
+                if found.audit == earlier.audit:
+                    break
         except Failure as failure:
             return self._violated(UNANSWERED, str(failure))
         if found.missing is not None:
