@@ -70,3 +70,7 @@ def test_a_burst_between_two_heartbeats_hides_no_missed_message():
 def test_a_checkout_in_the_middle_of_the_audit_is_no_wrong_stock():
     assert broken("shop_audit", 20) == ["stock adds up"]
     assert broken("shop_audit", 21) == []
+
+
+def test_a_member_that_refuses_a_duplicate_is_not_taken_for_dead():
+    assert broken("encrypted_chord") == []

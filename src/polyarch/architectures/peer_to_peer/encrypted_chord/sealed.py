@@ -219,7 +219,9 @@ class Sealed(Node):
                     raise Forged("the answer is to another call")
                 ok, *said = parts_of(session.keys.open(ANSWER, answer))
                 break
-            except Refused as failure:  # not sealed, so it may be forged: the call may have been executed
+            except Failure as failure:  # not sealed, so it may be forged, or the refusal of a duplicate
+                if isinstance(failure, Broken) or (not failure.definite and self.now >= give_up):
+                    raise
                 if isinstance(failure, (NoSession, Unreachable)):
                     self.end_session(to, session)
                 if self.now + pause >= give_up:
