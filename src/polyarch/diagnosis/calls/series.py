@@ -169,7 +169,9 @@ class CallFaults(Series):
         """Strike, and again if the outcome is wrong.  ``number``: that of the experiment, for invariants."""
         self.trial.phase(f"{AT_A_CALL[aims[0].way].label} at {aims[0].call}")
         result = self._struck(request, aims, _BRIEF)
-        if result.outcome in WRONG and request.route.works:
+        known = {one.crashed[0] for one in self.results if one.crashed and one.outcome in WRONG}
+        crashes_again = result.crashed and result.crashed[0] in known  # which is a repetition already
+        if result.outcome in WRONG and request.route.works and not crashes_again:
             result = self._repeated(result)
         elif result.cure == "none" and not result.change:  # perhaps the visits have used up a stock
             result.outcome, result.note = "unclear", "no later visit worked"
