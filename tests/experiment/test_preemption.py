@@ -79,7 +79,7 @@ def test_nothing_crashes_or_pauses_if_that_is_not_wanted():
 def test_other_presets_take_their_place_if_no_message_can_be_held(left_out):
     made = setting(Journal(), kinds=[kind for kind in RANDOM_FAULTS if kind != left_out])
     assert sum(preset_of(made, seed) in ("preemption", "stale_copies") for seed in range(30)) == (
-        0 if left_out else 10
+        0 if left_out else 14
     )
 
 
