@@ -438,6 +438,8 @@ class Examiner:
         for name in (seen.part for seen in self.observed if seen.way == self.scope.ways[0]):
             if contents := next((s.before for s in self.observed if s.part == name and s.before), None):
                 findings += self.compared(list(self.findings.of_store(name, contents)), None)
+        # A crash is easier to understand from a plain outage than from a fault at one call.
+        findings.sort(key=lambda one: bool(one.call) and one.cause == "no-restart-policy")
         felt = {(f.part, f.fault) for f in findings if f.kind == "down"}
         felt |= {(s.part, s.way) for s in self.observed if s.outage.dead}
         felt |= {(s.part, s.way) for at, s in enumerate(self.observed) if work.get(at, Counter())["lost"]}
