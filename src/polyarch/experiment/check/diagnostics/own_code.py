@@ -28,6 +28,8 @@ from polyarch.runtimes.loading import is_users
 
 _TABLE = 50  # entries beyond which only the functions in a table count
 _MOST = 20_000  # values that are looked at
+_GENERATED = ("__annotate__", "__annotate_func__")
+"""Python 3.14 adds these functions to a class, and they refer to all of it, even to its line number."""
 NO_ARGUMENTS = "()"
 """Ends a path of ``uses_of`` that is called without any."""
 
@@ -201,6 +203,7 @@ def _used_by(function: FunctionType) -> Iterator[Any]:
 
 def _members(kind: type, *hidden: str) -> Iterator[Any]:
     """What the user's classes define, without what is overridden, unless the override may call it."""
+    hidden += _GENERATED
     for base in filter(is_own_class, kind.__mro__):
         for name, value in list(vars(base).items()):
             if name not in hidden and (not name.startswith("__") or isinstance(value, FunctionType)):
