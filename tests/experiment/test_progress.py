@@ -39,6 +39,8 @@ class Store(pa.Node):
                 raise pa.Refused("locked")
             while self.flaw == "polls":
                 await self.sleep(0.1)
+            while self.flaw == "spins":
+                await self.sleep(1e-7)
             await self.future()
         self.busy = True
         await self.sleep(0.005)
@@ -165,6 +167,18 @@ def test_tries_that_are_given_up_leave_the_schedule_undecided(monkeypatch):
     monkeypatch.setattr(execute, "_ENDLESS", 100_000)
     result = attempt(setting, seed)
     assert (result.violations, result.undecided) == ([], [HANGS])
+
+
+@pytest.mark.slow
+def test_an_endless_schedule_is_shrunk_with_short_runs(monkeypatch):
+    lengths, endless = [], execute.Performance.endless
+    monkeypatch.setattr(execute.Performance, "endless", lambda run, n: (lengths.append(n), endless(run, n)))
+    monkeypatch.setattr(execute, "_ENDLESS", 300_000)
+    found = checked(Wedging(flaw="spins")).violation
+    assert (found.kind, found.shrunk_events) == (execute.BUSY, 2)
+    assert found.detail.startswith("300,000 events")
+    assert 100_000 in lengths
+    assert lengths.count(300_000) <= 5, lengths
 
 
 def test_an_operation_may_block_even_if_it_begins_the_visit_of_another(monkeypatch):

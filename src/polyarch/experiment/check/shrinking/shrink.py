@@ -18,7 +18,7 @@ from polyarch.experiment.check.shrinking.gaps import lengths, long_gaps, shorten
 from polyarch.experiment.check.shrinking.narrowing import fewer_reads, new_subjects, without
 from polyarch.experiment.check.shrinking.preludes import preludes
 from polyarch.experiment.check.shrinking.reducer import Reducer
-from polyarch.experiment.check.simulated.execute import STUCK, Result, perform
+from polyarch.experiment.check.simulated.execute import BUSY, STUCK, Result, perform
 from polyarch.experiment.check.simulated.fault_kinds import waits
 from polyarch.experiment.check.simulated.moments import is_of_one_message, moment_of
 from polyarch.experiment.check.simulated.schedule import Schedule
@@ -60,7 +60,8 @@ _LEAST = 4  # of one that is small enough
 _CUTS = 12  # times that are tried as the beginning of the faults
 _PER_RUN = 300  # visits of a surge that count as another run
 _LEEWAY = 0.1  # seconds by which a load may stay too long
-_HASTY = 0.1  # of the time that a healed system has to recover
+_HASTY: dict[str, dict[str, Any]] = {BUSY: {"most_events": 100_000}, **{k: {"patience": 0.1} for k in STUCK}}
+"""For violations that take long to establish, the arguments with which ``perform`` gives up sooner."""
 
 Changes = dict[str, Any]
 
@@ -70,7 +71,8 @@ class ScheduleReducer(Reducer[Schedule, Result]):
 
     def __init__(self, found: Result, made: tuple[Architecture, Job]) -> None:
         self.kind = found.violations[0].kind
-        self.made, self.patience, self.luck = made, 1.0, 1
+        self.made, self.luck = made, 1
+        self.limits: dict[str, Any] = {}
         self.bisected = False
         """Whether the end of the load has been searched for."""
         self.best = self._exact(found, again=found.schedule.direct) or dataclasses.replace(
@@ -80,13 +82,13 @@ class ScheduleReducer(Reducer[Schedule, Result]):
     def run(self, budget: int, workers: int, counted: Callable[[int], None]) -> None:
         """If the system is stuck, each failing run waits long for it in vain.  So shrinking begins with less
         patience.  What that leaves counts only if it fails with the full patience too."""
-        if budget and self.kind in STUCK:
-            sure, self.patience = self.best, _HASTY
+        if budget and self.kind in _HASTY:
+            sure, self.limits = self.best, _HASTY[self.kind]
             try:
                 super().run(budget // 2, workers, counted)
                 budget -= self.candidates.runs
             finally:
-                hasty, self.best, self.patience = self.best, sure, 1.0
+                hasty, self.best, self.limits = self.best, sure, {}
                 self.best = self.failing(hasty.given) or sure
         super().run(budget, workers, counted)
 
@@ -150,7 +152,7 @@ class ScheduleReducer(Reducer[Schedule, Result]):
 
     def failing(self, plan: Schedule) -> Result | None:
         try:
-            result = perform(plan, made=self.made, patience=self.patience)
+            result = perform(plan, made=self.made, **self.limits)
         except Exception:  # a user's hook may not expect so short a history
             return None
         return self._exact(result) if self._fails(result) else None
@@ -166,7 +168,7 @@ class ScheduleReducer(Reducer[Schedule, Result]):
         fault that waited for a leader now has a fixed time."""
         if not again and not any(map(waits, result.given.faults)):
             return result
-        repeated = perform(result.schedule, made=self.made, patience=self.patience)
+        repeated = perform(result.schedule, made=self.made, **self.limits)
         return repeated if self._fails(repeated) else None
 
     # -- reductions ------------------------------------------------------------------------------------------

@@ -75,6 +75,7 @@ _HEALING = 60.0  # seconds within which a healed system must be ready again
 _UNREADY = "works again when all is healed"
 STUCK = (_UNREADY, UNANSWERED, HANGS, REFUSED)
 """The properties that a system violates by not recovering."""
+BUSY = "nodes do not keep each other busy for ever"
 _ENDLESS = (
     10_000_000  # events after which a run is given up, because nodes keep each other busy in no virtual time
 )
@@ -93,6 +94,7 @@ def perform(
     adversary: Callable[[Performance], None] | None = None,
     patience: float = 1.0,
     aftermath: Callable[[Performance], Tries | None] | None = None,
+    most_events: int | None = None,
 ) -> Result:
     """Perform a schedule on the simulator, and check the result.
 
@@ -100,7 +102,8 @@ def perform(
     before it runs.  ``hashed``: whether the result has a trace hash, which a search does not need.
     ``simulator``: the revision of the simulator to behave as.  ``adversary`` is called when the load begins,
     and may add faults and visits from then on; the result's schedule contains them.  ``patience``: a factor
-    for the time that a healed system has to recover.  ``aftermath`` chooses what is tried after the audit."""
+    for the time that a healed system has to recover.  ``aftermath`` chooses what is tried after the audit.
+    ``most_events``: after how many the run counts as endless."""
     architecture, job = made or schedule.make()
     if schedule.order is not None:  # its faults only describe its deviations
         adversary = adversary or Stepper(schedule.order).begin
@@ -135,13 +138,14 @@ def perform(
         if watch is not None:
             watch(session)
         run = Performance(schedule, architecture, job, session, plan, adversary, patience)
-        session.kernel.progress = run.limit
+        most_events = most_events or _ENDLESS
+        session.kernel.progress = functools.partial(run.limit, most_events)
         if schedule.vigilant and run.has_invariants:
             session.kernel.between = EventChecker(run, _STEP).look
         try:
             result = run.result(session.perform(run.experiment))
         except _EndlessError:
-            run.endless()
+            run.endless(most_events)
             return run.result(None)
         except Exception:  # of a hook, which may have met a system that is already broken
             if run.end:
@@ -401,15 +405,15 @@ class Performance:
         begin = self.plan.begin
         self._injections.append(self.x.spawn(self._do(place, fault, begin, begin + self.schedule.duration)))
 
-    def limit(self, seconds: float) -> None:
+    def limit(self, events: int, seconds: float) -> None:
         """Called periodically by the kernel."""
-        if self.session.kernel.events > _ENDLESS:
+        if self.session.kernel.events > events:
             raise _EndlessError
 
-    def endless(self) -> None:
+    def endless(self, events: int) -> None:
         seconds = self.session.kernel.now * 1e-9 - self.plan.begin
-        found = f"{_ENDLESS:,} events in {seconds:g} s"
-        self.violations[:] = [Violation("nodes do not keep each other busy for ever", found, seconds)]
+        found = f"{events:,} events in {seconds:g} s"
+        self.violations[:] = [Violation(BUSY, found, seconds)]
 
     async def _do(self, place: int, fault: Fault, begin: float, end: float) -> None:
         """Inject a fault at its time, after a check of the invariants, because the fault may hide a
