@@ -6,19 +6,21 @@ import msgspec
 import pytest
 
 import polyarch as pa
+from polyarch.architectures.hybrid.swarm import SwarmPeer
 from polyarch.architectures.peer_to_peer.scamp import Scamp
 from polyarch.blocks.code import sandbox
 from polyarch.blocks.stores.distributed_tables import DistributedTransaction
 from polyarch.experiment import catalogue
-from polyarch.experiment.check.simulated.execute import perform
+from polyarch.experiment.check.simulated.execute import BUSY, perform
 from polyarch.experiment.check.simulated.schedule import Schedule, typed
 
 
-def broken(name, simulator=20):
+def broken(name, simulator=20, **limits):
     catalogue.architectures()
     text = (Path(__file__).with_name("unshrunk") / f"{name}.json").read_bytes()
     schedule = msgspec.json.decode(text, type=Schedule)
-    return [one.kind for one in perform(typed(schedule, *schedule.make()), simulator=simulator).violations]
+    result = perform(typed(schedule, *schedule.make()), simulator=simulator, **limits)
+    return [one.kind for one in result.violations]
 
 
 async def nothing(*given):
@@ -74,3 +76,9 @@ def test_a_checkout_in_the_middle_of_the_audit_is_no_wrong_stock():
 
 def test_a_member_that_refuses_a_duplicate_is_not_taken_for_dead():
     assert broken("encrypted_chord") == []
+
+
+def test_a_download_does_not_wait_for_a_neighbour_that_has_moved_on_to_another_file(monkeypatch):
+    assert broken("swarm_next_file", 21, most_events=100_000) == []
+    monkeypatch.setattr(SwarmPeer, "confirm", nothing)
+    assert broken("swarm_next_file", 21, most_events=100_000) == [BUSY]

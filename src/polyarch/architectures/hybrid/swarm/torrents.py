@@ -270,6 +270,10 @@ class Stranger:
         """This peer leaves."""
         self.wire.frame(None, peer)
 
+    async def remind(self, number: int, peer: str, has: bytes) -> None:
+        """A connection belongs to one file, so its pieces are known for as long as it is open."""
+        await self.number_of_pieces()
+
     async def number_of_pieces(self) -> int:
         """Called only on neighbours that are connected."""
         if self.here.strangers.get(self.name) is not self:
