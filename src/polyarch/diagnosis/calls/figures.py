@@ -17,11 +17,13 @@ from polyarch.diagnosis.rows import EXPIRING, Row
 
 Snapshot = Counter[tuple[str, Row]]
 """The rows, each with the name of its store."""
-Measure = Literal["count", "sum", "fall", "label", "set"]
+Measure = Literal["count", "sum", "fall", "label", "set", "edit"]
 
 _LABEL = re.compile(r"[A-Za-z][A-Za-z _-]{0,23}")
 _SERIAL = re.compile(r"(?i:(^|[\W_])(ids?|seq|sequence|pk))$|[a-z]I[dD]$")
 _BOOKKEEPING = re.compile(r"(?i)attempt|(^|[\W_]|re)(try|tries)|version|duration|elapsed|passw|secret|token")
+_TIME = re.compile(r"\d\d:\d\d")
+_MONEY = re.compile(r"-?\$?\d[\d,]{0,16}\.\d\d")
 _CLOCKS = [(1.5 * 10**power, 2.5 * 10**power) for power in (9, 12)]
 """Timestamps in seconds and milliseconds."""
 
@@ -32,7 +34,8 @@ class Figure(NamedTuple):
     store: str
     group: str
     measure: Measure
-    """``fall`` is apart from ``sum``, or a transfer between two rows would look like no change."""
+    """``fall`` is apart from ``sum``, or a transfer between two rows would look like no change.
+    ``edit`` counts the rows in which only a text or a date was replaced."""
     column: str = ""
     word: str = ""
     """The unit of a count, or the value of a label."""
@@ -47,7 +50,8 @@ class Figure(NamedTuple):
         what = {
             "count": f"{units} {self.place}",
             "label": f"{self.place} = {self.word}",
-            "fall": f"decrease of {self.place}",
+            "fall": f"{self.place}, where it falls,",
+            "edit": f"changes of {self.place}",
             "set": f"values of {self.place}",
         }.get(self.measure, self.place if self.place != "*" else "the value of the key *")
         return f"{what} in {self.store}"
@@ -69,6 +73,12 @@ class Figure(NamedTuple):
             owner, what = (self.store, f"{unit} {self.place}") if self.word == "key" else (place, unit)
             what = f"{size:g} {what}{instead}" if size else f"no {what}"
             return f"{owner} {'gains' if rises else 'loses'} {what}"
+        if self.measure == "edit":
+            return (
+                f"{place} changes" + f" in {size:g} rows{instead}" * (size > 1)
+                if size
+                else f"{place} does not change"
+            )
         state = f'"{self.word}"' if self.word else "set"
         verb = ("becomes" if size else "does not become") if rises else "is no longer" if size else "stays"
         return f"{place} {verb} {state}" + f" {size:g} times{instead}" * (size > 1)
@@ -106,15 +116,25 @@ def change_between(before: Snapshot, after: Snapshot) -> dict[Figure, float]:
             if not _BOOKKEEPING.search(column):
                 deltas[Figure(store, group, "count", "", row.unit), None].append(sign * times * row.weight)
             for measure, name, word, amount in _measured(column, value, 0):
-                deltas[Figure(store, group, measure, name, word), identity].append(sign * times * amount)
-    return total(
-        {
-            figure._replace(measure="fall")
-            if figure.measure == "sum" and sum(d) < 0 and d[1:]
-            else figure: sum(d)
-        }
-        for (figure, _), d in deltas.items()
-    )
+                if keyed or measure != "edit":
+                    deltas[Figure(store, group, measure, name, word), identity].append(sign * times * amount)
+    return total(_summed(deltas))
+
+
+def _summed(deltas: Mapping[tuple[Figure, object], list[float]]) -> Iterator[Change]:
+    """``deltas``: by figure and row.  An edit has its text as its word."""
+    texts: defaultdict[tuple[Figure, object], set[bool]] = defaultdict(set)
+    measured = set()
+    for (figure, row), amounts in deltas.items():
+        if not (amount := sum(amounts)):
+            continue
+        if figure.measure == "edit":
+            texts[figure._replace(word=""), row].add(amount > 0)
+        else:
+            measured.add(row)
+            falls = figure.measure == "sum" and amount < 0 and amounts[1:]
+            yield {figure._replace(measure="fall") if falls else figure: amount}
+    yield from ({f: 1} for (f, row), signs in texts.items() if len(signs) == 2 and row not in measured)
 
 
 def new_expiring(before: Snapshot, after: Snapshot) -> set[str]:
@@ -158,5 +178,9 @@ def _measured(column: str, value: Any, depth: int) -> Iterator[tuple[Measure, st
             yield "label", column, str(value).lower(), 1
         elif isinstance(value, str) and _LABEL.fullmatch(value):
             yield "label", column, value, 1
+        elif isinstance(value, str) and _MONEY.fullmatch(value):
+            yield "sum", column, "", float(re.sub("[$,]", "", value))
+        elif isinstance(value, str) and not _TIME.search(value):
+            yield "edit", column, value, 1
         elif isinstance(value, int | float) and abs(value) < 1e14 and not _SERIAL.search(column):
             yield "sum", column, "", 0 if any(low < value < high for low, high in _CLOCKS) else value

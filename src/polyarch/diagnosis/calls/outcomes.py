@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from polyarch.diagnosis.calls.figures import Change, Figure
+from polyarch.diagnosis.calls.figures import Change, Figure, total
 from polyarch.diagnosis.calls.record import Outcome
 from polyarch.diagnosis.rows import WAITING
 
@@ -37,8 +37,15 @@ class Effect:
         self.usual = {**self.steady, **self.moving}
 
     def extra(self, change: Change) -> dict[Figure, float]:
-        """The figures that usually end as they began."""
-        return {f: n for f, n in change.items() if f not in self.steady and f not in self.unsteady}
+        """The figures that usually end as they began.  An edit may be all that is left of undone work."""
+        usual = {*self.steady, *self.unsteady}
+        return {f: n for f, n in change.items() if f not in usual and f.measure != "edit"}
+
+    def surplus(self, change: Change) -> dict[Figure, float]:
+        """What exceeds the usual work.  A column with random values may hold one that no sample had."""
+        varying = {(f.store, f.place) for f in self.unsteady}
+        found = total([change, {f: -n for f, n in self.steady.items()}])
+        return {f: n for f, n in found.items() if f in self.steady or (f.store, f.place) not in varying}
 
     def waiting(self, change: Change) -> list[Figure]:
         """The queues that usually drain, and have not."""

@@ -247,8 +247,7 @@ class Striker:
             x, before, LOOK, lambda change: 0.0 if effect.is_done(change) else _KNOWN
         )
         if effect.is_done(change := visitor.change(before, after)):
-            surplus = total([change, {f: -n for f, n in effect.steady.items()}])
-            return {f: n for f, n in surplus.items() if f not in effect.unsteady}
+            return effect.surplus(change)
         touches_all = {f[:2] for f in effect.steady} <= {f[:2] for f in change}
         return {} if touches_all and not effect.waiting(change) else None
 
