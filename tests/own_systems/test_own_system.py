@@ -172,6 +172,7 @@ def test_a_system_that_never_answers_is_not_broken_any_further(tmp_path: Path):
     assert isinstance(found, Diagnosis)
     assert (found.exit_code, found.failures) == (1, ())
     assert "No request succeeded" in found.sentences[0]
+    assert any("GET /user/1 fails even without faults" in one for one in found.sentences)
     assert "GET /user/1 always fails: http-500" in found.remarks[0]
 
 

@@ -96,6 +96,29 @@ def test_a_read_back_misses_an_expiring_key_and_a_baseline_compares_each_call(na
     assert after.exit_code == 1
 
 
+def test_a_quick_run_stops_a_request_between_two_writes_although_the_first_is_retried(
+    namespaces, monkeypatch
+):
+    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    found = pa.run(PROJECT / "compose.yaml", on="local", ask="POST /second_write/{unique}", quick=True)
+    assert [(one.kind, one.call.split()[-1]) for one in found.findings] == [("partial", "receipts")]
+
+
+@pytest.mark.parametrize(
+    ("ask", "key", "unchecked"), [("commit_then_publish", "order", True), ("redelivery", "sent", False)]
+)
+def test_a_read_back_speaks_for_a_worker_only_if_it_needs_it(
+    namespaces, tmp_path, monkeypatch, ask, key, unchecked
+):
+    monkeypatch.setattr(CallFaults, "aims", lambda self: [])
+    folder = shutil.copytree(PROJECT, tmp_path / "calls")
+    visit = [{"ask": f"POST /{ask}/{{unique}}", "read_back": f"GET /{key}/{{unique}}"}]
+    (folder / "polyarch.yaml").write_text(json.dumps({"visits": {"buy": visit}}))
+    found = pa.run(folder / "compose.yaml", on="local", parts="worker", quick=True)
+    assert (found.exit_code, found.workers_unchecked) == (0, unchecked)
+    assert ("work unchecked" in found.text()) == unchecked
+
+
 def test_a_program_that_erases_its_data_at_its_start_is_named(namespaces, tmp_path):
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     (folder / "erase").touch()

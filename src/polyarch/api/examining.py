@@ -126,7 +126,7 @@ class Examination(DiagnosisOptions):
             return self._with_fix(found, question, left)
 
         def completed(found: Diagnosis) -> Diagnosis:
-            expected = judged(of_findings, found.findings or (), unmeasured(found))
+            expected = judged(of_findings, found.findings or (), unmeasured(found), found.calls)
             found = msgspec.structs.replace(found, expected=expected, baseline=str(self.baseline or ""))
             found = msgspec.structs.replace(found, fallback=FALLBACK.get())
             found = diagnosed(held_against(targets, found))

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.calls.aims import parse_call
-from polyarch.diagnosis.calls.record import UNJUDGED
+from polyarch.diagnosis.calls.record import UNJUDGED, Calls, Struck
 from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Need, Wait
 from polyarch.diagnosis.ways import EVENTS
 from polyarch.experiment.results.run import load
@@ -150,7 +150,24 @@ def weaker_than(found: Diagnosis, baseline: Diagnosis) -> list[str]:
     ]
     if baseline.writes_checked and not found.writes_checked:
         said.append("writes were checked in the baseline, and none is now")
+    if found.calls and baseline.calls:
+        said += [
+            f"the faults at the calls of {name} were judged in the baseline, and some are not now"
+            for name in found.calls.unjudged
+            if _has_lost_verdicts(name, found.calls, baseline.calls)
+        ]
     return said
+
+
+def _has_lost_verdicts(request: str, now: Calls, before: Calls) -> bool:
+    """Whether a kind of fault was judged at all calls of a request, and no longer is."""
+
+    def faults(calls: Calls) -> list[Struck]:
+        return [s for r in calls.requests if _same(r.request, request) for c in r.calls for s in c.struck]
+
+    old, new = faults(before), faults(now)
+    ways = {one.fault for one in old} - {one.fault for one in old if one.outcome in ("late", "unclear")}
+    return any(one.outcome == "late" and one.fault in ways for one in new) if new else bool(ways)
 
 
 def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
@@ -163,19 +180,22 @@ def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
 def unmeasured(found: Diagnosis) -> set[str]:
     """The kinds of findings that a run could not have noticed."""
     if found.calls and found.calls.judged:
-        return set()
+        return {"partial", "twice"} if found.calls.unjudged else set()
     if not found.failures and not found.events:
         return {*KINDS, "findings"}
     asked = found.proof.asked if found.proof else ()
     if all(one.no_verdict or one.request.startswith(_READS) for one in asked):
         return set()
     if found.writes_checked:
-        return {"partial"}
+        return {"partial", "twice"} if found.calls and found.calls.unjudged else {"partial"}
     return {"partial", "twice"} if found.stores_checked else {"partial", "lost", "twice"}
 
 
 def judged(
-    targets: Sequence[str], findings: Sequence[Finding], unknown: Collection[str] = ()
+    targets: Sequence[str],
+    findings: Sequence[Finding],
+    unknown: Collection[str] = (),
+    calls: Calls | None = None,
 ) -> tuple[Judged, ...]:
     """Whether there are few enough findings of each kind.  ``unknown``: see ``unmeasured``."""
     findings = [
@@ -189,5 +209,7 @@ def judged(
         target, unseen = f"{name}{relation}{number}", kind in unknown and not n
         why = "no write was read back" if kind in ("lost", "twice") else "no part was broken"
         why = "no fault at a call was judged" if kind == "partial" else why
+        if calls and calls.unjudged and kind in ("partial", "twice"):
+            why = f"the work of {calls.unjudged[0]} could not be judged"
         found.append(Judged(target, None, reason=why) if unseen else Judged(target, met, float(n)))
     return tuple(found)

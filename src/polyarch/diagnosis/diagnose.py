@@ -39,6 +39,7 @@ from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.users import Scripted, Users
 from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, USUAL, WAYS, kills
+from polyarch.diagnosis.workers import needs_no_workers
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
 from polyarch.experiment.studies.outage import card_of
@@ -46,6 +47,7 @@ from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.own_systems.description import is_dashboard
+from polyarch.own_systems.invariants import invariants_in
 from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, Audit, is_confirmed
 from polyarch.runtimes.base import SessionError
 
@@ -121,6 +123,7 @@ class Examiner:
         self.audit: Audit | None = None
         """The latest look at the completed work, as long as that is reliable."""
         self.audit_failure = ""
+        self.workers_unchecked = False
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
         self.prover.allow_writes(self.scope.baseline)
@@ -128,6 +131,7 @@ class Examiner:
         try:
             if self.prepare():
                 self.break_all()
+                self.look_without_workers()
                 self.cut_power()
         except KeyboardInterrupt:
             raise Interrupted(msgspec.structs.replace(self.stop(), interrupted=True)) from None
@@ -257,6 +261,15 @@ class Examiner:
             left = ", ".join(f"{way} of {part}" for part, way, _ in waiting[:3])
             more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
             self.undecided.append(f"{why}, so these were not tried: {left}{more}")
+
+    def look_without_workers(self) -> None:
+        """If only the read-backs speak for a broken worker, find out whether they depend on it."""
+        breaker, users = self.breaker, self.users
+        broken = any(seen.part in breaker.reach.indirect for seen in self.observed)
+        wanted = broken and breaker.consumers and not invariants_in(self.subject.description)
+        if wanted and self.audit is not None and breaker.usual and isinstance(users, Scripted):
+            self.trial.phase("reading writes back while the workers are paused")
+            self.workers_unchecked = self.trial.perform(lambda x: needs_no_workers(x, breaker, users))
 
     def cut_power(self) -> None:
         """End the usual diagnosis with a power cut of each store; see ``power.py``."""
@@ -482,6 +495,7 @@ class Examiner:
             examined=self.examined(),
             quick=self.scope.quick,
             writes_checked=checked,
+            workers_unchecked=self.workers_unchecked,
             writes_lost=sum(one["lost"] for one in work.values()),
             stores_checked={s.part: held(s.before) for s in self.observed if s.before and s.compared},
         )

@@ -234,6 +234,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     examined: dict[str, tuple[str, ...]] = {}
     """By kind of fault: the parts that got it, or did not need it.  Empty in records of earlier releases."""
     quick: bool = False
+    workers_unchecked: bool = False
+    """Whether the checked writes are found even if no worker does its part."""
 
     @property
     def experiments(self) -> tuple[BlastRadius, ...]:

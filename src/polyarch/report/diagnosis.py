@@ -45,8 +45,10 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         return
     if not found.run.operations.ok:
         yield "No request succeeded even without faults, so nothing can be said about failures."
-        yield from (f"Undecided: {reason}." for reason in found.undecided)
+        yield from (f"Undecided: {reason.rstrip('.')}." for reason in found.undecided)
         return
+    for kind, how in found.run.never_done.items():
+        yield f"{kind} fails even without faults: {how.rstrip('.')}."
     new = [one for one in found.findings if one.new]
     worst = [one.evidence for one in _surprises_first(found.findings)[:1]]
     yield from worst
@@ -78,7 +80,14 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
             yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost{when}."
     elif found.experiments and found.writes_checked is None and not found.undecided:
         yield "No write was read back."
-    yield from (f"Undecided: {reason}." for reason in found.undecided)
+    if found.workers_unchecked:
+        yield (
+            "Writes are read back even while the workers are paused, so a lost job may go unnoticed: let a "
+            "read-back expect its result, or add an invariant."
+        )
+    if found.calls and found.calls.unjudged:
+        yield f"It is unknown whether a failed call leaves {several(found.calls.unjudged, 'or')} half done."
+    yield from (f"Undecided: {reason.rstrip('.')}." for reason in found.undecided)
     if found.undecided and found.proof and all(one.no_verdict for one in found.proof.asked):
         yield "Say what users do with --ask, or draft a polyarch.yaml with polyarch init."
     for verdict in found.run.verdicts:
@@ -290,7 +299,11 @@ def outcome(card: BlastRadius, found: Diagnosis) -> Cell:
         return Cell(f"slow {card.recovery_s:.2g} s")
     if card.consequences is not None and card.consequences.ended:
         return Cell("others crash")
-    if found.proof and card.role in found.proof.indirect and not found.writes_checked:
+    if (
+        found.proof
+        and card.role in found.proof.indirect
+        and (found.workers_unchecked or not found.writes_checked)
+    ):
         return Cell("work unchecked", "quiet")
     return Cell("at risk") if kinds else Cell("fine", "good")
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from polyarch.components.call_names import OPAQUE, may_write
+from polyarch.diagnosis.calls.figures import Figure
 from polyarch.diagnosis.calls.findings import clause, differences
 from polyarch.diagnosis.calls.learning import Request
 from polyarch.diagnosis.calls.record import UNJUDGED, CallResult, Calls, RequestCalls, Struck
@@ -21,7 +22,23 @@ _WHY = {
 }
 
 
-def coverage(visitor: Visitor, requests: Sequence[Request], results: Sequence[Result]) -> Calls:
+def unseen_updates(request: Request, ignored: Sequence[str]) -> list[str]:
+    """The tables that a request updates without a change that could be compared."""
+    seen = {f.group.lower() for f in request.effect.usual}
+    seen |= {part.lower() for pattern in ignored for part in pattern.split(".")[:-1]}
+    verbs: dict[Figure, set[str]] = {}
+    for call in request.calls:
+        words = call.name.lower().split()
+        verbs.setdefault(Figure(call.callee, words[-1].rpartition(".")[2], "count"), set()).add(words[0])
+    updated = (f for f, done in verbs.items() if done & {"update", "findandmodify"} and "delete" not in done)
+    return [
+        f"{f.group} in {f.store}" for f in updated if f.group not in seen and not any(map(f.matches, ignored))
+    ]
+
+
+def coverage(
+    visitor: Visitor, requests: Sequence[Request], results: Sequence[Result], unjudged: Iterable[Request] = ()
+) -> Calls:
     """The record of these experiments."""
     single = [one for one in results if len(one.aims) == 1]
     limits = *visitor.limits, *_unjudged(single), *_indistinct(requests), *_uncompared(visitor, requests)
@@ -30,6 +47,7 @@ def coverage(visitor: Visitor, requests: Sequence[Request], results: Sequence[Re
         hit=len({(one.request, one.aims[0].call) for one in single if one.outcome != "missed"}),
         judged=sum(one.outcome not in UNJUDGED and bool(one.request.effect.usual) for one in results),
         limits=tuple(dict.fromkeys(limits)),
+        unjudged=tuple(dict.fromkeys(request.name for request in unjudged)),
     )
 
 
@@ -88,6 +106,12 @@ def _uncompared(visitor: Visitor, requests: Sequence[Request]) -> Iterator[str]:
         )
     if moving := sorted({str(f) for request in requests for f in request.effect.moving}):
         yield f"Repeated work would not show in what changes by varying amounts: {', '.join(moving[:5])}."
+    if edits := sorted(
+        {f.place for request in requests for f in request.effect.usual if f.measure == "edit"}
+    ):
+        yield f"Repeated work would not show in texts and dates: {', '.join(edits[:5])}."
+    if unseen := sorted({name for one in requests for name in unseen_updates(one, visitor.ignored)}):
+        yield f"Not compared, because its updates change nothing that can be seen: {', '.join(unseen[:5])}."
     services = visitor.subject.services
     for name in (name for name in visitor.ended if not services[name].restarts):
         yield f"{name} exited after a failed call, and Polyarch started it again before comparing the data."

@@ -61,3 +61,5 @@ class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The number of faults after which the stores were compared."""
     limits: tuple[str, ...] = ()
     """Sentences about calls that could not be told apart or judged, and about data that was not compared."""
+    unjudged: tuple[str, ...] = ()
+    """The requests whose work may be repeated or half done without a finding.  ``limits`` says why."""

@@ -14,7 +14,7 @@ from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.breaking import Breaker
 from polyarch.diagnosis.calls.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, Aim, parse_call
-from polyarch.diagnosis.calls.coverage import coverage
+from polyarch.diagnosis.calls.coverage import coverage, unseen_updates
 from polyarch.diagnosis.calls.findings import differences, finding_of, premise
 from polyarch.diagnosis.calls.learning import VISITS, Learner, Request
 from polyarch.diagnosis.calls.record import WRONG, Calls
@@ -61,6 +61,8 @@ class CallFaults(Series):
         self.learner = Learner(self.visitor, audited=audited, has_workers=bool(breaker.reach.indirect))
         self.striker, self.limits = Striker(self.visitor), self.visitor.limits
         self.requests: list[Request] = []
+        self.left_out: list[Request] = []
+        """The requests without any effect that can be seen."""
         self.results: list[Result] = []
         self.undecided: list[str] = []
         self.is_learned = False
@@ -134,12 +136,16 @@ class CallFaults(Series):
                     f"The visit with {label(script.steps[-1].request)} fails when it is repeated."
                 )
             for request in (one for one in (route.requests if route else ()) if one.writes and one.calls):
-                if not (request.effect.usual or request.is_read_back or self.invariants.states):
+                if not self._is_visible(request):
+                    self.left_out.append(request)
                     self.limits.append(
                         f"{request.name} changes no lasting data that can be seen, so it was left out."
                     )
                 elif not any(one.calls.keys() == request.calls.keys() for one in self.requests):
                     self.requests.append(request)
+
+    def _is_visible(self, request: Request) -> bool:
+        return bool(request.effect.usual or request.is_read_back or self.invariants.states)
 
     def planned(self) -> list[Experiment]:
         aims = self.aims()
@@ -157,10 +163,18 @@ class CallFaults(Series):
                 f"{aim.call.caller} stops working after a failed call, so --quick left out its others."
             )
             return
+        earlier = [one for one in self.results if one.request is request and one.aims[0].way == LOST_REPLY]
         result, call = self.examine(request, [aim]), aim.call
+        # The request went on after the fault at its previous write, so it has not yet ended between the two.
+        went_on = bool(earlier) and earlier[-1].confirmed and request.is_awaited(call)
         # The caller has neither retried nor complained, so it may not notice a lost request either.
         unnoticed = result.confirmed and replace(call, occurrence=call.occurrence + 1) not in result.calls
-        if self.choice.quick and aim.way == LOST_REPLY and unnoticed and request.calls[call].asked:
+        if (
+            self.choice.quick
+            and aim.way == LOST_REPLY
+            and (unnoticed or went_on)
+            and request.calls[call].asked
+        ):
             self.examine(request, [Aim(call, LOST_REQUEST)])
 
     # -- experiments --------------------------------------------------------------------------------------
@@ -251,7 +265,13 @@ class CallFaults(Series):
 
     def covered(self) -> Calls | None:
         """None if no fault at a call was wanted."""
-        return coverage(self.visitor, self.requests, self.results) if self.is_learned or self.limits else None
+        if not (self.is_learned or self.limits):
+            return None
+        unknown = ("late",) if self.invariants.states else ("late", "unclear")
+        unjudged = [one.request for one in self.results if one.outcome in unknown]
+        invisible = (one for one in (*self.left_out, *self.requests) if not self._is_visible(one))
+        unjudged += [one for one in invisible if unseen_updates(one, self.visitor.ignored)]
+        return coverage(self.visitor, self.requests, self.results, unjudged)
 
     def recorded(self, found: Diagnosis) -> Diagnosis:
         """A confirmed write that its read-back misses fails the run, as it does after any other fault."""

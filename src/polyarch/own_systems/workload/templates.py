@@ -176,7 +176,8 @@ def template(text: str, captured: Collection[str] = (), folder: str | Path = "."
     braces = re.findall(r"\{[^}]*\}?", _PLACEHOLDER.sub("", found["target"] or ""))
     if wrong := [one for one in braces if one[1:-1] not in captured]:
         raise ValueError(
-            f"{text!r}: unknown placeholder {wrong[0]}; write {{1-100}}, {{a,b}}, {{word}} or {{unique}}"
+            f"{text!r}: unknown placeholder {wrong[0]}; write {{1-100}}, {{a,b}}, {{word}} or {{unique}}, "
+            "or capture it from an answer"
         )
     body, headers, scheme = options.text or "&".join(options.data), options.headers, found["scheme"] or ""
     method = options.method or found["method"] or ("POST" if options.data or options.form else "GET")

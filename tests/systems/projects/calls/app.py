@@ -121,6 +121,11 @@ def ticket(name):
         redis("INCRBY revenue 5")
 
 
+def second_write(name):
+    retried(lambda: redis(f"SADD debits {name}"))
+    redis(f"SADD receipts {name}")
+
+
 def uncaught(name):
     try:
         redis(f"SADD members {name}")
@@ -141,7 +146,7 @@ def consume(queue, *steps):
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        self.send_response_only(200 if redis(f"GET ticket:{self.path.rpartition('/')[2]}") else 404)
+        self.send_response_only(200 if redis(f"GET {self.path[1:].replace('/', ':')}") else 404)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
