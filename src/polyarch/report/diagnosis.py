@@ -43,12 +43,15 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
     if found.findings is None:
         yield from found.sentences[:3]
         return
+    failing = [
+        f"{kind} fails even without faults: {how.rstrip('.')}." for kind, how in found.run.never_done.items()
+    ]
     if not found.run.operations.ok:
         yield "No request succeeded even without faults, so nothing can be said about failures."
+        yield from failing[:1]
         yield from (f"Undecided: {reason.rstrip('.')}." for reason in found.undecided)
         return
-    for kind, how in found.run.never_done.items():
-        yield f"{kind} fails even without faults: {how.rstrip('.')}."
+    yield from failing
     new = [one for one in found.findings if one.new]
     worst = [one.evidence for one in _surprises_first(found.findings)[:1]]
     yield from worst
