@@ -134,3 +134,13 @@ def test_a_draft_has_the_routes_where_they_are_mounted_and_replaces_nothing(tmp_
     example = file.read_text().partition("Adapt this example:\n#\n")[2].partition("\n\n")[0]
     (visit,) = job(tmp_path, "\n".join(line[2:] for line in example.splitlines())).scripts
     assert visit.steps[1].read_back.headers == {"authorization": "Bearer {token}"}
+
+
+def test_a_rare_refusal_is_a_failure_when_nothing_else_comes():
+    statuses = Statuses(learning=True)
+    for status in [200] * 60 + [409] * 8:
+        statuses.is_unusual("POST /", status)
+    statuses.learning = False
+    assert not any(statuses.is_unusual("POST /", status) for status in [409, 409, 409, 200] * 5)
+    assert [statuses.is_unusual("POST /", 409) for _ in range(6)] == [False] * 4 + [True] * 2
+    assert not statuses.is_unusual("POST /", 409, varies=True), "random seats may be sold out"

@@ -119,6 +119,15 @@ def test_a_read_back_speaks_for_a_worker_only_if_it_needs_it(
     assert ("work unchecked" in found.text()) == unchecked
 
 
+def test_a_lock_that_expires_after_a_day_is_no_better_than_one_that_stays(namespaces):
+    ask = "POST /lock_for_a_day/{unique}"
+    found = pa.run(
+        PROJECT / "compose.yaml", on="local", ask=ask, call=f"{ask}: web>redis SADD seats", fault_kinds="mute"
+    )
+    assert [one.kind for one in found.findings] == ["stuck"]
+    assert "the key lock in redis stays for more than a minute" in found.findings[0].evidence
+
+
 def test_a_program_that_erases_its_data_at_its_start_is_named(namespaces, tmp_path):
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     (folder / "erase").touch()

@@ -198,6 +198,10 @@ class Redis(Reader):
             )  # fmt: skip
         return self.open[number]
 
+    async def seconds_left(self, key: Row) -> int:
+        """Until a key expires; negative if it does not, or is gone."""
+        return int(await asyncio.to_thread(self._server(key.database).ttl, key.name.encode("latin-1")))
+
     async def delete(self, key: Row) -> None:
         """Remove a key."""
         await asyncio.to_thread(self._server(key.database).delete, key.name.encode("latin-1"))

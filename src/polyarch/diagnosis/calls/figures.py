@@ -140,7 +140,12 @@ def _summed(deltas: Mapping[tuple[Figure, object], list[float]]) -> Iterator[Cha
 def new_expiring(before: Snapshot, after: Snapshot) -> set[str]:
     """The families of the expiring keys that were added, such as ``ticket:* in redis``."""
     added = (one for one in after - before if one[1].unit == EXPIRING)
-    return {f"{key_prefix(without_values(row.name))} in {store}" for store, row in added}
+    return {family_of(*one) for one in added}
+
+
+def family_of(store: str, key: Row) -> str:
+    """Its name without values, and its store."""
+    return f"{key_prefix(without_values(key.name))} in {store}"
 
 
 def total(changes: Iterable[Change]) -> dict[Figure, float]:

@@ -15,6 +15,7 @@ from polyarch.diagnosis.calls.record import Difference
 from polyarch.diagnosis.calls.striking import Result
 from polyarch.diagnosis.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.record import Finding, Kind
+from polyarch.diagnosis.rows import EXPIRING
 
 _ADVICE = {
     "retry": "The work is repeated: give each write a key, and ignore a key that was seen before.",
@@ -24,7 +25,7 @@ _ADVICE = {
         "Make these writes one transaction, or record the intent first and let a later step complete or undo "
         "them. If some of this data may be wrong, list it under ignore."
     ),
-    "lock-without-expiry": "Give the lock an expiry, so that it ends even if {caller} never releases it.",
+    "lock-without-expiry": "Give the lock a short expiry, in case {caller} never releases it.",
     "no-reconnect": "Let {caller} reconnect after a failed call, or exit under a restart policy.",
     "no-restart-policy": "Let {caller} handle the error of a failed call, or set restart: unless-stopped.",
     "erased-at-start": "Let {caller} keep the existing data when it starts.",
@@ -96,8 +97,10 @@ def _consequence(result: Result) -> str:
         return f"{result.crashed[0]} crashes, and nothing starts it again: {result.crashed[1].rstrip('.')}"
     if result.outcome == "stuck":
         locks = " and ".join(f"{without_values(row.name)} in {store}" for store, row in result.locks[:2])
+        expires = all(row.unit == EXPIRING for _, row in result.locks)
+        stays = "for more than a minute" if expires else "without an expiry"
         return {
-            "unlock": f"the key {locks} stays without an expiry, and later visits fail until it is deleted",
+            "unlock": f"the key {locks} stays {stays}, and later visits fail until it is deleted",
             "restart": "later visits fail or stay undone until the programs are restarted",
         }.get(result.cure, "later visits fail or stay undone, even after the programs are restarted")
     if gone := result.erased(result.change):

@@ -13,7 +13,15 @@ from polyarch.components.call_names import may_write, without_values
 from polyarch.core import Done, Operation, Task
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST, Aim, Call
-from polyarch.diagnosis.calls.figures import Change, Figure, Snapshot, change_between, new_expiring, total
+from polyarch.diagnosis.calls.figures import (
+    Change,
+    Figure,
+    Snapshot,
+    change_between,
+    family_of,
+    new_expiring,
+    total,
+)
 from polyarch.diagnosis.calls.learning import QUIET, Request, Route, Timed, calls_in
 from polyarch.diagnosis.calls.outcomes import Effect, is_queue
 from polyarch.diagnosis.calls.publishing import published, unsent
@@ -29,6 +37,8 @@ _RECOVERY, _KNOWN = 16.0, 2.0
 """Seconds for a queue to drain or a visit to work again; the second value: if that was in vain before."""
 _HOLD, _HOLD_WRITE = 10.5, 31.0
 """Seconds for which a reply is held at most; the second value: for a write between the user's programs."""
+_EXPIRY = 60
+"""Seconds for which a leftover key may block later visits."""
 
 
 @dataclasses.dataclass
@@ -274,12 +284,16 @@ class Striker:
         old = {(store, row.name) for store, row in before}
         new = [(store, row) for store, row in after if (store, row.name) not in old]
         # Time would do the same: keys expire, nginx tries a server again, and users log in again.
-        await self._delete([one for one in new if one[1].unit == EXPIRING])
+        expiring = [one for one in new if one[1].unit == EXPIRING]
+        unusual = (one for one in expiring if family_of(*one) not in result.request.expiring)
+        lingering = [one for one in unusual if await self._lingers(*one)]
+        await self._delete([one for one in expiring if one not in lingering])
         await subject.restart(x, [name for name in subject.parts if subject.services[name].what == "nginx"])
         if any(aim.way == KILLED for aim in result.aims):
             await self._log_in(x, route)
         left = {f.group for f in result.request.effect.extra(result.change) if f.word == "key"}
         result.locks = [one for one in new if one[1].unit == "key" and without_values(one[1].name) in left]
+        result.locks = [*result.locks, *lingering]
         key = frozenset(left) or ("stuck", link)
         if await self.works(x, route, _KNOWN if {key, link} & self.in_vain else _RECOVERY):
             return
@@ -299,6 +313,10 @@ class Striker:
             await self.subject.set_up_again(x)
             for script in (one for one in self.visitor.users.scripts if not one.new_user):
                 await self.visitor.send(x, self.visitor.visit(script)[0])
+
+    async def _lingers(self, store: str, key: Row) -> bool:
+        reader = self.visitor.readers[store]
+        return isinstance(reader, Redis) and await awaited(reader.seconds_left(key)) > _EXPIRY
 
     async def _delete(self, keys: Sequence[tuple[str, Row]]) -> None:
         for store, key in keys:

@@ -28,6 +28,8 @@ _ENOUGH = 10
 _OF_THE_VALUES = (404, 409, 410)
 """Statuses that random values in a request can cause."""
 _MOST_TARGETS = 100_000
+_CHANCE = 1e-4
+"""The probability below which a series of refusals is not put down to their usual share."""
 
 
 class Statuses:
@@ -39,6 +41,8 @@ class Statuses:
         self._usual: defaultdict[str, Counter[tuple[int, str]]] = defaultdict(Counter)
         self._found: set[str] = set()
         """The targets of successful GETs."""
+        self._refusals = Counter[str]()
+        """By kind: how many have come in a row."""
 
     def is_unusual(
         self, kind: str, status: int, place: str = "", got: str = "", varies: bool = False
@@ -51,10 +55,14 @@ class Statuses:
         if self.learning or (self.learning is None and usual.total() < _ENOUGH):
             usual[status, place] += 1
             return False
+        self._refusals[kind] = self._refusals[kind] + 1 if status >= 400 else 0
         if status < 300 or status == 304 or not any(known < 400 for known, _ in usual):
             return False
         if varies and status in _OF_THE_VALUES:
             return got in self._found and all(known != status for known, _ in usual)
+        share = (1 + sum(n for (known, _), n in usual.items() if known >= 400)) / (2 + usual.total())
+        if not varies and share ** self._refusals[kind] < _CHANCE:
+            return True
         return (status, place) not in usual and sum(known == status for known, _ in usual) < 2
 
 

@@ -95,6 +95,14 @@ def lock_without_expiry(name):
             retried(lambda: redis("DEL lock"))
 
 
+def lock_for_a_day(name):
+    with ONE_AT_A_TIME:
+        if not redis(f"SET lock {name} NX EX 86400"):
+            raise OSError("locked")
+        redis(f"SADD seats {name}")
+        redis("DEL lock")
+
+
 def redelivery(name):
     redis(f"LPUSH mails {name}")
 
