@@ -290,6 +290,8 @@ class _Explorer(Examiner):
         judged = [one for one in judged if one.request.effect.usual or (audit_sees and one.found is not None)]
         evidence = [f"{counted(len(judged), 'visit')} with faults at calls"] if judged else []
         if promise == "all-or-nothing":
+            if (calls := self.calls.covered()) and calls.unjudged:
+                return Verdict(promise, None, f"the work of {calls.unjudged[0]} could not be judged")
             return Verdict(
                 promise, bool(judged) or None, "".join(evidence) or "no change in a store was compared"
             )
