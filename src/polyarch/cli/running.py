@@ -73,7 +73,8 @@ def run_(
     ask: Annotated[
         tuple[str, ...],
         Option(
-            help="Your own system: a request of its users, GET /order/{1-9}, or an OpenAPI, HAR or log file."
+            help="Your own system: a request of its users, GET /order/{1-9}, or an OpenAPI, HAR or log file.",
+            show_default=False,
         ),
     ] = (),
     quick: Annotated[

@@ -35,7 +35,10 @@ _ADVICE = {
     "came-back-empty": "Keep the files of {service} in a volume, and do not reset them at its start.",
     "unsynced": "Let {service} sync each write to its disk before it confirms the write.",
     "replication": "{service} may confirm writes that no replica has yet: let clients wait for one.",
-    "job-taken": "{service} takes a job off the queue before it is done: acknowledge jobs only afterwards.",
+    "job-taken": (
+        "Let {service} acknowledge a job only when it is done, with a queue that keeps it until then. In "
+        "Redis, that takes BLMOVE or a stream."
+    ),
     "confirmed-early": "Confirm a write only when a store has it on disk, not while it is only in memory.",
     "erased-at-start": "Let {service} keep the existing data when it starts.",
     "retry": "A retry repeats the work: give each write a key, and ignore a key that was seen before.",
@@ -338,7 +341,7 @@ class Findings:
             )
             yield self._finding("risk", seen, evidence, "no-append-only-file")
         if seen.careless and not work["lost"]:
-            evidence = f"{seen.part} {seen.careless}, so a kill during a job can lose it."
+            evidence = f"{seen.part} {seen.careless}, so a kill can lose a job."
             yield self._finding("risk", seen, evidence, "job-taken")
         if seen.retried and not work["twice"]:
             evidence = f"While the answers of {name} were lost, {seen.retried}, so work may be done twice."

@@ -56,7 +56,7 @@ WORDS = {
     "fault_tolerance": "highly_available", "availability": "highly_available", "multi_tier": "three_tier",
     "n_tier": "three_tier", "tiers": "three_tier", "layers": "three_tier", "thin_client": "two_tier",
     "fat_client": "two_tier", "transactions": "two_phase_commit", "rpc": "two_computers",
-    "split_brain": "primary_backup",
+    "split_brain": "primary_backup", "kafka": "message_broker", "rabbitmq": "message_broker",
     "threads": "thread_pool", "stateless": "signed_cookies", "stateful": "stateful_servers",
     "publish_subscribe": "message_broker", "messaging": "message_broker", "middleware": "message_broker",
     "clocks": "logical_clocks", "synchronization": "logical_clocks", "synchronisation": "logical_clocks",

@@ -61,7 +61,7 @@ def _changes(request: RequestCalls) -> Iterator[Grid]:
     for number, call in enumerate(request.calls, 1):
         for one in call.struck:
             if one.outcome in WRONG and one.changes and len(columns) < _CHANGES:
-                columns.setdefault(one.changes, f"call {number}, {one.outcome}")
+                columns.setdefault(one.changes, f"call {number},\n{AT_A_CALL[one.fault].label}")
     rows: list[Row] = []
     for figure, usual in {one.figure: one.usual for column in columns for one in column}.items():
         seen = [next((one.observed for one in column if one.figure == figure), None) for column in columns]
