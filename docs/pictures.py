@@ -16,7 +16,7 @@ from playwright.sync_api import sync_playwright
 import polyarch as pa
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.recording.format import Recording, load_recording
-from polyarch.report.closing_sentence import headlined
+from polyarch.report import checks
 from polyarch.report.view.page import write_recording
 
 DOCS = Path(__file__).parent
@@ -49,9 +49,9 @@ def main() -> None:
             file = Path(folder, f"{name}.json")
             pa.run(**asked, on="sim", seed=1, record=file)
             recorded(page, load_recording(file), name)
-        schedule = search.load(GONE)
-        run = headlined(schedule, search.remake(schedule))
-        recorded(page, Recording((run,)), "write-is-gone")
+        recorded(
+            page, checks.recording(str(GONE.relative_to(DOCS.parent)), search.load(GONE), {}), "write-is-gone"
+        )
         live(page)
         browser.close()
 
