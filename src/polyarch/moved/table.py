@@ -166,4 +166,5 @@ experiment.check.escapes -> experiment.check.diagnostics.shared_state.escapes
 experiment.check.records -> experiment.check.loop.records
 own_systems.products:product_of -> own_systems.products.known
 diagnosis.contents -> moved.adapters.contents
+architectures.hybrid.swarm:Neighbour -> architectures.hybrid.swarm.neighbour
 """
