@@ -68,6 +68,7 @@ SETTINGS: dict[tuple[type[Guarded], str], dict[str, Any]] = {
     (Quorum, "new_writer_each_life"): BUSY,
     (Quorum, "write_once"): BUSY,
     (RaftStore, "stick_to_leader"): {**BUSY, "kinds": ("partition",)},
+    # With all kinds of faults, about one schedule in 20,000 shows this.
     (RaftStore, "change_in_own_term"): {"kinds": ("partition", "operate")},
     (RaftStore, "lease_ends"): BUSY,
     (RaftStore, "confirm_before_read"): BUSY,
