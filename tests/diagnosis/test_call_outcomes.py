@@ -148,6 +148,7 @@ def test_money_in_a_text_is_a_number(old, new):
     [
         (["UPDATE public.plans", "UPDATE users"], [], ["plans in db"]),
         (["UPDATE plans"], ["plans"], []),
+        (["UPDATE Plan"], ["Plan"], []),
         (["UPDATE plans"], ["plans.seen_at"], []),
         (["INSERT INTO jobs", "UPDATE jobs", "DELETE FROM jobs", "SETEX session:*"], [], []),
     ],

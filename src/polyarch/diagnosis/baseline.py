@@ -180,14 +180,14 @@ def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
 def unmeasured(found: Diagnosis) -> set[str]:
     """The kinds of findings that a run could not have noticed."""
     if found.calls and found.calls.judged:
-        return {"partial", "twice"} if found.calls.unjudged else set()
+        return set()
     if not found.failures and not found.events:
         return {*KINDS, "findings"}
     asked = found.proof.asked if found.proof else ()
     if all(one.no_verdict or one.request.startswith(_READS) for one in asked):
         return set()
     if found.writes_checked:
-        return {"partial", "twice"} if found.calls and found.calls.unjudged else {"partial"}
+        return {"partial"}
     return {"partial", "twice"} if found.stores_checked else {"partial", "lost", "twice"}
 
 
@@ -210,6 +210,6 @@ def judged(
         why = "no write was read back" if kind in ("lost", "twice") else "no part was broken"
         why = "no fault at a call was judged" if kind == "partial" else why
         if calls and calls.unjudged and kind in ("partial", "twice"):
-            why = f"the work of {calls.unjudged[0]} could not be judged"
+            unseen, why = not n, f"the work of {calls.unjudged[0]} could not be judged"
         found.append(Judged(target, None, reason=why) if unseen else Judged(target, met, float(n)))
     return tuple(found)

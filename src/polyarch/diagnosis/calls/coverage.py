@@ -25,7 +25,8 @@ _WHY = {
 def unseen_updates(request: Request, ignored: Sequence[str]) -> list[str]:
     """The tables that a request updates without a change that could be compared."""
     seen = {f.group.lower() for f in request.effect.usual}
-    seen |= {part.lower() for pattern in ignored for part in pattern.split(".")[:-1]}
+    ignored = [*ignored, *map(str.lower, ignored)]
+    seen |= {part for pattern in ignored for part in pattern.split(".")[:-1]}
     verbs: dict[Figure, set[str]] = {}
     for call in request.calls:
         words = call.name.lower().split()

@@ -230,7 +230,7 @@ class SwarmPeer(Holder, Framed):
 
     @property
     def snubbed(self) -> float:
-        """Seconds after which a piece is no longer expected."""
+        """How long to wait for a requested piece, in seconds."""
         return max(self.patience, 8 * self.usual)
 
     def wish(self, neighbour: Neighbour) -> int:
