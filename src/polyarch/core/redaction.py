@@ -28,6 +28,12 @@ _STRONG = re.compile(
 """Names whose values are secret."""
 _WEAK = re.compile(r"(?<![a-z])(?:key|auth|session|sid|sig|salt)$")
 """Names that also have harmless uses: their values are secret if they look random."""
+_SENSITIVE = re.compile(
+    r"passw|secret|session|(?<![a-z])(?:token|hash|digest|salt|totp|pin|cvv|ssn|iban|card_number)(?![a-z])|_key$"
+    r"|(?:reset|recovery|backup|auth|verification|activation|confirmation)_codes?"
+)
+"""In the names of columns."""
+_GENERATED = re.compile(r"\$\w{1,10}\$|(?=[A-Za-z]{0,20}[0-9])(?=[0-9]{0,20}[A-Za-z])[A-Za-z0-9]{24}")
 _HARMLESS = re.compile(r"|\*+|[0-9]{1,3}(?:\.[0-9]+)?|(?i:true|false|none|null)|\{[\w,-]+\}|/[a-z0-9_./-]+")
 _RANDOM = re.compile(r"(?=.*[0-9])(?=.*[A-Za-z])[\w+/=%~.-]{12,}")
 
@@ -77,6 +83,16 @@ def _is_named_secret(name: str, value: str) -> bool:
         return False
     weak = _WEAK.search(words) and (words.startswith("x_") or looks_random(value))
     return bool(weak or _STRONG.search(words))
+
+
+def redacted_field(name: str, value: str) -> str:
+    """A value from a user's data, masked if its column or its looks suggest a secret."""
+    words = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    sensitive = _SENSITIVE.search(words) and not _HARMLESS.fullmatch(value)
+    generated = _GENERATED.search(value) and not re.search(r"(^|_)(uu)?id$", words)
+    if (sensitive or generated or _is_named_secret(name, value)) and not _is_off():
+        return MASK
+    return redacted(value)
 
 
 def looks_random(value: str) -> bool:

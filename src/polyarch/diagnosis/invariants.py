@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import os
 import re
 import time
 from collections import Counter
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 from polyarch.components.base import ComponentError
 from polyarch.core import Verdict
 from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted, redacted_field
 from polyarch.diagnosis.findings import Repeat
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.rows import Sql
@@ -22,6 +24,7 @@ from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Stores, counted
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.invariants import URL, Invariant, invariants_in, port_variable
+from polyarch.own_systems.settings import variables_beside
 from polyarch.runtimes.base import SessionError
 
 CAUSE = "invariant"
@@ -135,7 +138,9 @@ class Invariants(Series):
         if not answers:
             raise _Unknown(errors[0] if errors else "no database was found")
         return Counter(
-            _printable(", ".join(f"{k} = {v}" for k, v in row.items())) for rows in answers for row in rows
+            _printable(", ".join(f"{k} = {redacted_field(k, str(v))}" for k, v in row.items()))
+            for rows in answers
+            for row in rows
         )
 
     async def _run(self, state: _State) -> Counter[str]:
@@ -143,7 +148,9 @@ class Invariants(Series):
         (log := janitor.folder / "invariant.txt").unlink(missing_ok=True)
         self.variables = self.variables or await self._addresses()
         words, folder = ("/bin/sh", "-c", state.invariant.command), Path(self.subject.description.root)
-        process = await janitor.spawn(words, log=log, env=self.variables, cwd=folder)
+        known = variables_beside(Path(self.subject.description.file), os.environ)
+        used = {name: known[name] for name in re.findall(r"\$\{?#?(\w+)", words[2]) if name in known}
+        process = await janitor.spawn(words, log=log, env=used | self.variables, cwd=folder)
         try:
             status = await asyncio.wait_for(asyncio.shield(process.wait()), _LONGEST)
         except TimeoutError:
@@ -200,4 +207,4 @@ class Invariants(Series):
 
 
 def _printable(text: str) -> str:
-    return printable(" ".join(text.split()))
+    return printable(" ".join(redacted(text).split()))

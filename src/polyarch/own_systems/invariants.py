@@ -7,13 +7,19 @@ import re
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from polyarch.core.redaction import MASK, is_secret, looks_random, redacted, remember
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.located_yaml import Map, Place, place_of
+from polyarch.own_systems.readers.scripts import is_sql, may_be_sql
 from polyarch.own_systems.settings import read_settings
 
 URL = "POLYARCH_URL"
 _FIELDS = ("name", "sql", "service", "database", "command")
-_QUERY = re.compile(r"(?:[\s(]|--.*\n)*(select|with|table|values|insert|update|delete|drop)\s", re.I)
+_PASSWORD = re.compile(
+    r"""(?P<option>(?:\b(?:mysql|mariadb)[^\n|;]{0,300}? -p|\b(?:mongo|sshpass)[^\n|;]{0,300}? -p +"""
+    r"""|-cli[^\n|;]{0,300}? -a +)["']?)(?P<value>(?<=["'])[^"']+|[^\s"']+)"""
+)
+"""The short options in which the clients of stores take a password."""
 _MOST = 100
 
 
@@ -34,10 +40,8 @@ def port_variable(service: str) -> str:
 
 
 def _settings(description: Description) -> Map:
-    """The variables that commands get from Polyarch are left for their shell."""
-    file, ours = description.file, (URL, *(port_variable(one.name) for one in description.services))
-    variables = {**os.environ, **{name: f"${{{name}}}" for name in ours}}
-    return Map(Place(file, 1)) if file.startswith("$ ") else read_settings(Path(file), variables)
+    file = description.file
+    return Map(Place(file, 1)) if file.startswith("$ ") else read_settings(Path(file), os.environ)
 
 
 def ignored_in(description: Description) -> list[str]:
@@ -73,9 +77,21 @@ def invariants_in(description: Description) -> list[Invariant]:
     return found
 
 
+def _without_literals(sql: str, command: str) -> str:
+    """The text of an invariant that has no name, without the values that may be secret."""
+    if command:
+        return _PASSWORD.sub(rf"\g<option>{MASK}", command)
+    is_sensitive = any(is_secret(word, "a value") for word in re.findall(r"\w+", sql))
+    return re.sub(
+        r"'([^']+)'", lambda one: f"'{MASK}'" if is_sensitive or looks_random(one[1]) else one[0], sql
+    )
+
+
 def _invariant(name: str, given: Any, servers: list[str]) -> Invariant:
     if isinstance(given, str):
-        given = {"sql" if _QUERY.match(given) else "command": given}
+        if not is_sql(given) and may_be_sql(given):
+            raise ValueError("this invariant may be a query or a command; write sql: or command: before it")
+        given = {"sql" if is_sql(given) else "command": given}
     if not isinstance(given, dict):
         raise ValueError("an invariant is an SQL query or a command")
     for key, value in given.items():
@@ -92,5 +108,6 @@ def _invariant(name: str, given: Any, servers: list[str]) -> Invariant:
         raise ValueError("an SQL invariant needs PostgreSQL or MySQL among the services; use a command")
     if service and service not in servers:
         raise ValueError(f"unknown SQL service {service!r}; choose from {', '.join(servers)}")
-    name = " ".join((own or name or sql or command).split())
+    remember([sql, command], named=[("password", one["value"]) for one in _PASSWORD.finditer(command)])
+    name = " ".join(redacted(own or name or _without_literals(sql, command)).split())
     return Invariant(name, sql, (service,) if service else tuple(servers), database, command)

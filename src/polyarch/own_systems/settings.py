@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from polyarch.own_systems.readers.located_yaml import Map, Place, load
+from polyarch.own_systems.readers.scripts import expand_script
 from polyarch.own_systems.readers.variables import interpolate, read_variables
 
 __all__ = ["FILE", "KEYS", "read_settings", "texts"]
@@ -31,11 +32,17 @@ KEYS = {
 
 def read_settings(main: Path, environment: Mapping[str, str]) -> Map:
     """The settings beside a system's file, with their variables replaced; empty if there are none."""
-    file, dotenv = main.with_name(FILE), main.with_name(".env")
+    file = main.with_name(FILE)
     if not file.is_file():
         return Map(Place(str(file), 1))
-    variables = {**(read_variables(dotenv, environment) if dotenv.is_file() else {}), **environment}
-    return load(file, lambda text: interpolate(text, variables, lambda _: None))
+    variables = variables_beside(main, environment)
+    return load(file, lambda text: interpolate(text, variables), lambda text: expand_script(text, variables))
+
+
+def variables_beside(main: Path, environment: Mapping[str, str]) -> dict[str, str]:
+    """The environment, and the variables of the ``.env`` beside a system's file."""
+    dotenv = main.with_name(".env")
+    return {**(read_variables(dotenv, environment) if dotenv.is_file() else {}), **environment}
 
 
 def texts(value: object) -> tuple[str, ...]:

@@ -109,14 +109,20 @@ def place_of(value: Any, otherwise: Place) -> Place:
     return value.place if isinstance(value, (Map, Text)) else otherwise
 
 
-def load(path: Path, change: Callable[[str], str] = str) -> Map:
+def load(path: Path, change: Callable[[str], str] = str, scripts: Callable[[str], str] = str) -> Map:
     """The mapping in a file.  ``change`` is applied to each scalar (to replace its variables); the message of
-    its ``ValueError`` is prefixed with the line."""
-    return functools.reduce(merge, documents(path, change))
+    its ``ValueError`` is prefixed with the line.  ``scripts`` takes its place for the invariants and setup
+    commands of ``polyarch.yaml``."""
+    return functools.reduce(merge, documents(path, change, scripts=scripts))
 
 
 def documents(
-    path: Path, change: Callable[[str], str] = str, *, limit: Limit = COMPOSE, holding: str = "services"
+    path: Path,
+    change: Callable[[str], str] = str,
+    *,
+    limit: Limit = COMPOSE,
+    holding: str = "services",
+    scripts: Callable[[str], str] = str,
 ) -> list[Map]:
     """The mappings in a file, which ``---`` separates.  ``holding``: what they should contain."""
     try:
@@ -135,6 +141,10 @@ def documents(
         raise ValueError(f"{path}:{line}: this is not YAML: {error.problem or error.context}") from None
     except yaml.YAMLError as error:
         raise ValueError(f"{path}: this is not YAML: {' '.join(str(error).split())}") from None
+    verbatim = _Reader(str(path), scripts)
+    for node in (node for root in roots for node in _scripts(root)):
+        verbatim.value(node)
+    reader.made, reader.wrong = verbatim.made, verbatim.wrong
     made = [one for one in map(reader.value, roots) if one is not None]
     if reader.wrong:
         raise ValueError(listed(f"{path} cannot be read", reader.wrong))
@@ -143,6 +153,24 @@ def documents(
     if not made or not all(isinstance(one, Map) for one in made):
         raise ValueError(f"{path}:1: the file must hold a mapping with {holding}")
     return made
+
+
+def _scripts(root: yaml.Node) -> list[yaml.Node]:
+    """The nodes whose text goes to a shell or a database."""
+    steps = [step for setup in _fields(root, "setup") for step in _items(setup)]
+    return [*_fields(root, "invariants"), *(node for step in steps for node in _fields(step, "command"))]
+
+
+def _items(node: yaml.Node) -> list[yaml.Node]:
+    return node.value if isinstance(node, yaml.SequenceNode) else [node]
+
+
+def _fields(node: yaml.Node, name: str) -> list[yaml.Node]:
+    """The values of a key, also in the mappings that are merged into this one."""
+    pairs = node.value if isinstance(node, yaml.MappingNode) else []
+    bases = [base for key, value in pairs if key.value == "<<" for base in _items(value)]
+    own = [value for key, value in pairs if key.value == name]
+    return [*own, *(value for base in bases for value in _fields(base, name))]
 
 
 class _Reader:

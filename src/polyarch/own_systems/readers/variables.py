@@ -34,12 +34,14 @@ def interpolate(
     unset: Callable[[str], object] | None = None,
     *,
     strict: bool = True,
+    keep: Callable[[str, str], bool] | None = None,
 ) -> str:
     """Replace the variables in ``text`` as Compose does: ``$X``, ``${X}``, ``${X:-default}``,
     ``${X-default}``, ``${X:?message}``, ``${X:+instead}``; ``$$`` is a dollar sign.
 
     ``unset`` is called with each name that has neither a value nor a default; its value is empty.
     ``ValueError`` if a required variable is missing or, if ``strict``, if ``${`` does not begin a variable.
+    ``keep`` gets each name and its operator, if any, and says whether the reference stays as it is written.
     """
 
     def replaced(text: str, depth: int) -> str:
@@ -51,6 +53,8 @@ def interpolate(
             end = position - 1 if operator == "}" else _closing_brace(text, position)
             if found["dollar"]:
                 parts.append("$")
+            elif name and keep and keep(name, operator.removesuffix("}")):
+                parts.append(found[0])
             elif name and end >= 0:
                 parts.append(value_of(name, operator, text[position:end], depth))
                 position = end + 1
