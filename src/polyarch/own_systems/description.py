@@ -216,6 +216,8 @@ class Description(Record, frozen=True, kw_only=True):
     """None if its services are programs of this machine."""
     logs: str = ""
     """The folder in which its services' logs are kept after a run."""
+    allow: tuple[str, ...] = ()
+    """What the user consents to if it runs without an engine."""
 
 
 def unpublished(service: Service, open_ports: Sequence[int]) -> str:

@@ -82,7 +82,9 @@ class OwnSystem(Architecture):
         if project is not None:
             project = msgspec.structs.replace(project, allow=(*project.allow, *allowed))
         logs = str(Path(self.logs, self.setup.replace("as-is", ""))) if self.logs else ""
-        description = msgspec.structs.replace(description, project=project, logs=logs)
+        description = msgspec.structs.replace(
+            description, project=project, logs=logs, allow=(*description.allow, *allowed)
+        )
         front = self.front or front_of(description)
         if self.replicas:
             description = with_replicas(description, self.replicated or front, self.replicas)

@@ -146,6 +146,7 @@ class _Project:
             ask=as_texts(whole.get("ask")),
             audit=as_text(whole.get("audit")),
             outside=as_texts(whole.get("outside")),
+            allow=as_texts(whole.get("allow")),
         )
 
     def _active(self, services: Map) -> dict[str, Map]:

@@ -100,7 +100,11 @@ def _with_requests(found: Description, path: Path, environment: Mapping[str, str
     if front and front not in names and front.removesuffix("-service") not in names:
         raise ValueError(f"{settings.at('front')}: unknown front {front!r}; choose from {', '.join(names)}")
     return msgspec.structs.replace(
-        found, front=front or found.front, ask=texts(settings.get("ask")), audit=audit
+        found,
+        front=front or found.front,
+        ask=texts(settings.get("ask")),
+        audit=audit,
+        allow=texts(settings.get("allow")),
     )
 
 

@@ -14,13 +14,19 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import psutil
 
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
+from polyarch.own_systems.sandbox.engine.consent import check_kinds
+from polyarch.own_systems.sandbox.interception import hear
+from polyarch.own_systems.sandbox.named_addresses import USUAL, named_outside
 from polyarch.own_systems.sandbox.networks import Ports, Sockets, listen
+from polyarch.own_systems.sandbox.plain_copies import copy_folder
 from polyarch.own_systems.sandbox.processes import Instance
 from polyarch.own_systems.sandbox.server import PUBLIC, USER, Laboratory
 from polyarch.supervise.janitor import descendants
+from polyarch.supervise.permissions import remedy
 from polyarch.supervise.ports import free_port
 from polyarch.supervise.strangers import is_stranger
 
@@ -32,13 +38,9 @@ LIMITS = (
     "Connections are counted and disturbed only where a command or an environment variable names the service "
     "that they go to.",
     "Services work in a copy of the project, but a path that stands in their code leads to the real file.",
+    "The network is not isolated: an address in the services' code or files leads to the real server.",
     "Other users of this machine can connect to the services.",
 )
-SMALL = 1 << 30
-"""Maximum size in bytes of a project that is copied."""
-USUAL = {"http": 80, "https": 443, "postgres": 5432, "postgresql": 5432, "redis": 6379, "mysql": 3306,
-         "amqp": 5672, "mongodb": 27017, "nats": 4222}  # fmt: skip
-"""Default ports of URL schemes."""
 
 
 def rewritten(service: Service, own: Mapping[int, int], way: Callable[[str, int], int | None]) -> Service:
@@ -122,7 +124,23 @@ class PortsLaboratory(Laboratory):
     mode = "ports"
     limits: tuple[str, ...] = LIMITS
 
+    def require_consent(self) -> None:
+        """Refuse a system whose settings name an address outside the run, unless the user allows that."""
+        occupied = {one.laddr.port for one in psutil.net_connections("tcp") if one.status == "LISTEN"}
+        try:
+            is_allowed = "network" in check_kinds(self.description.allow)
+            named = [] if is_allowed else named_outside(self.description, occupied)
+        except ValueError as error:
+            raise ComponentError(str(error)) from None
+        if named:
+            more = f" and {len(named) - 3} more" if len(named) > 3 else ""
+            raise ComponentError(
+                f"without user namespaces, they would really reach {', '.join(named[:3])}{more}: consent "
+                f"with --allow network, use --on docker, or permit namespaces ({remedy()})"
+            )
+
     def make_places(self) -> None:
+        self.require_consent()
         self.ways: dict[tuple[str, str, int], tuple[int, socket.socket]] = {}
         """By instance, service and port: a port of the machine, reserved by a socket."""
         self.at: dict[tuple[str, str, int], socket.socket] = {}
@@ -185,28 +203,11 @@ class PortsLaboratory(Laboratory):
             instance.network = SharedNetwork(instance, own)
 
     def copy(self, source: str, target: Path, hidden: Sequence[str] = ()) -> str:
-        """Copy a file or a folder; links that lead into it then lead into the copy."""
+        """Copy a file or a folder; no link leads out of the copy."""
         real = Path(source).resolve()
         if not real.is_dir():
             return str(shutil.copy(real, target))
-        if _size(real) > SMALL:
-            raise ComponentError(
-                f"{source} is larger than {SMALL >> 30} GB, and without namespaces the services need a copy "
-                "of it: permit user namespaces, or use --on docker"
-            )
-        left_out = {self.folder.resolve(), *(real / name for name in hidden)}
-
-        def ignored(folder: str, names: list[str]) -> list[str]:
-            paths = (Path(folder, name) for name in names)
-            return [p.name for p in paths if p in left_out or p.is_socket() or p.is_fifo()]
-
-        shutil.copytree(real, target, symlinks=True, ignore=ignored)
-        for link in [path for path in target.rglob("*") if path.is_symlink()]:
-            if (there := Path(os.path.realpath(link))).is_relative_to(real) and not there.is_relative_to(
-                target
-            ):
-                link.unlink()
-                link.symlink_to(target / there.relative_to(real))
+        copy_folder(real, target, {self.folder.resolve(), *(real / name for name in hidden)})
         return str(target)
 
     def way(self, source: str, target: str, port: int) -> int:
@@ -236,6 +237,18 @@ class PortsLaboratory(Laboratory):
                     self.at[key] = made
                     self.wires.listen(made, self.wire(*key[1:]), _unless_stranger(key[0], port))
 
+    def hosts(self, own: str, address: str) -> str:
+        """``/etc/hosts`` of a service."""
+        return self.names.hosts(own, address)
+
+    def resolve(self, server: socket.socket) -> None:
+        """Answer a DNS query for a service."""
+        self.names.resolve(server)
+
+    def hear(self, reports: socket.socket) -> None:
+        """Accept the report of a new process."""
+        hear(reports, self.disks, self.give_up)
+
 
 def _unless_stranger(name: str, port: int) -> Callable[[Any], str | None]:
     return lambda address: None if is_stranger(("127.0.0.1", port), address) else name
@@ -245,15 +258,3 @@ def _moved(text: str, moved: Mapping[str, str]) -> str:
     """Replace file paths in a text."""
     paths = "|".join(map(re.escape, sorted(moved, key=len, reverse=True)))
     return re.sub(rf"(?<![\w/.-])(?:{paths})(?![\w.-])", lambda found: moved[found[0]], text)
-
-
-def _size(folder: Path) -> int:
-    """Total size in bytes of all files in a folder; stops above the limit."""
-    total = 0
-    for parent, _, names in os.walk(folder):
-        for name in names:
-            with contextlib.suppress(OSError):
-                total += os.lstat(os.path.join(parent, name)).st_size
-        if total > SMALL:
-            break
-    return total

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import stat
@@ -107,8 +108,23 @@ def _of_mount(source: Path, read_only: bool, root: str) -> Iterator[Hazard]:
         yield Hazard("socket", "volumes", f"can use the engine's or another server's socket through {source}")
     elif stat.S_ISBLK(mode) or stat.S_ISCHR(mode) or source.is_relative_to("/dev"):
         yield Hazard("devices", "volumes", f"uses the device {source}")
+    elif (read_only or not is_inside(source, root)) and (inner := _socket_in(source)):  # a copy has none
+        yield Hazard("socket", "volumes", f"can use another server's socket, {inner}")
     if not (read_only or is_inside(source, root) or source.suffix == ".sock" or stat.S_ISSOCK(mode)):
         yield Hazard("mounts", "volumes", f"can write to {source}, outside the project")
+
+
+def _socket_in(folder: Path) -> str:
+    """The path of a Unix socket at any depth of a folder, or an empty string."""
+    folders = [] if folder.is_relative_to("/proc") or folder.is_relative_to("/sys") else [str(folder)]
+    while folders:
+        with contextlib.suppress(OSError), os.scandir(folders.pop()) as entries:
+            for entry in entries:
+                if entry.is_dir(follow_symlinks=False):
+                    folders.append(entry.path)
+                elif not (entry.is_symlink() or entry.is_file()) and Path(entry).is_socket():
+                    return entry.path
+    return ""
 
 
 def _foreign(container: Mapping[str, Any]) -> Iterator[Hazard]:
