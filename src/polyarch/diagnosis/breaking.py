@@ -85,8 +85,6 @@ class Observed:
     """The services that fetch their work from a queue."""
     exercised: Collection[str] = ()
     """The services that requests reach."""
-    reaches: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict, kw_only=True)
-    """The same for each kind of request, up to its answer."""
     careless: str = ""
     """If the part is a consumer that can lose a job: how it takes them."""
     retried: str = ""
@@ -103,7 +101,6 @@ class Observed:
     waiting: dict[str, int] = dataclasses.field(default_factory=dict)
     """The lengths of the queues, if a consumer has stopped."""
     before: Contents | None = None
-    cut: PowerCut | None = None
     compared: bool = False
     """Whether its contents were read before and after."""
     loss: Loss | None = None
@@ -134,6 +131,9 @@ class Observed:
     """Whether no request fails without a fault, so that a single failure is evidence."""
     erasure: Call | None = dataclasses.field(default=None, kw_only=True)
     """A call with which a restarted program has erased a table or a store."""
+    reaches: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict, kw_only=True)
+    """The services that each kind of request reaches before it is answered."""
+    cut: PowerCut | None = None
 
 
 class Breaker:

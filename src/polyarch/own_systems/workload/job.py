@@ -23,6 +23,7 @@ from polyarch.jobs.pay_per_use import MEASURES
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.settings import read_settings
+from polyarch.own_systems.workload.postman_variables import environment_in
 from polyarch.own_systems.workload.read_back import key_of
 from polyarch.own_systems.workload.sources import Template, arrivals, guessed
 from polyarch.own_systems.workload.statuses import NO_VERDICT, words_of
@@ -168,8 +169,11 @@ class Requests(Job):
     def scripts_for(self, lines: Sequence[str], folder: str = ".") -> list[Script]:
         """The scripts of lines such as those of ``ask``."""
         captured = [name for step in self._written[0].steps for name in step.capture]
+        given = [line.strip() for line in lines if line.strip()]
+        others = [line for line in given if environment_in(Path(folder, line)) is None]
+        environments = [Path(folder, line) for line in given if line not in others]
         return self._placed(
-            [one for line in lines if line.strip() for one in scripts_of(line, folder, captured)]
+            [one for line in others or given for one in scripts_of(line, folder, captured, environments)]
         )
 
     def _placed(self, scripts: Sequence[Script]) -> list[Script]:

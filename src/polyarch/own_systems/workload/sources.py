@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Sequence
 from pathlib import Path
 
 from polyarch.core.limits import HAR, LOG, OPENAPI, decoded
@@ -14,6 +15,7 @@ from polyarch.own_systems.workload.documents import parsed
 from polyarch.own_systems.workload.har_and_logs import arrivals, from_har, from_log, is_log, lines_of, tell
 from polyarch.own_systems.workload.openapi import from_openapi
 from polyarch.own_systems.workload.postman import from_postman, is_collection
+from polyarch.own_systems.workload.postman_variables import environment_in
 from polyarch.own_systems.workload.routes import guessed
 from polyarch.own_systems.workload.templates import Asked, Template, template
 
@@ -56,13 +58,15 @@ def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -
     return found
 
 
-def collection_in(source: str, folder: str | Path) -> list[tuple[Template, dict[str, str]]]:
+def collection_in(
+    source: str, folder: str | Path, environments: Sequence[Path] = ()
+) -> list[tuple[Template, dict[str, str]]]:
     """The requests of a Postman collection, each with the values that it captures; none for other sources."""
     path, notes = Path(folder, source.strip()), list[Note]()
     with contextlib.suppress(OSError, ValueError):  # ``requests`` says what is wrong
         if path.is_file() and b'"item"' in next(OPENAPI.pieces(path)).replace(b"\0", b""):
             found = (
-                from_postman(document, notes, path.parent)
+                from_postman(document, notes, path.parent, environments)
                 if is_collection(document := parsed(path, OPENAPI))
                 else []
             )
@@ -110,6 +114,8 @@ def _of_document(path: Path, is_har: bool, notes: list[Note]) -> list[Template]:
         return from_har(document, notes)
     if is_collection(document):
         return [request for request, _ in from_postman(document, notes, path.parent)]
+    if environment_in(path) is not None:
+        raise ValueError("this is a Postman environment: name its collection too, with another --ask")
     if isinstance(document, dict) and document.keys() & {"openapi", "swagger", "info"}:
         raise ValueError("it has no paths")
     raise ValueError(_UNKNOWN)

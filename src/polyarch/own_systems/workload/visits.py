@@ -8,7 +8,7 @@ import itertools
 import json
 import os
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -168,15 +168,21 @@ def _plain(how: Manner) -> dict[str, Any]:
     return plain
 
 
-def scripts_of(line: str, folder: str | Path, captured: Collection[str] = ()) -> list[Script]:
-    """The scripts of a line of ``ask``: a request, perhaps with ``=>`` and its read-back, or a file."""
+def scripts_of(
+    line: str, folder: str | Path, captured: Collection[str] = (), environments: Sequence[Path] = ()
+) -> list[Script]:
+    """The scripts of a line of ``ask``: a request, perhaps with ``=>`` and its read-back, or a file.
+    ``environments``: the files with the variables of a Postman collection."""
     if line.strip().lower().endswith(".har") and Path(folder, line.strip()).is_file():
         requests(line, folder)  # says what is wrong with it
         return [_recorded(Path(folder, line.strip()))]
-    if (collection := collection_in(line, folder)) and any(capture for _, capture in collection):
+    collection = collection_in(line, folder, environments)
+    if any(capture for _, capture in collection):
         return [
             Script(steps=tuple(Step(request=one, capture=what) for one, what in collection), new_user=True)
         ]
+    if collection:
+        return [Script(steps=(Step(request=one),)) for one, _ in collection]
     if _READ_BACK.search(line) or any(f"{{{name}}}" in line for name in captured):
         step = _written(line, captured, folder)
         return [Script(steps=(step,), weight=step.request.weight)]
