@@ -85,9 +85,13 @@ def test_a_program_runs(python, program):
 
 
 @pytest.mark.systems
-def test_the_files_and_programs_of_release_43c6957_work():
+@pytest.mark.parametrize("release", ["43c6957", "fac4880"])
+def test_the_files_and_programs_of_a_release_work(release):
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     done = subprocess.run(
-        ["bash", STORED / "43c6957/check.sh"], env=os.environ | {"PATH": path}, capture_output=True, text=True
+        ["bash", STORED / release / "check.sh"],
+        env=os.environ | {"PATH": path},
+        capture_output=True,
+        text=True,
     )
     assert done.returncode == 0, done.stdout + done.stderr

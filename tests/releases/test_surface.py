@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import surface
 
+import calls
 from polyarch import moved
+from polyarch.cli.checking import check_
+from polyarch.own_systems.sandbox.engine.hub_client import HubClient
+from polyarch.report.story import Event
 
 RELEASES = {file.stem: json.loads(file.read_text()) for file in Path(__file__).parent.glob("surface*.json")}
 each_release = pytest.mark.parametrize("pinned", [pytest.param(RELEASES[n], id=n) for n in sorted(RELEASES)])
@@ -21,7 +27,7 @@ INTERNAL = {"Env.run_accounted", "Task.__init__"}
 
 
 def on_the_python_kernel(call, pinned=None):
-    program = f"import json, sys, surface; pinned = json.load(sys.stdin); print(json.dumps(surface.{call}))"
+    program = f"import json, sys, calls, surface; pinned = json.load(sys.stdin); print(json.dumps({call}))"
     done = subprocess.run(
         [sys.executable, "-c", program], input=json.dumps(pinned), capture_output=True, text=True,
         cwd=Path(__file__).parent, env={**os.environ, "POLYARCH_KERNEL": "python"},
@@ -32,7 +38,9 @@ def on_the_python_kernel(call, pinned=None):
 
 @each_release
 def test_every_released_name_is_there_or_names_its_replacement(pinned):
-    assert on_the_python_kernel("missing(pinned)", pinned["names"]) == [], "add rows to moved/table.py"
+    assert on_the_python_kernel("surface.missing(pinned)", pinned["names"]) == [], (
+        "add rows to moved/table.py"
+    )
 
 
 def test_every_row_of_the_table_leads_somewhere():
@@ -44,7 +52,7 @@ def test_every_row_of_the_table_leads_somewhere():
 
 
 def test_released_calls_still_fit_the_signatures():
-    now = on_the_python_kernel("signatures()")
+    now = on_the_python_kernel("surface.signatures()")
     for function, released in (row for one in RELEASES.values() for row in one["signatures"].items()):
         if function in INTERNAL and any(name == "ledger" for name, _, _ in released):
             continue
@@ -66,3 +74,42 @@ def test_released_flags_are_still_there(pinned):
     now = surface.flags()
     for command, flags in pinned["flags"].items():
         assert set(flags) <= set(now[command]), command
+
+
+CHANGED = json.loads(Path(__file__).with_name("changed-calls.json").read_text())
+"""Signatures of the first two releases that a later release has already changed.  Add nothing to them."""
+TWO_ORDERS = {
+    "polyarch.diagnosis.breaking:Observed",
+    "polyarch.own_systems.sandbox.engine.hub_client:HubClient.start",
+}
+"""Two releases disagree about the order of their parameters; the earlier one holds."""
+
+
+@pytest.mark.parametrize("release", sorted(name.replace("surface", "calls") for name in RELEASES))
+def test_every_released_function_and_method_can_be_called_as_before(release):
+    pinned = json.loads(Path(__file__).with_name(f"{release}.json").read_text())
+    known = TWO_ORDERS if release == "calls-fac4880" else CHANGED.get(release, ())
+    assert [one for one in on_the_python_kernel("calls.broken(pinned)", pinned) if one not in known] == []
+
+
+def test_a_changed_signature_is_noticed():
+    assert calls.fits("a,b=", lambda a, b=0, c=0: 0)
+    for changed in lambda a, c=0, b=0: 0, lambda a, b: 0, lambda a, *, b=0: 0, lambda a, /, b=0: 0:
+        assert not calls.fits("a,b=", changed)
+
+
+def test_the_command_check_takes_its_options_as_keywords(capsys):
+    check_("single_server", "kv", seeds=2, clients=3, fault=(), ask=(), on=None, workers=1)
+    assert "in 2 schedules of up to 10 s with 3 clients" in capsys.readouterr().out
+
+
+def test_the_fields_of_an_event_keep_their_order():
+    event = Event(0, "message", "", "", "", None, False, 1, None, (), False, "crashed", 2.0)
+    assert (event.loss, event.waited) == ("crashed", 2.0)
+
+
+@pytest.mark.parametrize("image", [(), ("alpine",)])
+def test_the_hub_starts_with_or_without_an_image(image):
+    hub = Mock(begin=AsyncMock())
+    asyncio.run(HubClient.start(hub, *image, ("db:1",)))
+    assert (hub.create.call_count, hub.begin.call_args.args[1]) == (len(image), ("db:1",))

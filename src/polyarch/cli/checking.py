@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 from time import monotonic
-from typing import Annotated, Any
+from typing import Annotated, Any, TypeVar, cast
 
 from cyclopts import Group
 from cyclopts import Parameter as Option
@@ -118,6 +118,9 @@ class RealPrograms:
     front: Annotated[str | None, Option(help="The service that users call.", group=_APPLICATIONS)] = None
 
 
+G = TypeVar("G", AnyTarget, Simulated, RealPrograms)
+
+
 def check_(
     architecture: Annotated[
         str,
@@ -145,6 +148,11 @@ def check_(
 
     Given a Markdown file (summary.md), it runs the commands that back its claims, each with --expect.
     """
+    # A caller in Python may give the options of the three groups as keywords.
+    if "fault" in parameters:
+        of_any_target = dataclasses.replace(of_any_target, faults=cast(Any, parameters.pop("fault")))
+    of_any_target, of_simulations = _updated(of_any_target, parameters), _updated(of_simulations, parameters)
+    of_real_programs = _updated(of_real_programs, parameters)
     real = {**vars(of_real_programs), "ask": "\n".join(of_real_programs.ask) or None}
     parameters |= {name: value for name, value in real.items() if value is not None}
     if architecture.endswith(".md"):
@@ -152,6 +160,14 @@ def check_(
     given = {**vars(of_any_target), **vars(of_simulations), "strategy": ",".join(of_simulations.strategy)}
     verb = api.check if sys.stderr.isatty() or json == "-" else _logged(api.check)
     return answer(verb, architecture, job, options=given, parameters=parameters, json=json, report=report)
+
+
+def _updated(group: G, keywords: dict[str, Any]) -> G:
+    """A group of options with the keywords that belong to it, which are removed from ``keywords``."""
+    if isinstance(keywords.get("ask"), str):
+        keywords["ask"] = (keywords["ask"],)
+    names = [name for name in vars(group) if name in keywords and name != "faults"]
+    return dataclasses.replace(group, **{name: keywords.pop(name) for name in names})
 
 
 def _logged(check: Callable[..., Any]) -> Callable[..., Any]:

@@ -30,12 +30,12 @@ class Event:
     """For a message: the lines for its arrivals that are late or out of order."""
     futile: bool = False
     """For a message: whether it is a failed call of the final audit that is retried, or its failure."""
-    spare: bool = False
-    """For a message: whether it belongs to a part of the final audit that does not show the violation."""
     loss: str = ""
     """For a message: why it never arrived, if a crash is the cause."""
     waited: float = 0.0
     """For an arrival: the seconds that the message has waited at a paused process."""
+    spare: bool = False
+    """For a message: whether it belongs to a part of the final audit that does not show the violation."""
 
 
 @dataclasses.dataclass

@@ -98,8 +98,12 @@ class HubClient(Commander):
         self.client.start(self.container)
         return stream
 
-    async def start(self, outside: tuple[str, ...]) -> None:
-        """Start the hub, and wait until it answers."""
+    async def start(self, image: str | tuple[str, ...] = "", outside: tuple[str, ...] = ()) -> None:
+        """Start the hub, and wait until it answers.  Without an ``image``, it must have been created."""
+        if not isinstance(image, str):  # start(outside)
+            outside = image
+        elif image:
+            await asyncio.to_thread(self.create, image)
         await self.begin(await asyncio.to_thread(self._attach), outside)
 
     async def begin(self, stream: Any, outside: tuple[str, ...]) -> None:
