@@ -7,6 +7,7 @@ import re
 import shutil
 import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 from polyarch.core.listing import items_of
@@ -18,7 +19,11 @@ _KEPT = 20
 """Number of runs whose logs stay in the cache."""
 _DAY = 86_400.0
 _COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|ERROR|FATAL|panic|fatal|error)\b( \[\w+\])?:")
-_FRAME = re.compile(r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw |\w+: (true|false|null|undefined),?$")
+_FRAME = re.compile(
+    r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw |\w+: (true|false|null|undefined),?$"
+    r"|Node\.js v|\(Use `node |from \S+:\d+|#\d+ |goroutine \d|\S+\.go:\d+( \+0x\w+)?$|created by "
+    r"|[\w./*()-]+\(.*\)$"
+)
 """Lines of a traceback that contain a location, or a flag of an error, and not the error itself."""
 
 
@@ -48,12 +53,24 @@ def with_logs(message: str, folder: Path | str) -> str:
 
 def cause_in(log: str) -> str:
     """The line of a log that most likely explains why its program ended; empty if the log is."""
-    lines = [line for line in map(str.strip, log.splitlines()) if line]
-    recent = [line for line in lines[-60:] if not _FRAME.match(line)]
+    lines = [line.strip() for line in _without_dumps(log) if line.strip()]
+    recent = [line for line in lines if not _FRAME.match(line)][-60:]
     telling = [line for line in recent if _COMPLAINT.search(line)] or [
         line for line in recent if "error" in line.lower()
     ]
     return printable((telling or recent or lines or [""])[-1])
+
+
+def _without_dumps(log: str) -> Iterator[str]:
+    """The lines of a log, without the fields of an error that follow its stack.  Inner errors are kept."""
+    in_dump = False
+    for line in log.splitlines():
+        in_dump = in_dump and line.startswith(" ")
+        if not in_dump or re.match(
+            r" +(\S+: )?[A-Z]?\w*Error\b[^:]*: (?!\[|null|undefined|false|true)", line
+        ):
+            yield line
+        in_dump = in_dump or (line.endswith(" {") and line.lstrip().startswith("at "))
 
 
 def complains(line: str) -> bool:

@@ -400,7 +400,7 @@ class Instance:
     def _cause_in(self, file: Path) -> str:
         said = ""
         with contextlib.suppress(OSError), file.open("rb") as log:
-            log.seek(max(0, file.stat().st_size - 65536))
+            log.seek(max(0, file.stat().st_size - KEPT))
             said = cause_in(log.read().decode(errors="replace"))
         for name, address in self.others.items():  # these addresses mean nothing outside the laboratory
             said = re.sub(rf"\b{re.escape(address)}\b", name, said)

@@ -141,7 +141,7 @@ class Container:
 
     async def cause(self) -> str:
         """The line of its log that most likely explains its end."""
-        log = await asyncio.to_thread(self.client.logs, self.id, tail=100)
+        log = await asyncio.to_thread(self.client.logs, self.id, tail=5000)
         names = self.hub.names
         line = re.sub(
             r"\b\d+(?:\.\d+){3}\b",
