@@ -114,6 +114,8 @@ def test_a_missing_sync_is_reported_and_fails_nothing_unless_it_was_promised(che
     assert found.dropped_bytes > 0
     assert found.caveats[0].startswith("A power failure lost")
     assert found.caveats[1].startswith("Only a power cut shows this")
+    said = " ".join(found.text().split())
+    assert said.index("A power failure lost") < said.index("No promise was broken")
 
 
 def adapter_with(get):

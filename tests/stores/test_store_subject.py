@@ -16,7 +16,7 @@ from polyarch.own_systems.products.catalogue.redis import announcing
 from polyarch.report.stores import answer
 from polyarch.stores import search
 from polyarch.stores.nemesis import KINDS, Strike, draw
-from polyarch.stores.promises import Settings
+from polyarch.stores.promises import Settings, unknown_guarantees
 from polyarch.stores.records import Fault, Injected, Operation, Round
 from polyarch.stores.saved import load_round
 from polyarch.stores.subject import subject_of
@@ -229,3 +229,15 @@ def test_a_saved_round_can_choose_only_an_adapter_of_the_named_project(compose):
 def test_a_saved_round_must_fit_the_store(compose, changes, words):
     with pytest.raises(ValueError, match=words):
         pa.replay(saved(compose, **changes), compose)
+
+
+def test_a_store_is_not_held_to_settings_that_are_unknown(tmp_path):
+    (file := tmp_path / "compose.yaml").write_text(
+        "services: {db: {image: postgres, environment: {POSTGRES_PASSWORD: example}}}"
+    )
+    store = subject_of(file)
+    settings = Settings(store, {"db": unknown_guarantees(store)})
+    assert list(settings.lines()) == ["Settings of db: unknown"]
+    assert settings.choose(["transact"], "") == ("no-lost-writes", "read-committed")
+    assert "not checked: snapshot-isolation, serializable" in settings.reasons(["transact"])[0]
+    assert (settings.durable, settings.unsafe) == (False, "")

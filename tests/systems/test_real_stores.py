@@ -1,5 +1,8 @@
 """What is known about real stores: one short run of each; ``benchmarks/stores.py`` repeats them."""
 
+import shutil
+import sys
+
 import pytest
 
 import polyarch as pa
@@ -72,3 +75,33 @@ def test_postgresql_allows_what_its_manual_says(project, level, anomaly, snapsho
         "no-lost-writes": True, "linearizable": True, "snapshot-isolation": snapshots,
         "serializable": not anomaly,
     }  # fmt: skip
+
+
+def test_ports_and_settings_are_asked_for_when_the_store_answers(tmp_path):
+    listen = "python3 -c 'import socket,time; s=socket.create_server((\"127.0.0.1\", {})); time.sleep({})'"
+    (tmp_path / "agent.sh").write_text(
+        f"{listen.format(8008, 600)} &\nsleep 2\n{listen.format(5432, 12)}\nexec docker-entrypoint.sh postgres"
+    )
+    (tmp_path / "compose.yaml").write_text(
+        "services: {db: {image: 'postgres:16', environment: {POSTGRES_PASSWORD: example},"
+        " volumes: ['./agent.sh:/agent.sh'], command: sh /agent.sh}}"
+    )
+    found = check(tmp_path, random="none", seeds=1)
+    assert verdicts(found) == {"no-lost-writes": True, "linearizable": True, "read-committed": True}
+
+
+@pytest.mark.skipif(not shutil.which("mongod"), reason="mongod is not installed")
+def test_mongodb_with_an_arbiter_is_shown_with_its_own_write_concern(tmp_path):
+    members = [{"_id": n, "host": f"m{n}", "arbiterOnly": n == 2} for n in range(3)]
+    config = {"_id": "rs", "members": members, "settings": {"electionTimeoutMillis": 3000}}
+    (tmp_path / "init.py").write_text(
+        "import pymongo\n"
+        f"pymongo.MongoClient('m0', directConnection=True).admin.command('replSetInitiate', {config})"
+    )
+    (tmp_path / "compose.yaml").write_text(
+        "services:\n  m0: &m {image: mongo, command: --replSet rs}\n  m1: *m\n  m2: *m\n"
+        f"  init: {{command: {sys.executable} init.py, depends_on: [m0, m1, m2]}}"
+    )
+    found = check(tmp_path, random="none", seeds=1)
+    assert found.settings[0].startswith("Settings of m0, m1: w=1,")
+    assert "linearizable" not in verdicts(found)

@@ -18,6 +18,7 @@ from polyarch.own_systems.description import Inspection, Service
 from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.products.configuration import Login, logins
 from polyarch.own_systems.products.known import STORES
+from polyarch.own_systems.products.ports import ports_when_up
 from polyarch.own_systems.products.product import Contents
 from polyarch.own_systems.system import as_started
 from polyarch.own_systems.workload.statuses import words_of
@@ -128,9 +129,12 @@ class Stores:
 
     async def _socket(self, name: str) -> str:
         if name not in self._sockets:
-            service, ports = self.subject.services[name], self.subject.programs[f"{name}-0"].started.ports
-            usual = STORES[service.what].port
-            door = await self.subject.sandbox.door(name, usual if usual in ports or not ports else ports[0])
+            service, sandbox = self.subject.services[name], self.subject.sandbox
+            usual = STORES[service.what].usual_ports
+            ports = await ports_when_up(sandbox, await as_started(sandbox, service), usual)
+            if not ports:
+                raise ConnectionError("it listens on no port")
+            door = await sandbox.door(name, ports[0])
             folder = self.subject.session.home.folder / f"store{self.names.index(name)}"
             folder.mkdir(exist_ok=True)
             (link := folder / STORES[service.what].socket).symlink_to(Path(str(door)))

@@ -181,6 +181,8 @@ class Note(Record, frozen=True):
     """Line number from 1; 0 if there is none."""
     text: str
     """What the file requests, and what happens instead."""
+    omission: bool = False
+    """Whether a start or a verdict may depend on what is left out."""
 
 
 class Project(Record, frozen=True, kw_only=True):
@@ -218,6 +220,12 @@ class Description(Record, frozen=True, kw_only=True):
     """The folder in which its services' logs are kept after a run."""
     allow: tuple[str, ...] = ()
     """What the user consents to if it runs without an engine."""
+
+
+def omissions(description: Description) -> str:
+    """A clause on what the images would do and local programs do not; empty if nothing matters."""
+    texts = [f"{n.text} (line {n.line})" if n.line else n.text for n in description.notes if n.omission]
+    return f"unlike with --on docker, {'; '.join(texts)}" if texts else ""
 
 
 def unpublished(service: Service, open_ports: Sequence[int]) -> str:

@@ -126,7 +126,10 @@ def story(violation: Violation) -> list[tuple[float, str, str]]:
 
 def answer(record: Tried) -> str:
     """The result, and what qualifies it."""
-    return " ".join([_result(record), *(record.caveats if record.kind == "check" else ())])
+    caveats = record.caveats if record.kind == "check" else ()
+    if record.violation is None and any(v.outcome == "violated" for v in record.verdicts):
+        return " ".join([*caveats, _result(record)])  # they begin with a loss that the settings allow
+    return " ".join([_result(record), *caveats])
 
 
 def _result(record: Tried) -> str:

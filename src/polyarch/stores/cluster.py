@@ -10,12 +10,14 @@ from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Sequen
 from typing import Any, TypeVar
 
 from polyarch.components.base import ComponentError
+from polyarch.own_systems.description import omissions
 from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.products.adapter import FAILOVER, Layout
+from polyarch.own_systems.products.ports import ports_when_up
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.system import as_started
 from polyarch.stores.clients import AdapterError, Client, Host
-from polyarch.stores.promises import Settings, ask_guarantees, methods_for
+from polyarch.stores.promises import Settings, ask_guarantees, methods_for, unknown_guarantees
 from polyarch.stores.records import Operation
 from polyarch.stores.site import Site, open_site
 from polyarch.stores.subject import Subject
@@ -61,6 +63,8 @@ async def running(subject: Subject) -> AsyncIterator[Cluster]:
                 await cluster.check_members()
                 if ended := await cluster.first_ended([service.name for service in cluster.subject.servers]):
                     raise ComponentError(f"{ended}; then {error}") from None  # it may have set the store up
+                if left_out := omissions(description):
+                    raise AdapterError(f"{error}; {left_out}") from None
                 raise
             await cluster.check_members()
             yield cluster
@@ -131,6 +135,8 @@ class Cluster:
         if product is not None:
             inspected = await together(as_started(self.sandbox, service) for service in subject.servers)
             layout = layout._replace(inspected={service.name: service for service in inspected})
+            for member in subject.members:
+                ports[member] = await ports_when_up(self.sandbox, layout.as_started(member), product.ports)
             self.failover_within, self.elects = product.failover_within(layout), product.elects_in(layout)
         told = {
             "adapter": await self.site.prepare(modules, subject.adapter),
@@ -146,9 +152,7 @@ class Cluster:
 
         await together(itertools.starmap(start_host, enumerate(self.hosts)))
         offered = self.hosts[0].methods
-        await self._ask_settings()
-        self.promises = self.settings.choose(offered["client"], self.label)
-        self.methods = methods_for(self.promises, offered["client"])
+        self._choose_promises()
         await self._first_calls()
         self.leading = next(
             (role for role in ("client", "observer") if "leader" in offered.get(role, ())), None
@@ -160,9 +164,17 @@ class Cluster:
                 f"{self.label}: before any fault, {problem}; is the adapter right, and are "
                 f"{', '.join(subject.members)} the members of one store?"
             )
-        await self._ask_settings()  # a task may have set the cluster up meanwhile
+        await self._ask_settings()  # only now is it certain that the store answers, and has been set up
+        self._choose_promises()
+        if left_out := omissions(subject.description):
+            self.warnings[left_out] = None
         if not self.settings.fails_over:
             self.failover_within, self.elects = 0.0, False
+
+    def _choose_promises(self) -> None:
+        offered = self.hosts[0].methods["client"]
+        self.promises = self.settings.choose(offered, self.label)
+        self.methods = methods_for(self.promises, offered)
 
     async def _start(self, process: str) -> Started:
         try:
@@ -206,10 +218,13 @@ class Cluster:
 
     async def _ask_settings(self) -> None:
         if "guarantees" in self.hosts[0].methods.get("observer", ()):
+            unknown = unknown_guarantees(self.subject)
             with self.clients(self.hosts, role="observer") as observers:
-                found = await together(ask_guarantees(observer, STRAGGLERS) for observer in observers)
+                found = await together(
+                    ask_guarantees(observer, STRAGGLERS, unknown) for observer in observers
+                )
             told = {host.member: one for host, one in zip(self.hosts, found) if one is not None}
-            self.settings = Settings(self.subject, {**self.settings.members, **told})
+            self.settings = Settings(self.subject, told or dict.fromkeys(self.subject.members, unknown))
 
     async def _first_calls(self) -> None:
         """Wait until each method has worked, to tell a broken adapter from a broken store."""

@@ -14,11 +14,22 @@ from polyarch.stores.subject import PROMISES, Subject
 _OWN_ISOLATION = re.compile(rb"(?i)isolation|serializable|repeatable|for\s+(update|share)|(\b|_)lock\b")
 
 
-async def ask_guarantees(observer: Client, seconds: float) -> Guarantees | None:
-    """What the observer's member promises; None if it holds no data, or does not tell in time."""
+def unknown_guarantees(subject: Subject) -> Guarantees:
+    """Those of a member that does not tell its settings: only what its product promises with all of them."""
+    waived = subject.product.conditional if subject.product else ()
+    reason = f"The settings are unknown, so these were not checked: {', '.join(waived)}. Use --promises."
+    return Guarantees(others="unknown", waived=waived, reason=reason if waived else "")
+
+
+async def ask_guarantees(
+    observer: Client, seconds: float, unknown: Guarantees | None = None
+) -> Guarantees | None:
+    """What the observer's member promises; None if it holds no data, and ``unknown`` if it does not tell."""
     until = time.monotonic() + seconds
     while (done := await observer.call("guarantees")).outcome != "ok" and time.monotonic() < until:
         await asyncio.sleep(0.25)
+    if done.outcome != "ok":
+        return unknown
     return Guarantees(*done.value) if done.value else None
 
 
@@ -32,7 +43,9 @@ class Settings:
         self.durable = bool(found) and all(one.durable for one in found)
         self.fails_over = not found or any(one.fails_over for one in found)
         self.reads_early = any(one.reads_early for one in members.values())
-        self.unsafe = "; ".join(dict.fromkeys(one.syncing for one in found if not one.durable))
+        self.unsafe = "; ".join(
+            dict.fromkeys(one.syncing for one in found if one.syncing and not one.durable)
+        )
         """The settings that allow a loss in a power cut."""
         self.named = subject.promises
         applies = not self.named and not (own and _OWN_ISOLATION.search(own.read_bytes()))

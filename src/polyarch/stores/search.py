@@ -338,7 +338,7 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         of_the_site = dict.fromkeys((*self.cluster.site.limits, *later))
         return {
             "settings": tuple(settings.lines()),
-            "caveats": (*reasons, *power.sentences(self.violation)),
+            "caveats": (*power.sentences(self.violation), *reasons),
             "dropped_bytes": power.dropped,
             "power_untested": power.untested if power.asked else "",
             "system": subject.description.file,

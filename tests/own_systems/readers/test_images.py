@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
+from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Volume
+from polyarch.own_systems.sandbox.obstacles import Obstacles
 
 
 def test_the_last_stage_counts_or_the_one_that_is_asked_for(project) -> None:
@@ -195,3 +199,32 @@ volumes: {static: }
     assert (
         Volume(source=static, name="static", target="/usr/share/nginx/html", read_only=True) in nginx.volumes
     )
+
+
+@pytest.mark.parametrize(
+    ("image", "target", "said"),
+    [
+        ("mariadb", "/etc/mysql/conf.d/my.cnf", "are not applied: sql_mode, skip-name-resolve (line"),
+        ("mongo", "/docker-entrypoint-initdb.d/users.js", "scripts are not run: users.js"),
+        ("nats", "/etc/nats.conf", "NATS does not read /etc/nats.conf"),
+    ],
+)
+def test_a_failed_start_says_what_was_left_out(project, monkeypatch, tmp_path, image, target, said):
+    monkeypatch.setattr("polyarch.own_systems.products.catalogue.mongodb.required", lambda *_: "mongod")
+    project.file("own", "[client]\nport=1\n[mysqld]\nsync_binlog=1\nsql_mode=ANSI\nskip-name-resolve\n")
+    system = project.read(f"services: {{db: {{image: {image}, volumes: ['./own:{target}']}}}}")
+
+    async def start():
+        async with Obstacles(system, tmp_path).of("db"):
+            raise ComponentError("db ended")
+
+    with pytest.raises(ComponentError) as raised:
+        asyncio.run(start())
+    assert said in str(raised.value)
+
+
+def test_nats_keeps_its_data_and_finds_its_settings_where_its_image_does(project):
+    assert project.service("image: nats\ncommand: -js").command[1:] == ("-js", "-sd", "/tmp/nats")
+    project.file("own", "jetstream { store_dir: /data }")
+    mounted = project.service("image: nats\nvolumes: ['./own:/nats-server.conf']")
+    assert mounted.command[1:] == ("--config", "/nats-server.conf")

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.products.configuration import Account, Login, configuration_of, logins
+from polyarch.own_systems.products.ports import client_ports
 
 FAILOVER = 40.0
 """Seconds to wait for a failover, unless the configuration asks for more; Sentinel's default is 30 s."""
@@ -45,7 +46,8 @@ class Layout(NamedTuple):
     def port(self, service: str, usual: int) -> int:
         """The usual port, unless the service listens only on others."""
         ports = self.ports[service]
-        return usual if usual in ports or not ports else min(ports)
+        known = client_ports(self.as_started(service), (usual,), ports)
+        return known[0] if known else min(ports, default=usual)
 
     @property
     def everything(self) -> str:
@@ -105,6 +107,10 @@ class Adapter:
     """A pattern in the configuration of a server that stores data, if not every one does."""
     clients_decide: bool = False
     """Whether the guarantees depend on a client's options, so that they are unknown for a user's adapter."""
+    ports: tuple[int, ...] = ()
+    """The ports on which its members usually take clients."""
+    conditional: tuple[str, ...] = ()
+    """The promises that it makes only with certain settings."""
 
     def elects_in(self, layout: Layout) -> bool:
         """Whether the configuration says that the members replace their leader."""

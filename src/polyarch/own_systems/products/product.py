@@ -69,3 +69,8 @@ class Product:
     """By the causes in ``Contents.forgets``."""
     adapters: tuple[Adapter, ...] = ()
     """For ``check``: its own, and those of its forks."""
+
+    @property
+    def usual_ports(self) -> tuple[int, ...]:
+        """The ports on which it takes clients by default, in any of its roles."""
+        return self.port, *(port for adapter in self.adapters for port in adapter.ports)

@@ -126,9 +126,11 @@ def bash() -> str:
     return "/bin/bash" if os.path.exists("/bin/bash") else "/bin/sh"
 
 
-def first_files(container: Container) -> list[str]:
+def first_files(
+    container: Container, ends: tuple[str, ...] = (".sh", ".sql", ".sql.gz", ".sql.xz", ".sql.zst")
+) -> list[str]:
     """The scripts that a database runs at its first start, sorted by name."""
-    folder, ends = "/docker-entrypoint-initdb.d", (".sh", ".sql", ".sql.gz", ".sql.xz", ".sql.zst")
+    folder = "/docker-entrypoint-initdb.d"
     names = sorted({*dict(container.files.below(folder)), *container.files.texts_below(folder)})
     return [f"{folder}/{name}" for name in names if "/" not in name and name.endswith(ends)]
 

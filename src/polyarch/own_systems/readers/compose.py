@@ -487,7 +487,7 @@ class _Project:
         command = start.runnable(command)
         if missing := start.missing(command):
             instead = "it counts as healthy when it listens"
-            self.notes.add(
+            self.notes.omit(
                 told.at("test"), f"{missing} is not on this machine to check its health: {instead}"
             )
             return None

@@ -93,11 +93,15 @@ class Notes:
         self.file = file
         self._found: dict[str, Note] = {}
 
-    def add(self, place: Place | None, text: str) -> None:
+    def add(self, place: Place | None, text: str, *, omission: bool = False) -> None:
         """Line numbers refer to the main file; the text names any other file."""
         if place is not None and place.file != self.file:
             place, text = None, f"{place}: {text}"
-        self._found.setdefault(text, Note(place.line if place else 0, text))
+        self._found.setdefault(text, Note(place.line if place else 0, text, omission))
+
+    def omit(self, place: Place | None, text: str) -> None:
+        """Note that something is left out which a start or a verdict may depend on."""
+        self.add(place, text, omission=True)
 
     def all(self) -> tuple[Note, ...]:
         """All remarks in the order of their lines."""

@@ -151,6 +151,10 @@ class Lab(Commander):
         answer: str | int = await self.ask("door", service=service, port=port, tcp=tcp)
         return answer
 
+    async def ports(self, process: str) -> tuple[int, ...]:
+        """The ports on which a process listens now."""
+        return tuple(await self.ask("ports", process=process))
+
     async def figures(self) -> dict[str, Any]:
         """The metrics of services that run as functions."""
         found: dict[str, Any] = await self.ask("figures")

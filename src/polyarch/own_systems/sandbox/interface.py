@@ -59,6 +59,9 @@ class Sandbox(Protocol):
         """The path of a Unix socket that leads to a port of a service (None: the first published one); or,
         with ``tcp``, a port of this machine's loopback address (0: any free one)."""
 
+    async def ports(self, process: str) -> tuple[int, ...]:
+        """The ports on which a process listens now."""
+
     async def calls(self, step: str, orders: Orders | None = None) -> Seen:
         """Watch single calls, and strike them (``Wires.calls``)."""
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from polyarch.components.base import ComponentError
 from polyarch.core.listing import listed
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description import Description, omissions
 from polyarch.own_systems.logs import with_logs
 
 __all__ = ["Blocked", "Obstacles", "keep_log_files"]
@@ -54,7 +54,10 @@ class Obstacles:
         errors = [found[one.name] for one in self.description.services if one.name in found]
         causes = [error for error in errors if not isinstance(error, Blocked)] or errors
         heading = f"{self.description.file} does not start"
-        raise ComponentError(with_logs(listed(heading, list(map(str, causes))), self.logs))
+        items = list(map(str, causes))
+        if left_out := omissions(self.description):
+            items[-1] += f"; {left_out}"
+        raise ComponentError(with_logs(listed(heading, items), self.logs))
 
 
 def keep_log_files(places: Iterable[Path], since: float, folder: Path) -> list[Path]:

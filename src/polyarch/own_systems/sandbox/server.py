@@ -544,6 +544,9 @@ class Laboratory:
         if self.names.withdraw(self.instances[process].service, withdrawn):
             self.rewire()
 
+    async def do_ports(self, process: str) -> list[int]:
+        return sorted(self.instances[process].ports)
+
     async def do_connections(self) -> list[Connection]:
         return connections_of(self.wires)
 

@@ -139,6 +139,11 @@ class Labs(Lab):
             await self._labs[self._on[process]].kill(process, signum)
         await self._mirror(self._on[process])
 
+    async def ports(self, process: str) -> tuple[int, ...]:
+        with contextlib.suppress(ConnectionError):
+            return await self._labs[self._on[process]].ports(process)
+        return ()
+
     async def door(self, service: str, port: int | None = None, *, tcp: int | None = None) -> str | int:
         if self._home in self._labs:
             return await self._labs[self._home].door(service, port, tcp=tcp)

@@ -14,7 +14,7 @@ from polyarch.own_systems.products.adapter import Adapter, Layout
 from polyarch.own_systems.products.configuration import Account, Login
 from polyarch.own_systems.products.guarantees import Guarantees, settings_text
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product
-from polyarch.own_systems.products.programs import Container, Program, command_of, required
+from polyarch.own_systems.products.programs import Container, Program, command_of, first_files, required
 
 _ROOT = Account("", "MONGO_INITDB_ROOT_USERNAME", "MONGO_INITDB_ROOT_PASSWORD")
 _ACCOUNTS = (_ROOT, Account("root", "MONGODB_ROOT_USER", "MONGODB_ROOT_PASSWORD"))
@@ -41,6 +41,9 @@ def _on_local(container: Container) -> Program:
     fixed = [word for option, word in defaults.items() if option not in given]
     command = command_of(container, program, "mongod", fixed=fixed)
     found = Program("MongoDB", command, (27017,), volumes=("/data/db",))
+    if scripts := first_files(container, (".js", ".sh")):
+        names = ", ".join(path.rpartition("/")[2] for path in scripts)
+        container.notes.omit(container.place, f"MongoDB's initialisation scripts are not run: {names}")
     login = {name: container.setting(name) for name in (_ROOT.user, _ROOT.password)}
     if not all(login.values()) or command[0] != program:
         return found
@@ -70,7 +73,7 @@ def _read(path: str, login: Login, names: Collection[str]) -> Contents:
 # -- its adapter -------------------------------------------------------------------------------------------
 
 _OPTIONS = ("w", "journal", "readConcernLevel", "readPreference")
-_DENIED = (13, 18)
+_DENIED, _NO_SUCH_COMMAND = (13, 18), 59
 
 
 def settings(layout: Layout) -> dict[str, Any]:
@@ -133,14 +136,20 @@ class Client:
         raise Refused(f"{address} accepts none of the passwords in the system's files")
 
     def _defaults(self) -> dict[str, Any]:
-        from pymongo.errors import PyMongoError
+        """A replica set applies its own write concern, as it does for the application."""
+        return {"readConcernLevel": "linearizable"} if self.replicated else {"w": 1, "journal": "true"}
 
-        if not self.replicated:
-            return {"w": 1, "journal": "true"}
-        options: dict[str, Any] = {"w": "majority", "readConcernLevel": "linearizable"}
-        with contextlib.suppress(PyMongoError):  # an arbiter, or an old version
-            options["w"] = self.own.command("getDefaultRWConcern").get("defaultWriteConcern", options)["w"]
-        return options
+    def _default_concern(self, config: dict[str, Any]) -> dict[str, Any]:
+        """The server names none if arbiters or its age make it w=1."""
+        from pymongo.errors import OperationFailure
+
+        concern = config.get("settings", {}).get("getLastErrorDefaults", {})
+        try:
+            concern = self.mongo.admin.command("getDefaultRWConcern").get("defaultWriteConcern", concern)
+        except OperationFailure as error:
+            if error.code != _NO_SUCH_COMMAND:
+                raise
+        return {"w": concern.get("w", 1)} | ({"journal": str(concern["j"]).lower()} if "j" in concern else {})
 
     def get(self, key: str) -> Any:
         return (self.keys.find_one({"_id": key}) or {}).get("value")
@@ -154,7 +163,10 @@ class Client:
         values, journals = dict(self.options), "writeConcernMajorityJournalDefault"
         durable, safe = values.get("journal") == "true", True
         if self.replicated:
-            values[journals] = str(self.own.command("replSetGetConfig")["config"].get(journals)).lower()
+            config = self.own.command("replSetGetConfig")["config"]
+            values[journals] = str(config.get(journals, "unknown")).lower()
+            if "w" not in values:
+                values = {**self._default_concern(config), **values}
             durable = values["w"] == "majority" and values.get("journal", values[journals]) == "true"
             safe = (values["w"], values["readConcernLevel"]) == ("majority", "linearizable")
         found = Guarantees(
@@ -196,6 +208,8 @@ PRODUCT = Product(
             least=3,
             monitor="arbiter",
             clients_decide=True,
+            ports=(27017, 27018, 27019),
+            conditional=("linearizable",),
         ),
     ),
     socket="mongodb.sock",

@@ -95,6 +95,20 @@ def _configured(container: Container) -> list[str]:
         paths += [f"{folder}/{name}" for name in names if name.endswith(".cnf")]
     wanted = f"{_FLUSH}|{_SNAPSHOTS}|sync_binlog|transaction_isolation".replace("_", "[-_]")
     text = "\n".join(files.read(path) or "" for path in paths)
+    others = [
+        name
+        for section in re.findall(
+            r"(?ms)^\s*\[(?:mysqld|server|mariadbd?|galera)[-.\d]*\](.*?)(?=^\s*\[|\Z)", text
+        )
+        for name in re.findall(r"(?m)^\s*(\w[\w.-]*)", section)
+        if not re.fullmatch(wanted, name)
+    ]
+    if others:
+        names = list(dict.fromkeys(others))
+        listed = ", ".join(names[:8]) + (f" and {len(names) - 8} more" if len(names) > 8 else "")
+        container.notes.omit(
+            container.place, f"these settings of MySQL's option files are not applied: {listed}"
+        )
     return [f"--loose-{n}={value}" for n, value in re.findall(rf"(?m)^\s*({wanted})\s*=\W*([\w-]+)", text)]
 
 
@@ -289,6 +303,8 @@ PRODUCT = Product(
             libraries=("pymysql",),
             elects="wsrep|galera|group.replication",
             least=3,
+            ports=(3306,),
+            conditional=LEVELS,
         )
         for name in ("MySQL", "MariaDB")
     ),

@@ -114,7 +114,7 @@ def _on_local(container: Container) -> Program:
     }
     kind = container.image.rpartition("/")[2].partition(":")[0]
     if kind not in ("postgres", "postgresql", "pgvector"):
-        container.notes.add(
+        container.notes.omit(
             container.place, f"{container.image}: PostgreSQL runs, without the extensions of this image"
         )
     settings = {
@@ -403,6 +403,8 @@ PRODUCT = Product(
             program="postgres",
             libraries=("asyncpg",),
             elects="promote|patroni|repmgr|autoctl",
+            ports=(5432,),
+            conditional=LEVELS[1:],
         ),
     ),
 )

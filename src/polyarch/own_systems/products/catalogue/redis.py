@@ -63,7 +63,7 @@ def _on_local(container: Container) -> Program:
     if not program:
         raise NotInstalled("redis-server is not on this machine: install Redis or Valkey")
     if container.image.rpartition("/")[2].startswith(("redis-stack", "redismod")):
-        container.notes.add(container.place, f"{container.image}: it runs without the modules of this image")
+        container.notes.omit(container.place, f"{container.image}: it runs without the modules of this image")
     password = container.environment.get("REDIS_PASSWORD", "") if "bitnami" in container.image else ""
     fixed = ["--protected-mode", "no", "--dir", "/data", *(["--requirepass", password] if password else [])]
     command = command_of(container, program, "redis-server", "valkey-server", "redis-stack-server")
@@ -141,6 +141,8 @@ _PAUSES_SYNCS = "no-appendfsync-on-rewrite"
 
 def _guarantees(values: Mapping[str, str]) -> Guarantees:
     values = {name: value for name, value in values.items() if (name, value) != (_PAUSES_SYNCS, "no")}
+    if "appendonly" not in values:
+        return Guarantees(reason="The server does not tell its settings, so a power cut may lose writes.")
     logs = values.get("appendonly") == "yes"
     syncing = settings_text(values, "appendonly", *(("appendfsync", _PAUSES_SYNCS) if logs else ()))
     return Guarantees(syncing, logs and values.get("appendfsync") == "always" and _PAUSES_SYNCS not in values)
@@ -418,6 +420,7 @@ _ADAPTERS = tuple(
         timeouts=r"(?i)(?:down.after(?:.milliseconds)?(?: \S+ |\W+)|node.timeout\W+)(\d{1,9})",
         monitor="sentinel",
         on_local=announcing,
+        ports=(6379, 26379),
     )
     for name in ("Redis", "Valkey")
 )

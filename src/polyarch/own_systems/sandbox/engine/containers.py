@@ -434,6 +434,10 @@ class Containers:
             networks, port, f"{list(self.containers).index(those[0].process)}.{port}", tcp
         )
 
+    async def ports(self, process: str) -> tuple[int, ...]:
+        """The ports on which a process listens now."""
+        return (await self.containers[process].activity()).ports
+
     async def calls(self, step: str, orders: Orders | None = None) -> Seen:
         """Watch single calls, and strike them (``Wires.calls``)."""
         return await self.hub.calls(step, orders)
