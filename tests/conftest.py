@@ -28,6 +28,14 @@ os.environ.setdefault("POLYARCH_LONGEST_TIMEOUT", "6s")  # a missing timeout is 
 if not os.environ.get("POLYARCH_TEST_ENGINE"):
     os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
 
+# A shell's background jobs and nohup ignore these signals, and the tests' children would inherit that.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+signal.signal(signal.SIGQUIT, signal.SIG_DFL)
+if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+    signal.signal(signal.SIGHUP, lambda *_: None)  # unlike ignoring, this ends at exec
+
+_LIVE = ("local", "systems", "docker", "cluster", "browser")
+
 # As in the command.  With Python's own threshold, the collector took a sixth of the tests' processor time.
 gc.set_threshold(50_000)
 
@@ -55,6 +63,12 @@ def _interruptible():
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--refresh-stories", action="store_true", help="write the golden dialogues anew")
     parser.addoption("--quick", action="store_true", help="leave out the tests that are marked as slow")
+    parser.addoption("--second-try", action="store_true", help="fail each test that is not marked as live")
+
+
+def pytest_runtest_setup(item):
+    if item.config.getoption("--second-try") and not any(map(item.get_closest_marker, _LIVE)):
+        pytest.fail("a deterministic test gets no second try: see its first failure", pytrace=False)
 
 
 def pytest_collection_modifyitems(config, items):

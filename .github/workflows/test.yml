@@ -30,6 +30,20 @@ jobs:
       - run: make demo
       - run: make ${{ matrix.targets }}
 
+  docker:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - run: make install
+      - name: Break the example shop on the runner's Docker, with the public images
+        run: .venv/bin/polyarch run examples/shop/compose.yaml --on docker --quick --json shop.json || test $? = 1
+      - name: The shop has weaknesses on purpose, which must have been found
+        run: jq --exit-status '.findings | length > 0' shop.json
+
   macos:
     runs-on: macos-15
     timeout-minutes: 30

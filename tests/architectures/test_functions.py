@@ -126,7 +126,8 @@ def test_while_a_process_is_held_down_requests_wait_for_the_others() -> None:
 
 def test_the_services_of_the_shop_run_as_functions_and_lose_no_order() -> None:
     run = pa.run("functions", "shop", on="sim", duration=1.5, keep=0.02, faults=["crash:function-0@0.5-1"])
-    assert run.exit_code in (0, 3), "some promises are tested by few operations"
+    assert run.exit_code == 0
+    assert {verdict.name: verdict.outcome for verdict in run.verdicts}["no order is lost"] == "holds"
     assert run.metrics["cold_share"] > 0.01
     with pytest.raises(ValueError, match="connections for 50 processes"):
         pa.run("functions", "shop", on="sim", most=51)

@@ -23,7 +23,7 @@ def test_a_call_takes_as_long_as_the_links_between_them(boundary: str) -> None:
 def test_live_a_call_over_a_socket_takes_longer_than_one_of_a_function() -> None:
     took = {
         boundary: pa.run("io_module", "compute", on="local", boundary=boundary, duration=0.5, blocks=0.0)
-        for boundary in ("thread", "socket")
+        for boundary in ("function", "thread", "socket")
     }
     assert all(run.exit_code == 0 for run in took.values())
-    assert took["socket"].metrics["call_us"] > 0
+    assert took["socket"].metrics["call_us"] > took["function"].metrics["call_us"] > 0

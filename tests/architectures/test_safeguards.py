@@ -148,6 +148,24 @@ def test_without_it_a_promise_is_broken_and_with_it_none_is(kind: type[Guarded],
     assert replay(example, (whole, job)).violations == []
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kind", "safeguard"),
+    [
+        (RaftStore, "one_vote_per_term"),
+        (RaftStore, "sync_before_answer"),
+        (Paxos, "adopt_newest"),
+        (Sharded, "take_on_disk"),
+        (TwoPhaseCommit, "forced_decision"),
+    ],
+)
+def test_a_new_search_finds_that_it_is_missing(kind, safeguard):
+    """A stored schedule would still fail if the search had lost the ability to find it."""
+    _, example = check(setting(kind, safeguard), 200, workers=1, folder=None, budget=0)
+    assert example is not None
+    assert example.violation.kind != NO_EXCEPTION
+
+
 def test_a_store_without_a_safeguard_can_be_made_again_from_its_values_and_no_option_does_it() -> None:
     store = RaftStore(servers=3, without="vote_on_disk")
     again = RaftStore(**store.values)

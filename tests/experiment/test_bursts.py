@@ -144,7 +144,7 @@ def test_an_overflow_is_found_without_faults_and_shrinks_to_its_size(tmp_path):
 @pytest.mark.parametrize("made", [Observers(bug="snap_only_in_memory"), Rollover(bug="numbered_by_count")])
 @pytest.mark.slow
 def test_faults_meet_a_snapshot_and_a_purge(made):
-    _, example = search.check(setting(made, strategies=["volume"]), 1000, workers=1, folder=None, budget=0)
+    _, example = search.check(setting(made), 1000, workers=1, folder=None, budget=0)
     assert any(visit.surge for visit in example.schedule.visits)
 
 

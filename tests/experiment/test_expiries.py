@@ -196,7 +196,7 @@ class Busy(Redlock):
 def test_they_are_rare_if_heartbeats_make_waiting_costly():
     made = setting(Busy())
     assert routine(made).periods
-    assert len(of_expiries(made, 100)) < 0.6 * len(of_expiries(setting(Weekly()), 100))
+    assert len(of_expiries(made, 100)) < 25 < 45 < len(of_expiries(setting(Weekly()), 100))
 
 
 @pytest.mark.slow

@@ -150,7 +150,10 @@ def test_the_diagram_says_which_unsynced_writes_a_crash_destroys(tmp_path):
 def test_processes_restart_right_after_their_answers():
     faults = [fault for seed in range(10) for fault in attempt(setting(Synod()), seed).schedule.faults]
     brief = [moment_of(f) for f in faults if f.kind == "crash" and f.text and f.end - f.start < 0.001]
-    assert {moment.key[:2] for moment in brief} >= {("answer", "prepare"), ("answer", "accept")}
+    assert {moment.key[:2] for moment in brief} == {
+        *((event, message) for event in ("call", "answer") for message in ("prepare", "accept", "submit")),
+        *(("flush", key) for key in ("promised", "accepted", "life")),
+    }
 
 
 def test_a_leader_is_known_by_heartbeats_that_nobody_else_sends():

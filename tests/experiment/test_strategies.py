@@ -246,7 +246,7 @@ def test_leaving_out_a_visit_does_not_change_the_latencies_of_later_ones():
 )
 @pytest.mark.slow
 def test_a_bug_that_needs_narrow_timing_is_found_by_a_default_search(architecture, job):
-    made, seeds = Setting(architecture, job(**job.small)), range(1000)
+    made, seeds = Setting(architecture, job(**job.small)), range(200)
     failing = next(result for seed in seeds if (result := attempt(made, seed)).violations)
     assert perform(failing.schedule, made=(made.architecture, made.job)).violations == failing.violations
 
