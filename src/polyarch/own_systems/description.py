@@ -135,6 +135,8 @@ class Service(Record, frozen=True, kw_only=True):
     """On an engine: its definition in Compose's model.  ``command`` and ``folder`` then only describe it."""
     inspection: Inspection | None = None
     """None without a Compose file, and on an engine until its container has been inspected."""
+    host_ports: dict[int, int] = {}
+    """For its published ports, those of the machine, which a browser would name."""
 
     @property
     def declares_ports(self) -> bool:

@@ -106,7 +106,12 @@ class OwnSystem(Architecture):
             raise ValueError(f"unknown front {front!r}; there are {', '.join(programs)}")
         addresses = {name: program.address for name, program in programs.items()}
         members = tuple(members_with(description, front))
-        system.clients(User(front=cast("Http", programs[front]), addresses=addresses, members=members))
+        ports = {
+            f"{s.name}:{own}": outer for s in description.services for own, outer in s.host_ports.items()
+        }
+        system.clients(
+            User(front=cast("Http", programs[front]), addresses=addresses, members=members, host_ports=ports)
+        )
 
     async def observe(self, x: Any) -> tuple[dict[str, Any], list[Verdict]]:
         return await x.control.figures(), []

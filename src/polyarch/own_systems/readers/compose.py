@@ -33,6 +33,7 @@ from polyarch.own_systems.readers.compose_values import (
     as_text,
     as_texts,
     command_words,
+    host_ports,
     is_true,
     like,
 )
@@ -246,6 +247,7 @@ class _Project:
             replicas=_replicas(told),
             ports=tuple(dict.fromkeys((*ports, *image.ports, *program.ports))),
             published=published,
+            host_ports=host_ports(told.get("ports") or ()),
             aliases=aliases_of(name, told, self.active.values()),
             addresses=addresses,
             places=places,

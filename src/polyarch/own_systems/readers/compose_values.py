@@ -113,6 +113,13 @@ def as_ports(text: str, place: Place) -> range:
     return range(as_number(first, place, 65535), as_number(last or first, place, 65535) + 1)
 
 
+def host_ports(entries: Any) -> dict[int, int]:
+    """For the entries of ``ports`` that name a single port of the machine: that port, by the container's."""
+    texts = (f"{e.get('published')}:{e.get('target')}" if isinstance(e, dict) else str(e) for e in entries)
+    pairs = (re.search(r"(?:^|:)([1-9][0-9]{0,4}):([0-9]{1,5})(?:/tcp)?$", text) for text in texts)
+    return {int(pair[2]): int(pair[1]) for pair in pairs if pair}
+
+
 def as_seconds(value: Any, otherwise: float, told: Map) -> float:
     """``1m30s`` in seconds."""
     if value is None:

@@ -129,6 +129,11 @@ class Lab(Commander):
         """Start a process again, without waiting until it is ready."""
         await self.ask("launch", process=process)
 
+    async def execute(self, process: str, command: Sequence[str], log: str) -> int:
+        """Run a command inside a process, as ``docker exec`` does.  Returns its exit status, and appends its
+        output to a file."""
+        return int(await self.ask("execute", process=process, command=command, log=log))
+
     async def withdraw(self, process: str) -> None:
         """Take a service of a Compose file off the network until its next start."""
         await self.ask("withdraw", process=process)

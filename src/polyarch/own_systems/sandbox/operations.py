@@ -4,6 +4,7 @@ connections."""
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from typing import Protocol
 
 from polyarch.components.ledger import told
@@ -35,6 +36,10 @@ class Operations(Protocol):
 
     async def launch(self, process: str) -> None:
         """Start a process again, without waiting until it is ready."""
+
+    async def execute(self, process: str, command: Sequence[str], log: str) -> int:
+        """Run a command inside a process, as ``docker exec`` does.  Returns its exit status, and appends its
+        output to a file."""
 
     async def withdraw(self, process: str) -> None:
         """Prepare a kill that looks like ``docker kill``: the name of the process will be unknown, and

@@ -304,6 +304,10 @@ class Instance:
         await asyncio.sleep(min(health.interval, 1.0))
         return False
 
+    async def execute(self, command: list[str], log: str) -> int:
+        """Run a command beside its program, and return the exit status."""
+        return await (await self._enter([command], Path(log))).wait()
+
     def _seems_a_worker(self) -> bool:
         return not self.service.ports and (self.service.health is not None or self.network.is_connected())
 

@@ -540,6 +540,9 @@ class Laboratory:
         self.restarts[process] = 0
         await self.instances[process].start()
 
+    async def do_execute(self, process: str, command: list[str], log: str) -> int:
+        return await self.instances[process].execute(command, log)
+
     async def do_withdraw(self, process: str, withdrawn: bool = True) -> None:
         if self.names.withdraw(self.instances[process].service, withdrawn):
             self.rewire()

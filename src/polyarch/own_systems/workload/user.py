@@ -84,6 +84,8 @@ class User(Node, Asking):
     """By service."""
     members: tuple[str, ...]
     """The front, and the other members of its cluster."""
+    host_ports: dict[str, int] = {}
+    """The ports that the file publishes on the machine, by service and port: ``web:80``."""
 
     async def start(self) -> None:
         self.client = Client(self, self.addresses, self.members)

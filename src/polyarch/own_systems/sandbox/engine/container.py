@@ -8,6 +8,7 @@ import io
 import ipaddress
 import re
 import tarfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -97,6 +98,16 @@ class Container:
                 file = Volume(source="", target=new[0], content=content.decode("utf-8-sig", errors="replace"))
                 service = msgspec.structs.replace(service, volumes=(*service.volumes, file))
         return service
+
+    async def execute(self, command: Sequence[str], log: str) -> int:
+        """Run a command in it, and return the exit status."""
+        made = await asyncio.to_thread(self.client.exec_create, self.id, list(command))
+        output = await asyncio.to_thread(self.client.exec_start, made, stream=True)
+        with contextlib.closing(output), open(log, "ab", buffering=0) as file:
+            await asyncio.to_thread(file.writelines, output)
+        while (found := await asyncio.to_thread(self.client.exec_inspect, made))["Running"]:
+            await asyncio.sleep(0.1)
+        return int(found["ExitCode"])
 
     async def open_network(self) -> None:
         """Start its holder, and have the hub take over the network."""

@@ -314,6 +314,14 @@ class Containers:
         except OSError as error:
             raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
 
+    async def execute(self, process: str, command: Sequence[str], log: str) -> int:
+        """Run a command inside a process, as ``docker exec`` does.  Returns its exit status, and appends its
+        output to a file."""
+        try:
+            return await self.containers[process].execute(command, log)
+        except OSError as error:
+            raise ComponentError(f"the engine cannot run it in {process}: {reason_of(error)}") from None
+
     async def stop(self, process: str, seconds: float) -> bool:
         """As ``docker stop``.  Returns whether the process has ended by itself."""
         container = self.containers[process]

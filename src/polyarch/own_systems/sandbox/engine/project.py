@@ -14,7 +14,7 @@ from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
-from polyarch.own_systems.readers.compose_values import as_seconds
+from polyarch.own_systems.readers.compose_values import as_seconds, host_ports
 from polyarch.own_systems.readers.located_yaml import Map, Place, load
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
@@ -144,6 +144,7 @@ def _service(
         replicas=_replicas(container),
         ports=tuple(dict.fromkeys((*ports, *exposed))),
         published=tuple(dict.fromkeys(ports)),
+        host_ports=host_ports(container.get("ports", ())),
         needs={
             other: _GOALS.get(need.get("condition"), "started")
             for other, need in container.get("depends_on", {}).items()
