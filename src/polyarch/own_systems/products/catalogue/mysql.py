@@ -23,7 +23,7 @@ _FLUSH, _SNAPSHOTS = "innodb_flush_log_at_trx_commit", "innodb_snapshot_isolatio
 _CREATE_MYSQL = """set -e${BASH:+o pipefail}
 cd /var/lib/mysql
 test -d mysql && exit 0
-if command -v mariadb-install-db >/dev/null; then
+if mysqld --no-defaults --version | grep -q MariaDB; then
     mariadb-install-db --no-defaults --datadir="$PWD" --skip-test-db \\
         --auth-root-authentication-method=normal >/dev/null
 else
