@@ -5,6 +5,9 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import sys
+import threading
+import warnings
 from collections.abc import Generator
 from typing import Any
 
@@ -33,6 +36,15 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGQUIT, signal.SIG_DFL)
 if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda *_: None)  # unlike ignoring, this ends at exec
+
+
+def _warn_of_our_threads():
+    """In place of Python's warning, which also counts the threads of pytest's watchdog and of xdist."""
+    if sys._getframe(1).f_globals["__name__"] != "subprocess" and threading.active_count() > 1:
+        warnings.warn(f"a fork beside these threads: {[t.name for t in threading.enumerate()]}", stacklevel=2)
+
+
+os.register_at_fork(before=_warn_of_our_threads)
 
 _LIVE = ("local", "systems", "docker", "cluster", "browser")
 

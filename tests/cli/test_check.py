@@ -104,7 +104,9 @@ def test_a_schedule_makes_nothing_run_that_the_user_has_not_named(
     module: str,
     name: str,
     values: dict[str, Any],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    monkeypatch.delitem(sys.modules, "early", raising=False)  # what a program has imported is trusted
     trace, evil = tmp_path / "trace", tmp_path / "evil.py"
     evil.write_text(f"open({str(trace)!r}, 'w')\nclass Evil: ...")
     values = json.loads(json.dumps(values).replace("TRACE", str(trace)))

@@ -28,6 +28,12 @@ CTRL_C = f"import os, signal; os.kill({os.getpid()}, signal.SIGINT)"
 INTERRUPTED = "polyarch: interrupted; this is what was found so far\n"
 
 
+@pytest.fixture(autouse=True)
+def without_hints(monkeypatch):
+    """On a busy machine, a hint about a slow run would join the standard error that these tests compare."""
+    monkeypatch.setattr("polyarch.runtimes.hints._SECONDS", 3600.0)
+
+
 def at_the(put: int, then: str) -> str:
     return f"""
         self.puts = getattr(self, "puts", 0) + 1

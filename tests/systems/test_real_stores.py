@@ -80,7 +80,8 @@ def test_postgresql_allows_what_its_manual_says(project, level, anomaly, snapsho
 def test_ports_and_settings_are_asked_for_when_the_store_answers(tmp_path):
     listen = "python3 -c 'import socket,time; s=socket.create_server((\"127.0.0.1\", {})); time.sleep({})'"
     (tmp_path / "agent.sh").write_text(
-        f"{listen.format(8008, 600)} &\nsleep 2\n{listen.format(5432, 12)}\nexec docker-entrypoint.sh postgres"
+        f"{listen.format(8008, 600)} &\nsleep 2\n{listen.format(5432, 12)}\n"
+        "exec docker-entrypoint.sh postgres"
     )
     (tmp_path / "compose.yaml").write_text(
         "services: {db: {image: 'postgres:16', environment: {POSTGRES_PASSWORD: example},"
