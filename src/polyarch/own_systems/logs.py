@@ -21,8 +21,8 @@ _DAY = 86_400.0
 _COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|ERROR|FATAL|panic|fatal|error)\b( \[\w+\])?:")
 _FRAME = re.compile(
     r"at .*[:(]|File \"|\^+$|[{}]|Emitted '|throw |\w+: (true|false|null|undefined),?$"
-    r"|Node\.js v|\(Use `node |from \S+:\d+|#\d+ |goroutine \d|\S+\.go:\d+( \+0x\w+)?$|created by |.*\] Aborting$"
-    r"|[\w./*()-]+\(.*\)$"
+    r"|Node\.js v|\(Use `node |from \S+:\d+|#\d+ |goroutine \d|\S+\.go:\d+( \+0x\w+)?$|created by "
+    r"|.*\] Aborting$|[\w./*()-]+\(.*\)$"
 )
 """Lines of a traceback that contain a location, or a flag of an error, and not the error itself."""
 

@@ -254,6 +254,8 @@ _CREATE_TABLES = """
 CREATE TABLE IF NOT EXISTS polyarch_values (key text PRIMARY KEY, value bigint);
 CREATE TABLE IF NOT EXISTS polyarch_lists (key text PRIMARY KEY, list bigint[]);
 """
+_AWAITS_A_STANDBY = """SELECT current_setting('synchronous_standby_names') = '*'
+AND EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%')"""
 _PUT = "INSERT INTO polyarch_values VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2"
 _SWAP = "UPDATE polyarch_values SET value = $3 WHERE key = $1 AND value = $2 RETURNING true"
 _APPEND = """INSERT INTO polyarch_lists AS old VALUES ($1, ARRAY[$2::bigint])
@@ -365,6 +367,11 @@ class Client:
             )
         finally:
             db.terminate()
+
+    async def lacking(self) -> str:
+        """Why a failover would not work yet; empty if nothing is known against it."""
+        waits = len(self.ports) > 1 and await self._ask(_AWAITS_A_STANDBY)
+        return "Patroni has not chosen a synchronous standby" if waits else ""
 
     async def leader(self) -> str | None:
         if len(self.ports) == 1:
