@@ -23,6 +23,7 @@ REQUEST, ANY_REPLY = -1, -2
 """In place of the size of a reply."""
 _READ, _MOST = 8192, 20_000
 """The bytes of a message that are read, and the messages that are kept until they are fetched."""
+HTTP_WRITES, _MOST_TEXTS = ("POST /", "PATCH /", "PUT /", "DELETE /"), 400
 _EMPTY = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """How Redis ends a blocking read, which may take longer than the idle system is watched."""
 
@@ -79,6 +80,8 @@ class Seen(Record, frozen=True):
 
     messages: list[Message]
     hits: list[Hit]
+    texts: list[tuple[Point, bytes]] = []
+    """The beginnings of all writes over HTTP under the present orders, and of their replies."""
 
 
 @dataclasses.dataclass
@@ -99,6 +102,9 @@ class Watch:
         self.counts: Counter[tuple[str, str, str, bool]] = Counter()
         self.messages: list[Message] = []
         self.hits: list[Hit] = []
+        self.texts: dict[Point, bytes] = {}
+        self._latest: dict[int, Point] = {}
+        """By connection: the message whose text may go on."""
         self.silenced: set[str] = set()
         """The processes that count as dead already, since a kill takes longer than their next call."""
 
@@ -110,6 +116,10 @@ class Watch:
         name = self._name(talk, data, reply)
         if ends[reply] in self.silenced and name:
             return "hold"
+        if name:
+            self._latest.pop(connection, None)
+        elif (latest := self._latest.get(connection)) and latest.reply == reply:
+            self.texts[latest] = (self.texts[latest] + data)[:_READ]
         if not name or name == SESSION or ends[0] not in services:
             return None
         kind = services[ends[0]], services.get(ends[1], ends[1]), name
@@ -125,6 +135,8 @@ class Watch:
             talk.counted = self, point.occurrence
         if len(self.messages) < _MOST:
             self.messages.append(Message(point, now, size, answers))
+        if name.startswith(HTTP_WRITES) and len(self.texts) < _MOST_TEXTS:
+            self.texts[point], self._latest[connection] = data, point
         if (action := self.faults.pop(point, None)) is not None:
             self.hits.append(Hit(point, ends[0], connection, action != "drop"))
         if action == "silence":

@@ -515,7 +515,7 @@ class Wires(Pairs[Side]):
                 end.talk.name = end.talk.namer.request(end.exchange[3], new_turn=True) or SESSION
                 end.talk.answered = bool(end.exchange[7])
         else:
-            seen, watch.messages = Seen(watch.messages, watch.hits), []
+            seen, watch.messages = Seen(watch.messages, watch.hits, [*watch.texts.items()]), []
             for hit in watch.hits:
                 client = clients.get(hit.connection)
                 hit.waiting &= do == "look" and client is not None and not client.closed_read

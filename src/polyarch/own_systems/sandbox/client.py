@@ -142,6 +142,10 @@ class Lab(Commander):
         """The open connections."""
         return msgspec.convert(await self.ask("connections"), list[Connection])
 
+    async def written(self, services: Sequence[str]) -> Any:
+        """What has changed in the files of these services since the last call."""
+        return await self.ask("written", services=services)
+
     async def watch_disks(self, processes: Sequence[str]) -> None:
         """Prepare power cuts of these processes only.  What they have written so far counts as durable."""
         await self.ask("watch_disks", processes=processes)

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Protocol
+from typing import Any, Protocol
 
 from polyarch.components.ledger import told
 from polyarch.components.wires import Wires
@@ -44,6 +44,9 @@ class Operations(Protocol):
     async def withdraw(self, process: str) -> None:
         """Prepare a kill that looks like ``docker kill``: the name of the process will be unknown, and
         connections to its address will get no answer."""
+
+    async def written(self, services: Sequence[str]) -> Any:
+        """What has changed in the files of these services since the last call (``Files.changes``)."""
 
     async def connections(self) -> list[Connection]:
         """The open connections."""

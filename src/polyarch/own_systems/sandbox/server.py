@@ -19,6 +19,7 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description, unpublished
+from polyarch.own_systems.feeds.files import Files
 from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import SERVER
@@ -32,6 +33,7 @@ from polyarch.own_systems.sandbox.obstacles import Blocked, Obstacles
 from polyarch.own_systems.sandbox.operations import Connection, connections_of
 from polyarch.own_systems.sandbox.power.disks import Disks
 from polyarch.own_systems.sandbox.processes import BINDS, Instance
+from polyarch.own_systems.sandbox.written import written_folders
 from polyarch.supervise import kernel
 from polyarch.supervise.guardian import Janitor
 
@@ -70,6 +72,7 @@ class Laboratory:
                 for index in range(service.replicas)
             )
         }
+        self.files = Files(str(self.folder / "databases"))
         self.disks = Disks(self.instances)
         external = dict.fromkeys(address.rpartition(":")[0] for address in description.outside)
         self.addresses = {
@@ -552,6 +555,10 @@ class Laboratory:
 
     async def do_connections(self) -> list[Connection]:
         return connections_of(self.wires)
+
+    async def do_written(self, services: list[str]) -> object:
+        folders = written_folders(self.disks, self.description, services)
+        return await asyncio.to_thread(self.files.changes, folders)
 
     async def do_watch_disks(self, processes: list[str]) -> None:
         await asyncio.to_thread(self.disks.watch, processes)

@@ -37,6 +37,7 @@ from polyarch.own_systems.sandbox.engine.libraries import Libraries
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, make_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
 from polyarch.own_systems.sandbox.engine.volumes import Volumes
+from polyarch.own_systems.sandbox.engine.written import Written
 from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.runtimes.hints import say
@@ -118,6 +119,8 @@ class Containers:
         ours = Run(self.run, image, HOLDER, copies["Mountpoint"], resolvers, fields=self.engine.own_platform)
         derived = derive(description, ours)
         self.containers = {name: Container(one, client, self.hub) for name, one in derived.members.items()}
+        self._ours = ours
+        self._written: Written | None = None
         self._volumes = {
             n: Volumes(one, self.containers.values(), ours) for n, one in self.containers.items()
         }
@@ -387,6 +390,13 @@ class Containers:
             self._on_death(container, 0)
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(container.down.wait(), _PATIENCE if signum == signal.SIGKILL else 0.0)
+
+    async def written(self, services: Sequence[str]) -> Any:
+        """What has changed in the volumes of these services since the last call."""
+        if self._written is None:
+            theirs = [one for one in self.containers.values() if one.service.name in services]
+            self._written = await asyncio.to_thread(Written, self.client, theirs, self._ours)
+        return await asyncio.to_thread(self._written.changes)
 
     async def watch_disks(self, processes: Sequence[str]) -> None:
         """Prepare power cuts of these processes, which are paused meanwhile."""

@@ -70,14 +70,15 @@ class Disks:
         with self._working():
             resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
             self._snapshots.release(everything=True)
-            self._watched, self._failure = {name for name in processes if self._folders_of(name)}, ""
+            self._watched, self._failure = {name for name in processes if self.folders_of(name)}, ""
             self._followed = {name for folder in self._all_folders() for name in self._users(folder)}
-            self._followed |= {name for name in self.instances if processes and not self._folders_of(name)}
+            self._followed |= {name for name in self.instances if processes and not self.folders_of(name)}
             for name in self._followed:
                 self._open_files(name)
             self._sync_all()
 
-    def _folders_of(self, name: str) -> list[Folder]:
+    def folders_of(self, name: str) -> list[Folder]:
+        """Those to which a process can write."""
         instance = self.instances[name]
         if "files" not in instance.spaces:
             paths = dict.fromkeys(map(os.path.realpath, instance.writes))
@@ -89,10 +90,10 @@ class Disks:
         return self._folders.get(name, [])
 
     def _all_folders(self) -> list[Folder]:
-        return list({f.identity: f for name in self._watched for f in self._folders_of(name)}.values())
+        return list({f.identity: f for name in self._watched for f in self.folders_of(name)}.values())
 
     def _users(self, folder: Folder) -> list[str]:
-        return [n for n in self.instances if any(f.identity == folder.identity for f in self._folders_of(n))]
+        return [n for n in self.instances if any(f.identity == folder.identity for f in self.folders_of(n))]
 
     def _sync_all(self) -> None:
         self._since = time.time() - _TICK
@@ -182,7 +183,7 @@ class Disks:
         self._find_opened()
         opened = {other: self._open_files(other) for other in self._followed}
         dropped, untested = 0, ""
-        for folder in self._folders_of(name):
+        for folder in self.folders_of(name):
             users = self._users(folder)
             running = [n for n in users if self.instances[n].running]
             others = [n for n in running if self._without_power.get(n) is not self.instances[n].process]
