@@ -175,7 +175,8 @@ def _columns(c: Comparison, *, wide: bool = False) -> list[Grid]:
     if c.runtime != "sim":  # if they share a machine, the conditions say so
         size = {} if _shared(runs) else size
         size |= {"processes": named["processes"], "memory (MB)": named["memory"]}
-    load = {"most operations/s": SATURATION, "per core": PER_CORE, "operations/s": CLIENTS}
+    each = "per core" if c.runtime == "sim" else "per busy\ncore"
+    load = {"most operations/s": SATURATION, each: PER_CORE, "operations/s": CLIENTS}
     tail = next((f for f in PERCENTILES[:2] if all(f.value(run) is not None for run in runs)), None)
     speed = {f"{kind}\nlatency (ms)": latency_of_kind(kind) for kind in main_kinds(runs)}
     speed |= {f"{tail.name.removeprefix('latency ')} (ms)": tail} if tail else {}

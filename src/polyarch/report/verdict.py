@@ -223,7 +223,9 @@ def _cheapest(runs: Sequence[RunRecord]) -> list[str]:
         values = sorted(PER_CORE.value(run) or 0.0 for run in winners)
         each = " to ".join(dict.fromkeys(map(number, (values[0], values[-1]))))
         names = several([run.architecture for run in winners])
-        return [f"{names} {'are' if len(winners) > 1 else 'is'} cheapest ({each}/s per core)."]
+        # A live system seldom keeps all of its cores busy, so only the time that it used is counted.
+        unit = "/s per core" if winners[0].runtime == "sim" else " operations per second of processor time"
+        return [f"{names} {'are' if len(winners) > 1 else 'is'} cheapest ({each}{unit})."]
     cores = sorted({run.cores for run in runs if run.cores})
     fewest = [run.architecture for run in runs if cores and run.cores == cores[0]]
     if len(cores) < 2 or len(fewest) > 2:
