@@ -157,7 +157,7 @@ def test_the_command_prints_the_winner_with_a_run_that_meets_the_targets(tmp_pat
         ({"survive": "all"}, "survive takes any or none"),
         ({"rate": 1e8}, "at most 100,000"),
         ({"most_cores": 0}, "at least 1"),
-        ({"expect": "p98<1ms"}, "did you mean"),
+        ({"expect": "q99<1ms"}, "did you mean"),
         ({"sevrers": 3}, "did you mean"),
     ],
 )

@@ -71,7 +71,7 @@ def test_targets_decide_the_exit_code_but_wrong_results_meet_none() -> None:
     ("target", "says"),
     [
         ("p99", "takes a figure and a bound, such as 'p99<50ms' or 'lost=0', not 'p99'"),
-        ("p98<50ms", "unknown figure 'p98'; did you mean 'p9"),
+        ("q99<50ms", "unknown figure 'q99'; did you mean 'p9"),
         ("p99<50", "'p99<50': write 50us or 50ms or 50s or 50min"),
         ("p99<50MB", "write 50us or 50ms"),
         ("p99<5%", "p99 is not a percentage; remove the %"),

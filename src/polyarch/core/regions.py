@@ -12,6 +12,7 @@ from pathlib import Path
 
 from msgspec import json
 
+from polyarch.core.cities import city_named
 from polyarch.core.records import Record
 
 
@@ -37,9 +38,9 @@ def names() -> tuple[str, ...]:
 
 
 def region(word: str) -> str:
-    """The region with this name or prefix, such as ``frankfurt`` or ``sao-paulo``.  ``ValueError`` lists all
+    """The region with this name or prefix, such as ``frankfurt`` or ``us-east-1``.  ``ValueError`` lists all
     regions."""
-    wanted = re.sub(r"[-_\s]+", " ", word).strip().lower()
+    wanted = re.sub(r"[-_\s]+", " ", city_named(word) or word).strip().lower()
     found = [name for name in names() if wanted and name.lower().startswith(wanted)]
     if len(found) != 1:
         known = ", ".join(name.lower().replace(" ", "-") for name in names())

@@ -103,11 +103,11 @@ class Histogram:
         least, most = self.min or 0, self.max or 0
         return ((min(max(_middle(index), least), most), count) for index, count in self._counts.items())
 
-    def supports(self, percent: int) -> bool:
+    def supports(self, percent: float) -> bool:
         """Whether at least ``BEYOND`` recorded values lie above a percentile: p99 needs 1,000 values, p90
         100, p50 20.  The p99 of 100 values would be their maximum, which says little about the slowest
         hundredth."""
-        return self.count * (100 - percent) >= 100 * BEYOND
+        return self.count >= values_needed(percent)
 
     def summary(self, unit: float = 1e6, parts: Collection[Histogram] = ()) -> dict[str, Any]:
         """The count, and mean, p50, p90, p99 and max divided by `unit` (1e6: nanoseconds to milliseconds).
@@ -146,6 +146,11 @@ class Histogram:
 
     def __repr__(self) -> str:
         return f"Histogram(count={self.count}, min={self.min}, max={self.max})"
+
+
+def values_needed(percent: float) -> int:
+    """The fewest values of which ``BEYOND`` lie above a percentile below 100."""
+    return -(-100 * BEYOND // (100 - Fraction(str(percent))))
 
 
 def _middle(index: int) -> int:

@@ -69,7 +69,11 @@ def errors_of(made: Sequence[Prediction], targets: Iterable[str] = ()) -> list[s
 
 def _tail(targets: Iterable[str]) -> str:
     """What the profile says about slow operations, and so about the targets for them."""
-    slow = [target for target in dict.fromkeys(targets) if re.search(r"(^|\.)\s*(p90|p99|max)\b", target)]
+    slow = [
+        target
+        for target in dict.fromkeys(targets)
+        if re.search(r"(?i)(^|\.)\s*(p[6-9]\d+|p100|max)\b", target)
+    ]
     if not slow:
         return UNPREDICTED
     return (

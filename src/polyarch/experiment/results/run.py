@@ -24,6 +24,7 @@ from polyarch.core import Done, Measure, Record, Verdict
 from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.latency import Latency as Latency
 from polyarch.experiment.results.stored import RECORD
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import Utilisation
@@ -136,23 +137,6 @@ def evidence_of(runs: Sequence[RunRecord]) -> tuple[list[Verdict], dict[str, Ope
 def worst(codes: Iterable[int]) -> int:
     """The exit code of several results together: a failure has priority over an undecided result."""
     return min(filter(None, codes), default=0)
-
-
-class Latency(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """Milliseconds from the intended start of an operation to its result, of successful operations.
-
-    Percentiles of one histogram that was merged over all rounds, never averages of percentiles.
-    The mean is exact, percentiles are within the histogram's relative error.  A percentile is absent unless
-    at least ten operations took longer: p99 needs 1,000 of them, p90 100, p50 20.
-    """
-
-    count: int
-    """Number of measured operations; 0 if a record of the first release does not say."""
-    mean: float
-    p50: float | None = None
-    p90: float | None = None
-    p99: float | None = None
-    max: float
 
 
 class Cost(Record, frozen=True, kw_only=True, omit_defaults=True):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import difflib
 import itertools
+import math
 import operator
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,6 +18,8 @@ import msgspec
 
 from polyarch.core import Architecture, Job, Random, Record
 from polyarch.core.messages import schema_of
+from polyarch.core.quantities import check_unambiguous, read_quantity
+from polyarch.experiment.results.latency import Latency
 
 _FIGURES = {
     **{name: (f"latency_ms.{name}", "ms") for name in ("p50", "p90", "p99", "mean", "max")},
@@ -42,7 +45,9 @@ _RELATIONS = {
     "=": operator.eq, "==": operator.eq,
 }  # fmt: skip
 _VISITS = 10_000
-_TARGET = re.compile(r"\s*([\w.-]+?)\s*(<=|>=|==|<|>|=)\s*([0-9][0-9_,]*(?:\.[0-9]+)?|\.[0-9]+)\s*(\S*)\s*")
+_TARGET = re.compile(r"\s*([\w.,-]+)\s*(<=|>=|==|<|>|=)([^<>=]*\d[^<>=]*)")
+_PERCENTILE = re.compile(r"(?:^|(?<=\.))p(\d\d?)(?:[.,_](\d{1,4})|(?<=99)(\d{1,4}))?$", re.IGNORECASE)
+_SYNONYMS = {"median": "p50", "p100": "max", "avg": "mean", "average": "mean", "uptime": "availability"}
 
 
 class Target(Record):
@@ -95,17 +100,24 @@ def _kinds_of(job: type[Job]) -> list[str]:
 
 def parse_one(text: str, metrics: Mapping[str, str], operations: Sequence[str]) -> Target:
     """Parse a target.  ``metrics``: further figures with their units; ``operations``: the known kinds."""
-    match = _TARGET.fullmatch(str(text))
+    invalid = ValueError(f"--expect takes a figure and a bound, such as 'p99<50ms' or 'lost=0', not {text!r}")
+    match = _TARGET.fullmatch(str(text)[:500].replace("≤", "<=").replace("≥", ">="))
     if match is None:
-        raise ValueError(f"--expect takes a figure and a bound, such as 'p99<50ms' or 'lost=0', not {text!r}")
-    name, relation, number, unit = match.groups()
-    path, own = _place(name, metrics, operations)
-    value = float(number.replace(",", "").replace("_", ""))
+        raise invalid
+    name, relation, bound = match.groups()
+    path, own = _place(_usual_name(name, metrics), metrics, operations)
+    units = _UNITS.get(own, {"": 1.0})
+    if money := path == "metrics.cost" and not own:
+        check_unambiguous(bound)
+        units = {"": 1.0, "/month": 1.0}
+    if (quantity := read_quantity(bound, units, money=money)) is None or math.isinf(quantity[0]):
+        raise invalid
+    value, unit = quantity
+    number = f"{value:.12g}"
     if unit == "%":
         if not path.startswith("operations") and own != "%":
             raise ValueError(f"--expect {text!r}: {name} is not a percentage; remove the %")
         return Target(text, path, relation, value / 100, "%", path.startswith("operations"))
-    units = _UNITS.get(own, {"": 1.0})
     if (unit == "" and name.endswith(("_ms", "_s", "_mb"))) or "_ms." in name:
         unit = unit or own  # the name says it
     if unit not in units:
@@ -114,24 +126,42 @@ def parse_one(text: str, metrics: Mapping[str, str], operations: Sequence[str]) 
     return Target(text, path, relation, value * units[unit], own)
 
 
+def _usual_name(name: str, metrics: Mapping[str, str]) -> str:
+    """The name with its figure in lower case.  ``p99.9`` becomes ``p99_9``, because dots divide a path."""
+    if name.removeprefix("metrics.") in metrics:
+        return name
+    if percent := percent_of(name):
+        return _PERCENTILE.sub(f"p{percent:g}".replace(".", "_"), name)
+    kind, dot, figure = name.rpartition(".")
+    figure = _SYNONYMS.get(figure.lower(), figure.lower())
+    return kind + dot + figure if figure in _FIGURES or figure in metrics else name
+
+
+def percent_of(path: str) -> float | None:
+    """The percentile with which a name or a path ends: 99.9 for ``p99.9`` and for ``p999``."""
+    match = _PERCENTILE.search(path)
+    return float(f"{match[1]}.{match[2] or match[3] or 0}") if match else None
+
+
 def _place(name: str, metrics: Mapping[str, str], operations: Sequence[str]) -> tuple[str, str]:
     """A figure's path in a record, and its unit."""
     metric = name.removeprefix("metrics.")
     if metric in metrics:  # before the common figures: for example, comparisons show the job's own hops
         unit = metrics[metric]
         return f"metrics.{metric}", unit if unit in ("%", *_UNITS) else "s" if metric.endswith("_s") else ""
-    places = dict(_FIGURES.values())
+    figures, last = dict(_FIGURES), name.rpartition(".")[2]
+    if percent_of(last):
+        figures[last] = f"latency_ms.{last}", "ms"
+    places = dict(figures.values())
     kind, _, rest = name.partition(".")
-    path, unit = _FIGURES.get(
-        rest if kind in operations else name, (rest if kind in operations else name, "")
-    )
+    path, unit = figures.get(rest if kind in operations else name, (rest if kind in operations else name, ""))
     if path in places:
         field, _, figure = path.partition(".")
         if kind not in operations:
             return path, places[path]
         if field in _OF_KINDS:
             return f"{_OF_KINDS[field]}.{kind}.{figure}", places[path]
-    if rest in _FIGURES and kind not in operations:
+    if rest in figures and kind not in operations:
         raise ValueError(
             f"--expect: unknown figure {name!r}; the kinds of operation are {', '.join(operations)}"
         )
@@ -169,6 +199,8 @@ def _reason(path: str, record: Any) -> str:
 def _value(record: Any, path: str) -> float | None:
     """A record's value at a path; None if it was not measured."""
     for name in path.split("."):
+        if isinstance(record, Latency) and (percent := percent_of(name)):
+            return record.percentile(percent)
         record = record.get(name) if isinstance(record, Mapping) else getattr(record, name, None)
     if isinstance(record, msgspec.Struct):  # of several rounds
         record = getattr(record, "median", None)

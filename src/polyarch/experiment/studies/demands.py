@@ -22,6 +22,7 @@ from polyarch.experiment.studies.silence import await_takeover, common, probe
 from polyarch.experiment.trial.aggregate import latency_of, outcomes_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial, record_of
+from polyarch.measure.histogram import values_needed
 
 _LOST_OF_A_ROLE = 5
 """Number of processes of a role that are lost, one after another, besides the leader."""
@@ -29,8 +30,6 @@ _PROBES = 100
 """Operations that must all succeed while a process is lost; fewer if the job's usual load has fewer."""
 _GROWTH = 0.1
 """A queue grows if this share of the operations of one kind, and more than ten, remain in it."""
-_SAMPLES = {"p50": 20, "p90": 100, "p99": 1000}
-"""The operations that a percentile needs (``Latency``)."""
 _SCATTER = 12
 """Divided by the root of the number of operations: the relative error of a busy queue's p99, at worst."""
 
@@ -230,8 +229,8 @@ def _samples(target: targets.Target, run: RunRecord) -> tuple[str, int]:
 
 def _shortfall(target: targets.Target, run: RunRecord) -> float:
     """The operations that a target's percentile needs, relative to those that the run had."""
-    figure, count = _samples(target, run)
-    return _SAMPLES.get(figure, 0) / count if count else 0.0
+    percent, count = targets.percent_of(target.path), _samples(target, run)[1]
+    return values_needed(percent) / count if percent and count else 0.0
 
 
 def _is_close(target: targets.Target, judged: targets.Judged, run: RunRecord) -> bool:

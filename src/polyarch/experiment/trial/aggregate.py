@@ -23,8 +23,8 @@ def latency_of(results: Sequence[LoadResult]) -> tuple[Latency | None, dict[str,
     total = Histogram()
     for histogram in kinds.values():
         total.merge(histogram)
-    whole = Latency(**total.summary(parts=kinds.values())) if total.count else None
-    return whole, {name: Latency(**h.summary()) for name, h in sorted(kinds.items())}
+    whole = Latency.of(total, kinds.values()) if total.count else None
+    return whole, {name: Latency.of(h) for name, h in sorted(kinds.items())}
 
 
 def throughput_of(results: Sequence[LoadResult]) -> float | None:
