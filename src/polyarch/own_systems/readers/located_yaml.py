@@ -127,10 +127,11 @@ def documents(
     limit: Limit = COMPOSE,
     holding: str = "services",
     scripts: Callable[[str], str] = str,
+    prepare: Callable[[str], str] = str,
 ) -> list[Map]:
     """The mappings in a file, which ``---`` separates.  ``holding``: what they should contain."""
     try:
-        text = limit.text(path)
+        text = prepare(limit.text(path))
     except FileNotFoundError:
         raise ValueError(f"no such file: {path}") from None
     except OSError as error:
