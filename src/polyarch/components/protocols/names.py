@@ -1,0 +1,56 @@
+"""The names of calls.  A name has the first words of a request without its values."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+SESSION = "(session)"
+"""The name of logins, heartbeats and other messages that only maintain a connection."""
+OPAQUE = ("TLS message", "HTTP/2 request", "message")
+"""The names of calls that can be told apart only by their order."""
+DELIVERY = "delivery"
+"""The name of a message that a broker sends to a subscriber."""
+MAIL = "MAIL"
+
+_VALUE = re.compile(
+    r"[\w.+-]+@[\w.-]+|[0-9a-f]{8}-[0-9a-f-]{27}|(?<![^\W_])(?!v\d\b)[^\W_]*\d[^\W_]*|[^\W_]{20,}"
+)
+_TOKEN = re.compile(r"(?<![\w-])(?=[\w-]*[A-Z][\w-]*[A-Z])(?=[\w-]*[a-z])[\w-]{20,}")
+_OWNER = re.compile(r"(?i)(?:(?<=session:)|(?<=sess:)|(?<=token:)|(?<=user:))[^:]+|[\w.+-]+%40[\w.-]+")
+_UPKEEP = re.compile(
+    r"(AUTH|PASS|LOGIN|HELLO|CLIENT|CONNECT|SELECT|PING|PONG|QUIT|INFO|COMMAND|isMaster|sasl\w+|endSessions)$",
+    re.I,
+)
+_WITHOUT_KEY = ("EVAL", "EVALSHA", "XREAD", "XREADGROUP", "SCRIPT")
+_READ = re.compile(
+    r"(\w?GET\w*|HEAD|OPTIONS|SELECT FROM|BEGIN|START|ROLLBACK|SAVEPOINT|RELEASE|PREPARE|MULTI|(UN)?WATCH"
+    r"|H?EXISTS|P?TTL|TYPE|KEYS|\w?SCAN|\wLEN|\wCARD|\w+RANGE\w*|LINDEX|S\w*MEMBERS?|ZSCORE|HMGET"
+    r"|P?(UN)?SUBSCRIBE|(UN)?SUB|find|aggregate|count|distinct)( |$)(?<!GETSET )(?<!GETDEL )"
+)
+_LONGEST = 60
+
+
+def without_values(text: str) -> str:
+    """``order:*`` for ``order:17``."""
+    plain = re.sub(r"\*(?:[-_.:]?\*)+", "*", _VALUE.sub("*", _TOKEN.sub("*", _OWNER.sub("*", text[:300]))))
+    return "".join(c if c.isprintable() else "?" for c in plain[:_LONGEST])
+
+
+def may_write(name: str) -> bool:
+    """Whether a call is not known to be a read."""
+    return not _READ.match(name)
+
+
+def command_name(verb: str, key: bytes | None) -> str:
+    """The name of a command with a key, as in Redis."""
+    if _UPKEEP.match(verb):
+        return SESSION
+    return (
+        f"{verb} {without_values(key.decode(errors='replace'))}" if key and verb not in _WITHOUT_KEY else verb
+    )
+
+
+def first_write(names: Iterable[str], default: str = "") -> str:
+    """The name of requests that are sent together."""
+    return min(names, key=lambda name: (name == SESSION, not may_write(name)), default=default)
