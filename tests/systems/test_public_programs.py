@@ -86,10 +86,11 @@ def test_orders_in_postgresql_survive_a_kill(examine: Examine):
 
 
 @pytest.mark.parametrize("project", ["prices"], indirect=True)
-def test_grpc_can_be_broken_although_its_calls_cannot_be_counted(examine: Examine):
+def test_calls_of_grpc_are_named_and_counted(examine: Examine):
     seen = examine("Procfile", "--ask", "GET /price/{1-9}", "--quick")
     assert seen.single_points == {"web", "prices"}
-    assert "not counted: web to prices: HTTP/2" in seen.text
+    (call,) = (call for call in seen.found.requests[0].calls if call.target == "prices")
+    assert (call.what, call.count) == ("shop.Prices/Get", 1)
 
 
 @pytest.mark.parametrize("project", ["echo"], indirect=True)

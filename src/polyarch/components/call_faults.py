@@ -15,10 +15,9 @@ from typing import Literal
 import msgspec
 
 from polyarch.components.call_names import SESSION, Namer
+from polyarch.components.protocols.names import DELIVERY as DELIVERY
 from polyarch.core.records import Record
 
-DELIVERY = "delivery"
-"""The name of a message that a broker sends to a subscriber."""
 REQUEST, ANY_REPLY = -1, -2
 """In place of the size of a reply."""
 _READ, _MOST = 8192, 20_000
@@ -82,16 +81,20 @@ class Seen(Record, frozen=True):
     hits: list[Hit]
     texts: list[tuple[Point, bytes]] = []
     """The beginnings of all writes over HTTP under the present orders, and of their replies."""
+    joining: bool = False
+    """Whether a consumer waits for its group, so that silence proves nothing."""
 
 
 @dataclasses.dataclass
 class Conversation:
-    """The latest request of a connection."""
+    """The latest request of a connection, or one of its streams."""
 
     namer: Namer
     name: str = SESSION
     answered: bool = True
     counted: tuple[Watch | None, int] = (None, 0)
+    latest: tuple[Watch, Point] | None = None
+    """The message whose text may go on."""
 
 
 class Watch:
@@ -103,8 +106,6 @@ class Watch:
         self.messages: list[Message] = []
         self.hits: list[Hit] = []
         self.texts: dict[Point, bytes] = {}
-        self._latest: dict[int, Point] = {}
-        """By connection: the message whose text may go on."""
         self.silenced: set[str] = set()
         """The processes that count as dead already, since a kill takes longer than their next call."""
 
@@ -112,13 +113,25 @@ class Watch:
         self, talk: Conversation, connection: int, ends: tuple[str, str], data: bytes, reply: bool, now: float
     ) -> Action | None:
         """Log bytes between the ``ends`` (caller and callee), and say what happens to them."""
+        return self.named(self._name(talk, data[:_READ], reply), talk, connection, ends, data, reply, now)
+
+    def named(
+        self,
+        name: str | None,
+        talk: Conversation,
+        connection: int,
+        ends: tuple[str, str],
+        data: bytes,
+        reply: bool,
+        now: float,
+    ) -> Action | None:
+        """Like ``passing``, with the name of the message that the bytes begin, if they begin one."""
         data, services = data[:_READ], self.orders.services
-        name = self._name(talk, data, reply)
         if ends[reply] in self.silenced and name:
             return "hold"
         if name:
-            self._latest.pop(connection, None)
-        elif (latest := self._latest.get(connection)) and latest.reply == reply:
+            talk.latest = None
+        elif talk.latest and talk.latest[0] is self and (latest := talk.latest[1]).reply == reply:
             self.texts[latest] = (self.texts[latest] + data)[:_READ]
         if not name or name == SESSION or ends[0] not in services:
             return None
@@ -136,7 +149,7 @@ class Watch:
         if len(self.messages) < _MOST:
             self.messages.append(Message(point, now, size, answers))
         if name.startswith(HTTP_WRITES) and len(self.texts) < _MOST_TEXTS:
-            self.texts[point], self._latest[connection] = data, point
+            self.texts[point], talk.latest = data, (self, point)
         if (action := self.faults.pop(point, None)) is not None:
             self.hits.append(Hit(point, ends[0], connection, action != "drop"))
         if action == "silence":

@@ -25,12 +25,12 @@ import msgspec
 from polyarch.components.call_faults import Conversation, Orders, Seen, Watch
 from polyarch.components.call_names import SESSION, Namer
 from polyarch.components.pairs import AGAIN, BUFFER, READ, WRITE, End, Pairs
+from polyarch.components.protocols.decoder import Framed
+from polyarch.components.streams import HEAD, Passing, Streams
 from polyarch.core.records import Record
 
 REMEMBERED = 50_000
 """Maximum number of unread exchanges; beyond it, the oldest are discarded."""
-HEAD = 2048
-"""Bytes of each request that are stored to identify it."""
 WINDOW = 1 << 20
 """Maximum bytes in transit on a connection, like TCP's window."""
 SEND_AGAIN = 0.2
@@ -96,7 +96,8 @@ class Link:
 class Side(End):
     """One end of a forwarded connection."""
 
-    __slots__ = ("came", "exchange", "late", "late_bytes", "link", "number", "port", "talk", "wire")
+    __slots__ = ("came", "exchange", "late", "late_bytes", "link", "number", "port", "streams", "talk",
+                 "wire")  # fmt: skip
 
     wire: Wire
     """Of a client."""
@@ -111,6 +112,7 @@ class Side(End):
     def __init__(self, sock: socket.socket, client: bool, now: float) -> None:
         super().__init__(sock, client, now)
         self.link = None
+        self.streams: Streams | None = None
         self.late: deque[tuple[float, bytes | None]] = deque()
         """Data in transit with its arrival time; None: the end of the stream."""
         self.late_bytes = 0
@@ -118,6 +120,12 @@ class Side(End):
         """For a client: its latest exchange."""
         self.came = 0.0
         """For a client that has waited for a process to start: since when."""
+
+    def is_joining(self) -> bool:
+        """Whether it is a consumer that waits for its group."""
+        return bool(
+            self.streams and not self.closed_read and self.streams.decoder.joins_until > time.monotonic()
+        )
 
 
 class Wire:
@@ -412,7 +420,10 @@ class Wires(Pairs[Side]):
                     0.0,
                 ]
                 end.came = 0.0
-                self.ledger.append(end.exchange)
+                if exchange is None and isinstance(decoder := end.talk.namer.decoder, Framed):
+                    end.streams = Streams(decoder, end.talk.namer, end.exchange, self.ledger)
+                if end.streams is None or not end.streams.tells_calls_apart:
+                    self.ledger.append(end.exchange)
                 if end.wire.patience:
                     self.at(now + end.wire.patience, self.give_up, end)
             else:
@@ -427,7 +438,9 @@ class Wires(Pairs[Side]):
                     exchange[8] = data[:12]
                 exchange[7] += len(data)
                 exchange[5] = now
-        if self.watching is not None and self.intercepts(self.watching, end, data):
+        streams = end.streams if end.client else end.peer.streams
+        calls = None if streams is None else streams.feed(data, end.client, now)
+        if self.watching is not None and self.intercepts(self.watching, end, data, calls):
             return
         if link.calm and not end.late:
             self.pass_on(end, data)
@@ -448,6 +461,8 @@ class Wires(Pairs[Side]):
         """Note when a client stopped waiting for an answer."""
         if (exchange := end.exchange) is not None and not exchange[7] and not exchange[10]:
             exchange[10] = self.now
+        if end.streams is not None:
+            end.streams.abandon(self.now)
 
     def finished(self, end: Side) -> None:
         self.closed(end)
@@ -515,7 +530,8 @@ class Wires(Pairs[Side]):
                 end.talk.name = end.talk.namer.request(end.exchange[3], new_turn=True) or SESSION
                 end.talk.answered = bool(end.exchange[7])
         else:
-            seen, watch.messages = Seen(watch.messages, watch.hits, [*watch.texts.items()]), []
+            joining = any(end.is_joining() for end in clients.values())
+            seen, watch.messages = Seen(watch.messages, watch.hits, [*watch.texts.items()], joining), []
             for hit in watch.hits:
                 client = clients.get(hit.connection)
                 hit.waiting &= do == "look" and client is not None and not client.closed_read
@@ -529,13 +545,18 @@ class Wires(Pairs[Side]):
             self.watching = Watch(msgspec.convert(orders, Orders)) if do == "begin" else None
         return seen
 
-    def intercepts(self, watch: Watch, end: Side, data: bytes) -> bool:
+    def intercepts(self, watch: Watch, end: Side, data: bytes, calls: list[Passing] | None = None) -> bool:
         """Whether a fault at a single call takes these bytes."""
         client = end if end.client else end.peer
         if client.exchange is None:  # the server's greeting
             return False
         ends = client.exchange[0], client.exchange[1]
-        action = watch.passing(client.talk, end.number, ends, data, not end.client, self.now)
+        reply, now = not end.client, self.now
+        if calls is None:
+            action = watch.passing(client.talk, end.number, ends, data, reply, now)
+        else:
+            actions = [watch.named(c.name, c.talk, end.number, ends, c.text, reply, now) for c in calls]
+            action = next(filter(None, actions), None)
         if action == "drop":
             self.reset(end)
         elif action is not None:

@@ -81,12 +81,21 @@ class Stores:
                     continue
                 self._logins[name] = [login]
                 if found is not None:
+                    await self._add_unacknowledged(name, found)
                     self.latest[name] = self._without_ignored(name, found)
                 return found
             if time.monotonic() >= until:
                 self.unread[name] = errors[0]
                 return None
             await asyncio.sleep(0.1)
+
+    async def _add_unacknowledged(self, name: str, contents: Contents) -> None:
+        """A broker does not count the messages that it has sent to consumers, but it still holds them."""
+        connections = await self.subject.connections() if contents.unit == "message" else []
+        for one in (one for one in connections if one.target == f"{name}-0"):
+            for queue, count in one.unacknowledged.items():
+                contents.sizes[queue] = contents.sizes.get(queue, 0) + count
+                contents.queues.add(queue)
 
     def _without_ignored(self, name: str, contents: Contents) -> Contents:
         for key in [*contents.sizes] if self.ignored else ():

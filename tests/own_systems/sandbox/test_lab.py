@@ -416,13 +416,13 @@ def test_a_connection_stays_what_it_began_as(here: Here) -> None:
 
     async def use() -> list[str]:
         reader, writer = await asyncio.open_unix_connection(str(await lab.door("echo")))
-        for sent in (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"a request"):
+        for sent in (b"\x16\x03\x01", b"a request"):
             writer.write(sent)
             await reader.read(999)
         writer.close()
         return [exchange.protocol for exchange in await lab.exchanges()]
 
-    assert here.run(use()) == ["HTTP/2", "HTTP/2"]
+    assert here.run(use()) == ["TLS", "TLS"]
     here.run(lab.close())
 
 

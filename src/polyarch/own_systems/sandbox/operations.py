@@ -25,6 +25,10 @@ class Connection(Record, frozen=True, array_like=True):
     """Seconds for which the client has waited for an answer or a greeting; None if it has got one."""
     received: int
     """The bytes that the server has sent since that request."""
+    joining: bool = False
+    """Whether the client is a consumer that waits for its group."""
+    unacknowledged: dict[str, int] = {}
+    """By queue, the messages that the client has received and not yet acknowledged."""
 
 
 class Operations(Protocol):
@@ -60,7 +64,18 @@ def connections_of(wires: Wires) -> list[Connection]:
             latest = told(end.exchange) if end.exchange else None
             waits = now - end.moved if latest is None else None if latest.received else now - latest.start
             what, received = (latest.what, latest.received) if latest else ("", 0)
+            held = end.streams.decoder.unacknowledged() if end.streams else {}
             found.append(
-                Connection(end.number, end.link.source, end.link.target, end.port, what, waits, received)
+                Connection(
+                    end.number,
+                    end.link.source,
+                    end.link.target,
+                    end.port,
+                    what,
+                    waits,
+                    received,
+                    end.is_joining(),
+                    held,
+                )
             )
     return found

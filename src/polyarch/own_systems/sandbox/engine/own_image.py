@@ -31,7 +31,7 @@ BASE = f"docker.io/library/python:3.{sys.version_info.minor}-slim"
 SITE = "/polyarch/lib"
 """The folder of Polyarch and the libraries in an image."""
 _HUB = "polyarch.own_systems.sandbox.engine.hub"
-OF_THE_HUB = Libraries((_HUB,), ("msgspec",))
+OF_THE_HUB = Libraries((_HUB,), ("msgspec", "hpack"))
 HUB = ("python", "-P", "-B", "-c", f"import {_HUB} as hub; hub.main()")
 HOLDER = ("python", "-S", "-B", f"{SITE}/polyarch/own_systems/sandbox/engine/holder.py")
 """The commands of the two programs."""
