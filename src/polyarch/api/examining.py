@@ -50,7 +50,7 @@ class Examination(DiagnosisOptions):
     def check(self, question: Question, *, examined: bool) -> None:
         """Refuse what cannot work, before anything starts."""
         if isinstance(question.job, Requests):
-            _ = question.job.scripts, question.job.listing
+            _ = question.job.scripts, question.job.listing, question.job.secrets
         description = cast("OwnSystem", question.architecture).description
         _ = invariants_in(description), ignored_in(description)
         if not examined:
@@ -216,9 +216,8 @@ def _chosen(option: str, given: str | Sequence[str], known: Sequence[str]) -> li
     return [name for name in known if name in names]
 
 
-def draft_settings(system: Path, output: Path | None = None) -> Path:
-    """Write a commented ``polyarch.yaml`` for a Compose file, a Procfile, or the folder that has one.
-    Returns the new file."""
+def files_of_a_draft(system: Path, output: Path | None) -> tuple[Path, Path]:
+    """The file of a system that may be given by its folder, and the new file for its settings."""
     if system.is_dir():
         files = (system / name for name in _SYSTEM_FILES)
         if (found := next((file for file in files if file.is_file()), None)) is None:
@@ -228,6 +227,13 @@ def draft_settings(system: Path, output: Path | None = None) -> Path:
     check_file("--output", file)
     if file.exists():
         raise BadUse(f"{file} exists: name another file with --output")
+    return system, file
+
+
+def draft_settings(system: Path, output: Path | None = None) -> Path:
+    """Write a commented ``polyarch.yaml`` for a Compose file, a Procfile, or the folder that has one.
+    Returns the new file."""
+    system, file = files_of_a_draft(system, output)
     described.cache_clear()
     try:
         description = described(str(system), is_compose_file(str(system)))

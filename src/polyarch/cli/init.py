@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
+import select
+import shlex
 import sys
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from cyclopts import Parameter as Option
+from rich.text import Text
 
 from polyarch.api.examining import draft_settings
+from polyarch.cli import options
+from polyarch.cli.output import console, progress
+from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted
+from polyarch.experiment.errors import BadUse
+
+if TYPE_CHECKING:
+    from polyarch.api.drafting import Drafted
 
 
 def init_(
@@ -18,13 +31,94 @@ def init_(
     output: Annotated[
         Path | None, Option(alias="-o", help="The file to write.  [default: polyarch.yaml beside it]")
     ] = None,
+    browse: Annotated[
+        bool, Option(help="Print an address, and record what you do there.", negative=())
+    ] = False,
+    traffic: Annotated[
+        str | None,
+        Option(help="Record a command that sends requests to $POLYARCH_URL, such as 'pytest e2e'."),
+    ] = None,
+    ask: Annotated[Path | None, Option(help="Take the recording from this HAR file.")] = None,
+    on: Annotated[
+        Literal["docker", "local"] | None,
+        Option(help="Where the private copy runs.  [default: in its containers, if it can]"),
+    ] = None,
+    front: Annotated[str | None, Option(help="The service that users talk to.")] = None,
+    allow: options.Allow = None,
 ) -> int:
     """Draft a commented polyarch.yaml for your own system.
 
     It names the front and the requests that Polyarch would guess, with examples of logins and writes.
     Nothing is started, and no file is replaced.
+
+    With --browse or --traffic, it starts a private copy and watches you use it.  What cannot be repeated
+    becomes the setup, and each other write becomes a visit.  The draft is then replayed on a fresh copy.
     """
+    ways = browse + (traffic is not None) + (ask is not None)
+    if ways > 1:
+        raise BadUse("give only one of --browse, --traffic and --ask")
+    if traffic is not None and not traffic.strip():
+        raise BadUse("--traffic takes a command, such as 'pytest e2e'")
+    if not ways:
+        if on or front or allow:
+            raise BadUse("--on, --front and --allow require --browse, --traffic or --ask")
+        sys.stdout.write(
+            f"{draft_settings(system, output)} was written; edit it to describe your users' requests\n"
+        )
+        return 0
+    from polyarch.api.drafting import draft_from_use
+
+    parameters = {name: value for name, value in (("front", front), ("allow", allow)) if value}
+    with progress(quiet=False) as tell:
+
+        async def until_enter(addresses: Mapping[str, str]) -> None:
+            tell("", 0.0, None)
+            await _browsed(addresses)
+
+        shown = traffic or ask or until_enter
+        drafted = draft_from_use(system, output, shown, on=on, parameters=parameters, progress=tell)
+    out = console()
+    for line in _told(drafted, on):
+        out.print(Text(printable(redacted(line))), soft_wrap=line.startswith("  polyarch "))
+    return 0 if drafted.writes else 3
+
+
+async def _browsed(addresses: Mapping[str, str]) -> None:
+    sys.stdout.writelines(f"{name} is at {address}\n" for name, address in addresses.items())
     sys.stdout.write(
-        f"{draft_settings(system, output)} was written; edit it to describe your users' requests\n"
+        "This is a private copy. Set it up, log in, create something, and look at it.\n"
+        "Press Enter when you have finished.\n"
     )
-    return 0
+    sys.stdout.flush()
+    while not select.select([sys.stdin], [], [], 0)[0]:
+        await asyncio.sleep(0.1)
+    sys.stdin.readline()
+
+
+def _told(drafted: Drafted, on: str | None) -> Iterator[str]:
+    if drafted.replayed:
+        yield "The draft was replayed on a fresh copy."
+    for one in drafted.replayed:
+        yield ""
+        yield one.name if one.name == "setup" else f"visit {one.name}"
+        for at, step in enumerate(one.steps):
+            result = "worked" if at < one.worked else "FAILED" if at == one.worked else "not sent"
+            yield f"  {result:8} {step}"
+        if one.problem:
+            yield f"  {one.problem}"
+        elif one.is_read_back:
+            yield "  worked   its read-back"
+        elif one.writes:
+            yield "  It has no read-back, because no recorded page kept showing this write."
+    yield ""
+    yield from (f"{note.rstrip('. ')}." for note in drafted.notes)
+    yield from drafted.remedies
+    if not drafted.replayed:
+        yield "No request works, so no file was written."
+        return
+    used = drafted.settings
+    move = "" if drafted.file.absolute() == used.absolute() else f" Move it to {used}."
+    yield f"{drafted.file} was written.{move} Then run:" if move else f"{drafted.file} was written. Now run:"
+    yield "  " + shlex.join(
+        ["polyarch", "run", str(drafted.system), *(["--on", on] if on else []), "--quick"]
+    )

@@ -77,6 +77,10 @@ def run_(
             show_default=False,
         ),
     ] = (),
+    audit: Annotated[
+        str | None, Option(help="Your own system: a request whose answer lists all completed work.")
+    ] = None,
+    front: Annotated[str | None, Option(help="Your own system: the service that users talk to.")] = None,
     quick: Annotated[
         bool, Option(help="Your own system: inject only crashes, and lost replies to writes.", negative=())
     ] = False,
@@ -99,7 +103,7 @@ def run_(
     The default job is the first that the architecture offers.  The parameters of the architecture and the job
     are further options: ``polyarch run raft --help`` lists them.
     """
-    own = {"ask": "\n".join(ask), "allow": allow, "logs": logs}
+    own = {"ask": "\n".join(ask), "allow": allow, "logs": logs, "audit": audit, "front": front}
     parameters = {**parameters, **{name: value for name, value in own.items() if value}}
     if serve:
         from polyarch.api.own_system import in_a_sandbox

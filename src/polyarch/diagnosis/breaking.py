@@ -186,13 +186,18 @@ class Breaker:
         return [seen.process] if seen.way == POWER else []
 
     def peers(self, part: str) -> list[str]:
-        """The services that run the same program as this one, or that replicate with it."""
+        """The services that do the same work as this one, or that replicate with it."""
         services, links = self.subject.services, self.prover.links
         own, members = services[part], members_with(self.subject.description, part)
 
         def is_peer(other: Service) -> bool:
             if not own.what:
-                return other.name in members or _are_twins(own, other)
+                is_called = ((part, other.name) in links) != ((other.name, part) in links)
+                differs = other.what or is_called or self.reach.work_together(part, other.name)
+                is_alike = self.reach.take_turns(part, other.name) or _configuration(own) == _configuration(
+                    other
+                )
+                return other.name in members or (is_alike and not differs)
             return other.what == own.what and bool({(part, other.name), (other.name, part)} & links)
 
         others = [name for name in self.subject.parts if name != part and is_peer(services[name])]
@@ -219,6 +224,10 @@ class Breaker:
         muted = await self._exchanges() if WAYS[seen.way].answers_only else []
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
         outage.end = x.now
+        if not seen.recovered and not seen.not_back and not {*await self._stay_down()} - {*self.consumers}:
+            await self.users.end(x)
+            seen.recovered = await self.users.control(x, self.prover.regular & {*self.usual})
+            await self.users.begin(x)
         if seen.recovered:
             seen.idle = await self._idle_consumers(x, [one.part for one in seen.faults or [seen]])
         if seen.peers:
@@ -409,19 +418,11 @@ class Breaker:
         await self.users.begin(x)
         works = await self._until_recovered(x, x.now, max(patience, self.down))
         await self.users.end(x)
-        return works
+        return works or bool(patience and await self.users.control(x, self.prover.regular & {*self.usual}))
 
 
-def _are_twins(one: Service, other: Service) -> bool:
-    """Whether two services run the same code: the same command on the same files, or like ``web1`` and
-    ``web2``."""
-
-    def plain(*words: str) -> list[str]:
-        return [re.sub(r"\d+", "", word) for word in words]
-
-    def code(service: Service) -> list[str]:
-        return plain(*service.command, service.folder, *(volume.source for volume in service.volumes))
-
-    return code(one) == code(other) or plain(one.name, *one.command[:1]) == plain(
-        other.name, *other.command[:1]
-    )
+def _configuration(service: Service) -> list[str]:
+    """What a service runs, apart from numbers such as ports.  A standby shows no behaviour before a fault."""
+    variables = (f"{name}={value}" for name, value in sorted(service.environment.items()))
+    settings = [re.sub(r"\b\d+(?![\w.])", "", word) for word in (*service.command, *variables)]
+    return [*settings, service.folder, *(volume.source for volume in service.volumes)]

@@ -8,6 +8,7 @@ from polyarch.components.base import ComponentError
 from polyarch.core import Failure, Operation, Response
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import service_of
+from polyarch.diagnosis.first_aid import error_since, logs_of
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.users import Scripted
 from polyarch.own_systems.sandbox.interface import Sandbox
@@ -38,6 +39,8 @@ class Guesser:
     def __init__(self, subject: Subject, users: Scripted, x: Experimenter) -> None:
         self.subject, self.users, self.x = subject, users, x
         self.remarks: list[str] = []
+        self.error = ""
+        """What services have logged, if no guessed write works."""
         self._deadly: set[tuple[str, str]] = set()
         """The method and target of each request after which a service has ended."""
 
@@ -45,10 +48,18 @@ class Guesser:
         """Replace the users' scripts if better ones are found.  Returns what the user should know."""
         job, x, danger = self.subject.job, self.x, way_out(self.subject.sandbox)
         found = Discovery(self.subject.description, self._send, x.sleep)
-        await found.run(front, writes=may_write and not danger, logs_in=not job.setup.steps)
+        before = await awaited(logs_of(self.subject))
+        await found.run(
+            front,
+            writes=may_write and not danger,
+            logs_in=not job.setup.steps,
+            others=self.subject.open_to_users,
+        )
+        if not found.writes and any(why.startswith("5") for why in found.refused.values()):
+            self.error = await awaited(error_since(self.subject, before))
         reads = await found.reads()
         if found.setup:
-            job.setup = Script(steps=tuple(found.setup))
+            job.setup = Script(steps=tuple(found.setup), commands=job.setup.commands)
             await self.subject.set_up_again(x)
         writes = [script for script in found.writes if await self._is_steady(script)]
         given = {label(script.steps[0].request).replace("{1-100}", "1") for script in job.scripts}

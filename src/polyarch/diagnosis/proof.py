@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import bisect
+import functools
 import re
 import statistics
 import time
@@ -14,8 +15,11 @@ import msgspec
 from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
+from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted
 from polyarch.diagnosis.costs import RequestCost, cost_of, service_of
-from polyarch.diagnosis.guessing import Guesser
+from polyarch.diagnosis.first_aid import MIGRATE, SHOW, error_since, logs_of
+from polyarch.diagnosis.guessing import Guesser, way_out
 from polyarch.diagnosis.reach import Reach
 from polyarch.diagnosis.record import Asked, Diagnosis, Proof
 from polyarch.diagnosis.subject import Subject, awaited
@@ -31,6 +35,7 @@ from polyarch.own_systems.workload.shapes import ERROR_ANSWER
 from polyarch.own_systems.workload.statuses import NO_VERDICT, NOT_HTTP
 from polyarch.own_systems.workload.templates import TCP
 from polyarch.own_systems.workload.visits import USERS, Script
+from polyarch.runtimes.hints import say
 
 __all__ = ["Prover"]
 
@@ -49,6 +54,8 @@ _CALM = 3.0
 """Seconds at a steady rate with all parts in order."""
 _SHARE = 0.3
 """Maximum load while parts are broken, relative to the rate of sequential requests."""
+_FEW = 5.0
+"""Requests per second below which the mean request decides the load, and not the slowest."""
 _HOPS, _PATH = 3, re.compile(r"/[\w./-]+")
 """Number of redirections that are followed, and the paths that are."""
 _SHAKY, _GENTLE = 0.2, 2.0
@@ -56,6 +63,8 @@ _SHAKY, _GENTLE = 0.2, 2.0
 second that are then tried instead."""
 _REGULAR = 3
 """Number of times from which a request of the user's own tool is expected to come again."""
+_QUOTED = 3
+"""Number of failing requests for which the logs are read."""
 _TOGETHER = 10
 """Maximum number of overlapping requests whose calls can be told from those of timers."""
 
@@ -88,6 +97,7 @@ class Prover:
         self._given = list(users.scripts) if isinstance(users, Scripted) else []
         self.may_write = False
         """Whether guessed writes are sent, where that is safe."""
+        self._logged = ""
         self._ends: dict[str, str] = {}
         """All that have ended, with the latest causes."""
         self.reach = Reach(*self._rest(_IDLE))
@@ -159,6 +169,8 @@ class Prover:
             if kind not in self.refused and (took := [d.end - d.start for d in those if d.outcome == "ok"])
         }
         """The median duration of each kind of request that gives a verdict."""
+        if isinstance(self.users, Scripted):
+            self._give_first_aid(self.users)
         least = _REGULAR if isinstance(self.users, Traffic) else 1
         late = Counter(done.name for done in history[len(history) // 2 * (least > 1) :])
         self.regular = {kind for kind in self.usual if late[kind] >= least} or set(self.usual)
@@ -183,6 +195,29 @@ class Prover:
             indirect={k: v for k, v in self.reach.indirect.items() if k in self.subject.services},
             unreached=tuple(name for name in self.subject.parts if name not in self.reach.services),
         )
+
+    def _give_first_aid(self, users: Scripted) -> None:
+        """Quote what services log for the requests that always fail, and say at once if no write works."""
+        subject, kept, quoted = self.subject, len(users.history), self._logged
+
+        async def logged(x: Experimenter, script: Script) -> str:
+            before = await awaited(logs_of(subject))
+            await users.visit(x, script)
+            return await awaited(error_since(subject, before))
+
+        broken = [kind for kind, how in self.never.items() if how.startswith(("http-5", "broken"))]
+        for kind in broken[:_QUOTED]:
+            script = next(s for s in users.scripts if kind in (label(step.request) for step in s.steps))
+            if error := self.trial.perform(functools.partial(logged, script=script)):
+                self.never[kind], quoted = f"{self.never[kind][:60].rstrip()} ({error})", error
+        del users.history[kept:]
+        writes = [kind for kind in self._kinds() if not kind.startswith(("GET ", "HEAD ", TCP))]
+        was_tried = writes or (subject.job.is_guessed and self.may_write and not way_out(subject.sandbox))
+        if was_tried and not self.ended and not any(kind in self.usual for kind in writes):
+            said = quoted or next(filter(None, map({**self.never, **self.refused}.get, writes)), "")
+            what = "no write works" if writes or said else "no write that works was found"
+            self.remarks.append(f"{what}{f' ({said})' if said else ''}: {SHOW}; {MIGRATE}")
+            say(printable(redacted(self.remarks[-1])))
 
     def _kinds(self) -> list[str]:
         scripts = self.users.scripts if isinstance(self.users, Scripted) else []
@@ -209,9 +244,7 @@ class Prover:
         speaks_http = any(done.outcome == "ok" or done.code.startswith("http-") for done in users.history)
         if subject.job.is_guessed and speaks_http and not self.ended:
             trial.phase("finding requests")
-            self.remarks += trial.perform(
-                lambda x: Guesser(subject, users, x).run(self.members[0], may_write=self.may_write)
-            )
+            trial.perform(lambda x: self._guess(Guesser(subject, users, x)))
         if not is_accepted and users.scripts == self._given:
             self._try_other_fronts(users)
             self._follow_redirections(users)
@@ -220,12 +253,12 @@ class Prover:
         self.exchanges()
         begin = time.monotonic()
         exchanges = self._one_by_one(users, users.scripts)
-        for name in possible_fronts(subject.description) if subject.job.is_guessed else ():
+        for name in subject.open_to_users if subject.job.is_guessed else ():
             if name not in self.reach.services and name not in self.members:
                 exchanges += self._ask_too(users, name)
-        single = max((cost.latency_ms for cost in self.costs), default=1.0) / 1e3
         given, seconds = trial.question.rate, time.monotonic() - begin
-        steady = self._steady(given or min(subject.job.rate, max(1.0, _SHARE / max(single, 1e-4))), _CALM)
+        rate = given or self._bearable_rate()
+        steady = self._steady(rate, _CALM if given else max(_CALM, _REGULAR / rate))
         while self.hindrance and not given and trial.perform(users.slow_down):
             self.exchanges()
             steady = self._steady(users.rate, max(_CALM, _FEWEST * len(self._kinds()) / users.rate))
@@ -239,6 +272,17 @@ class Prover:
         users.history += self.calm
         trial.perform(lambda x: x.client.learn(False))
         return exchanges + self.exchanges(), seconds + steady
+
+    async def _guess(self, guesser: Guesser) -> None:
+        self.remarks += await guesser.run(self.members[0], may_write=self.may_write)
+        self._logged = guesser.error
+
+    def _bearable_rate(self) -> float:
+        """A load that builds no queue, even if the system serves one request at a time."""
+        took = [max(cost.latency_ms / 1e3, 1e-4) for cost in self.costs] or [1e-3]
+        mean = statistics.fmean(took)
+        rate = max(_SHARE / max(took), min(_FEW, _SHARE / mean), min(1.0, 0.5 / mean))
+        return min(self.subject.job.rate, rate)
 
     def _steady(self, rate: float, duration: float) -> float:
         """Put the whole system under a steady load.  Returns the seconds that this took."""

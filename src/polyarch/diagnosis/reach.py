@@ -53,6 +53,8 @@ class Reach:
         """By kind of request: the services that work on it before it is answered."""
         self.indirect: dict[str, str] = {}
         """The services that get work from another one afterwards."""
+        self._together: set[tuple[str, str]] = set()
+        """The pairs of services that both work on most requests of some kind."""
 
     @property
     def services(self) -> set[str]:
@@ -63,7 +65,23 @@ class Reach:
         """Of the exchanges during each request of a kind, those that belong to it."""
         chains = [_chain(sample) for sample in samples]
         times = Counter(call for chain in chains for call in set(map(call_of, chain)))
-        usual = {call for call, n in times.items() if call not in self._idle or 2 * n > len(chains)}
+        counts = Counter(call_of(e) for chain in chains for e in chain)
+        # For how long the requests were under way, relative to the time without any.
+        share = sum(max(0.0, chain[0].end - chain[0].start) for chain in chains if chain) / self._rests[0][1]
+        # Background work that never repeats a call will go on making new ones.
+        unrepeated = Counter(call[:2] for call, n in self._idle.items() if n == 1)
+        rare = Counter(
+            call[:2] for call, n in times.items() if call not in self._idle and 2 * n <= len(chains)
+        )
+
+        def is_caused(call: Call) -> bool:
+            if 2 * times[call] > len(chains):
+                return counts[call] > _MARGIN * (self._idle[call] + 1) * share or call not in self._idle
+            by_chance = _SEVERAL * (1 + unrepeated[call[:2]] * share) if unrepeated[call[:2]] > 1 else 0
+            is_repeated = times[call] >= _SEVERAL
+            return call not in self._idle and (is_repeated or rare[call[:2]] > by_chance)
+
+        usual = set(filter(is_caused, times))
         return [_chain(e for e in chain if e.source == CLIENT or call_of(e) in usual) for chain in chains]
 
     def learn(self, kind: str, samples: Sequence[Sequence[Exchange]]) -> None:
@@ -72,6 +90,26 @@ class Reach:
         least = max(min(2, len(samples)), len(samples) // 20)
         self.direct[kind] = reached = [name for name, n in times.items() if n >= least]
         self.caused |= {call for one in samples for call in map(call_of, one) if call[1] in reached}
+        needed = [name for name in reached if 4 * times[name] > 3 * len(samples)]
+        self._together |= {(one, other) for one in needed for other in needed}
+
+    def take_turns(self, one: str, other: str) -> bool:
+        """Whether two services do the same work, each for a part of the requests."""
+
+        def asked(name: str) -> set[tuple[str, str]]:
+            return {(source, shape) for source, target, shape in self.caused if target == name}
+
+        def done(name: str) -> set[tuple[str, str]]:
+            return {call[1:] for call in self.caused if call[0] == name and _verb(call) not in _GREETINGS}
+
+        if asked(one) or asked(other):
+            for_one_kind = any({one, other} <= {*names} for names in (*self.direct.values(), self.indirect))
+            return for_one_kind and bool(asked(one) & asked(other)) and not self.work_together(one, other)
+        return 2 * len(done(one) & done(other)) > len(done(one) | done(other))
+
+    def work_together(self, one: str, other: str) -> bool:
+        """Whether some kind of request needs both services."""
+        return (one, other) in self._together
 
     def follow(
         self,

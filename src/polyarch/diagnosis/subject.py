@@ -12,10 +12,14 @@ from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import service_of
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.description import is_dashboard, possible_fronts
+from polyarch.own_systems.products.known import product_of
+from polyarch.own_systems.readers.detect import is_compose_file
 from polyarch.own_systems.sandbox.interface import Sandbox
 from polyarch.own_systems.sandbox.operations import Connection, Operations
 from polyarch.own_systems.system import OwnSystem, RunningProgram
 from polyarch.own_systems.workload.job import Requests
+from polyarch.own_systems.workload.setup import repeat
 from polyarch.runtimes.local.session import LocalSession
 
 __all__ = ["Subject", "awaited"]
@@ -45,6 +49,18 @@ class Subject:
         ]
         """The services that keep running."""
 
+    @property
+    def open_to_users(self) -> list[str]:
+        """The services that users may talk to.  All ports of a Procfile's processes are the machine's."""
+        if is_compose_file(self.description.file):
+            return possible_fronts(self.description)
+        listening = (name for name in self.parts if self.programs[f"{name}-0"].port)
+        return [
+            name
+            for name in listening
+            if not is_dashboard(self.services[name]) and not product_of("", self.services[name].command)
+        ]
+
     def name(self, service: str) -> str:
         """``Redis``, or ``Redis (cache)`` if there are several, or its name in the file."""
         what = self.services[service].what
@@ -70,8 +86,7 @@ class Subject:
     async def set_up_again(self, x: Experimenter) -> None:
         """Repeat the users' setup, because a restart may have ended their sessions."""
         with contextlib.suppress(Failure):
-            await x.client.forget()
-            await self.job.prepare(x.client)
+            await repeat(self.job.setup, x.client)
 
     def wait(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Call the sandbox between two experiments."""

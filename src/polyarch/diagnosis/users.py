@@ -25,6 +25,8 @@ _SLOWEST = 0.5
 """Requests per second below which they do not slow down."""
 _BACKLOG, _BURST = 220, 3.0
 """The most visits in a backlog (Tomcat has 200 threads), and the seconds over which so many begin."""
+_REST, _CONTROLS = 3.0, 3
+"""Seconds without requests before a control, and how many visits in a row must succeed in it."""
 _APPROACHING = 3
 """The most visits of a backlog that are at their earlier steps.  More would overload the healthy parts."""
 
@@ -46,6 +48,11 @@ class Users(abc.ABC):
 
     async def slow_down(self, x: Experimenter) -> bool:
         """Wait for a rate limit, and stay below it from now on.  Returns whether that can be done."""
+        return False
+
+    async def control(self, x: Experimenter, kinds: Collection[str]) -> bool:
+        """Whether these kinds of request succeed one at a time, after a rest and a new login.  The load must
+        have ended.  The user's own tool cannot be asked to rest."""
         return False
 
     def catch_up(self, x: Experimenter, kinds: Collection[str], seconds: float) -> None:
@@ -141,6 +148,19 @@ class Scripted(Users):
         self.rate = round(max(_SLOWEST, min(self.rate, allowed) / 2), 1)
         await x.sleep(1.0)  # these visits count too
         return not self._is_locked_out
+
+    async def control(self, x: Experimenter, kinds: Collection[str]) -> bool:
+        async def works() -> bool:
+            await x.sleep(_REST)
+            for script in (one for one in self.scripts for _ in range(_CONTROLS)):  # one replica may be stuck
+                if any(done.outcome != "ok" and done.name in kinds for done in await self.visit(x, script)):
+                    return False
+            return True
+
+        if await works():
+            return True
+        await x.client.log_in_again()
+        return await works()
 
     async def begin(self, x: Experimenter) -> None:
         async def arrive() -> None:

@@ -98,7 +98,7 @@ def redact_logs(description: Description) -> None:
     """Mask the secrets in the logs of a system's processes and builds, which have all ended.  Other files in
     the folder are left alone."""
     names = "|".join(re.escape(service.name) for service in description.services)
-    ours = re.compile(rf"(?:{names})-(?:\d+\.log|\d+-files|build\.txt|pull\.txt)|compose\.txt")
+    ours = re.compile(rf"(?:{names})-(?:\d+\.log|\d+-files|(?:build|pull|setup)\.txt)|compose\.txt")
     with contextlib.suppress(OSError):
         for path in [
             Path(description.logs, name) for name in os.listdir(description.logs) if ours.fullmatch(name)

@@ -35,6 +35,9 @@ and not counted as the system's traffic."""
 PACKET = 1500
 """Maximum size in bytes of a small message, which is sent between the packets of large ones."""
 
+STALE = "the server closed a connection that had been used before"
+"""The detail of a failure after which a browser would repeat a read."""
+
 
 class Rates(Record, frozen=True):
     """The bandwidth of a process's link in bytes per second; None: unlimited."""

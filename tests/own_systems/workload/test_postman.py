@@ -56,6 +56,7 @@ def test_bodies_with_comments_and_dynamic_variables_are_json(tmp_path):
     raw = '{"lat": {{$randomLatitude}}, // it\'s {{unset}}\n /* a */ "url": "http://a/*b*/"}'
     (step,) = read(tmp_path, {"item": [post(raw), post("{{$randomBitcoin}}")]})
     sent = json.loads(step.request.concrete(Random(1), "").body)
-    assert 0 <= sent["lat"] <= 90 and sent["url"] == "http://a/*b*/"
+    assert 0 <= sent["lat"] <= 90
+    assert sent["url"] == "http://a/*b*/"
     requests("c.json", tmp_path, notes := [])
     assert "cannot make a value for {{$randomBitcoin}}" in notes[0].text

@@ -90,10 +90,12 @@ def test_https_redirects_compression_uploads_and_streams(site):
     assert site.visit("WS /chat bye").code == "broken"
 
 
-def test_a_lost_connection_fails_one_request_which_is_not_repeated(site):
-    assert site.visit("GET /", "GET /hang-up").outcome == "info"
+def test_only_a_read_is_repeated_when_its_reused_connection_is_lost(site):
+    assert site.visit("GET /", "POST /hang-up").outcome == "info"
     assert site.visit("GET /raise").code == "http-500"
     assert site.json("GET /seen/hang-up") == 1
+    assert site.visit("GET /", "GET /hang-up").outcome == "info"
+    assert site.json("GET /seen/hang-up") == 3
 
 
 def test_values_are_expected_at_once_or_eventually(site):

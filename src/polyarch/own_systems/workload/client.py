@@ -16,6 +16,7 @@ from polyarch.own_systems.workload.redirects import REDIRECTS, redirected
 from polyarch.own_systems.workload.sessions import Sent, Session
 from polyarch.own_systems.workload.statuses import EVENTS, PATIENCE
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT
+from polyarch.runtimes.base import STALE
 
 if TYPE_CHECKING:
     from polyarch.own_systems.workload.connections import Doors, Until
@@ -29,10 +30,17 @@ _SPECIAL = frozenset((SCHEME, PORT, TIMEOUT, "host", "accept-encoding", "connect
 class Client:
     """The connections of all users."""
 
-    def __init__(self, node: Node, addresses: Mapping[str, str], members: Sequence[str]) -> None:
+    def __init__(
+        self,
+        node: Node,
+        addresses: Mapping[str, str],
+        members: Sequence[str],
+        host_ports: Mapping[str, int] = {},
+    ) -> None:
         from polyarch.own_systems.workload.connections import Doors  # only a live run pays for aiohttp
 
         self._node, self._addresses, self._open = node, addresses, Doors
+        self._host_ports = host_ports
         self._process: Any = node._env.process  # type: ignore[attr-defined]
         self._doors: dict[str | int, Doors] = {}
         self._is_plain: dict[str, bool] = {}
@@ -115,7 +123,9 @@ class Client:
     def _doors_of(self, service: str) -> Doors | None:
         place = self._process.http_ports.get(self._addresses[service])
         if place and place not in self._doors:
-            self._doors[place] = self._open(place)
+            own = (key for key in self._host_ports if key.startswith(f"{service}:"))
+            ports = {int(key.partition(":")[2]): self._host_ports[key] for key in own}
+            self._doors[place] = self._open(place, ports)
             self._process.hold(asyncio.ensure_future(self._doors[place].hold()))
         return self._doors.get(place)
 
@@ -126,7 +136,12 @@ class Client:
         may_be_plain = self.measures and request.method in _PLAIN and _SPECIAL.isdisjoint(headers)
         may_be_plain = may_be_plain and request.target.isascii() and self._is_plain.get(kind, True)
         if may_be_plain and kind in self._is_plain:
-            return await self._node.at(address, Http, timeout=PATIENCE).http(request)
+            self._process.http_hosts[address] = doors.main.host
+            try:
+                return await self._node.at(address, Http, timeout=PATIENCE).http(request)
+            except Broken as failure:
+                if request.method != "GET" or STALE not in failure.detail:
+                    raise
         if (
             may_be_plain and not doors.main.tls
         ):  # an idle connection would occupy a server that has one thread

@@ -1,7 +1,7 @@
 """One request and its answer, over HTTP, HTTPS, an event stream or a WebSocket.
 
-Every connection goes to a door of the sandbox: no name is resolved, and no proxy is used.  Nothing is sent
-twice, and redirects and cookies are left to the caller.  All of this must run in tasks of asyncio."""
+Every connection goes to a door of the sandbox: no name is resolved, and no proxy is used.  No write is
+sent twice, and redirects and cookies are left to the caller.  All of this must run in tasks of asyncio."""
 
 from __future__ import annotations
 
@@ -9,58 +9,26 @@ import asyncio
 import contextlib
 import json
 import re
-import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from urllib.parse import quote
 
 import aiohttp
 from yarl import URL
 
-from polyarch.core import BadArguments, Request, Response, Timeout, Unreachable
+from polyarch.core import BadArguments, Failure, Request, Response, Timeout, Unreachable
 from polyarch.core.errors import Broken, failure_from_wire
-from polyarch.own_systems.workload.statuses import CONNECTIONS, EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
+from polyarch.own_systems.workload.connectors import ANY_CERTIFICATE, Attempt, connector_to
+from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
 
 Until = Callable[[Response], bool] | None
 """Whether a message of a stream is the awaited one; None: the first one is."""
 _QUIET, _GREETING, _HANDSHAKE = 2.0, 0.3, 3.0
 """Seconds for a stream's first message, for a greeting on a WebSocket, and for finding out about TLS."""
-_FRESH = 1.0
-"""Seconds for which an idle connection is used again; gunicorn closes it after two."""
 _LARGEST = 64 << 20
 _VISIBLE = "".join(map(chr, range(33, 127))).replace("#", "")
 _OF_THE_CONNECTION = (SCHEME, PORT, TIMEOUT, "content-length", "transfer-encoding")
-
-# The system is the user's own, behind a private socket, and its certificate is for other names.
-_ANY_CERTIFICATE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-_ANY_CERTIFICATE.check_hostname, _ANY_CERTIFICATE.verify_mode = False, ssl.CERT_NONE
-
-
-class _Lenient(aiohttp.client_proto.ResponseHandler):
-    """Keeps an answer that is longer than it says, as curl and browsers do.  aiohttp drops all that it has
-    parsed together with the surplus, so the head is parsed first."""
-
-    def data_received(self, data: bytes) -> None:
-        if data.startswith(b"HTTP/") and 4 <= (end := data.find(b"\r\n\r\n") + 4) < len(data):
-            super().data_received(data[:end])
-            data = data[end:]
-        super().data_received(data)
-
-
-class _Connector(aiohttp.BaseConnector):
-    """Connects to one door, whatever the URL names.  aiohttp's connector for Unix sockets has no TLS."""
-
-    def __init__(self, door: Door) -> None:
-        super().__init__(limit=CONNECTIONS, keepalive_timeout=_FRESH)
-        self.door = door
-
-    async def _create_connection(
-        self, req: aiohttp.ClientRequest, traces: object, timeout: object
-    ) -> aiohttp.client_proto.ResponseHandler:
-        protocol = _Lenient(asyncio.get_running_loop())
-        await self.door.connect(protocol, _server_name(req.headers["host"]) if req.is_ssl() else "")
-        return protocol
 
 
 class _Answer(aiohttp.ClientResponse):
@@ -78,11 +46,19 @@ class _Answer(aiohttp.ClientResponse):
 
 
 async def _once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
-    """Keep aiohttp from repeating a request whose connection was lost."""
-    try:
-        return await send(request)
-    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError):
-        raise Broken("the server closed the connection") from None
+    """Repeat a read whose reused connection was closed, as browsers do, and keep aiohttp from repeating
+    anything else.  It does not follow the redirect of a WebSocket either."""
+    while True:
+        try:
+            answer = await send(request)
+        except (aiohttp.ClientConnectionError, ConnectionError):
+            if not (isinstance(request, Attempt) and request.may_be_repeated):
+                raise Broken("the server closed the connection") from None
+        else:
+            if "sec-websocket-key" in request.headers and 300 <= answer.status < 400:
+                answer.close()
+                raise aiohttp.TooManyRedirects(answer.request_info, ())
+            return answer
 
 
 def _server_name(host: str) -> str:
@@ -97,13 +73,16 @@ class Door:
         """A Unix socket, or a port on loopback."""
         self.tls: bool | None = None
         """None until the server has shown it."""
-        self._client: aiohttp.ClientSession | None = None
+        self.host = f"localhost:{place}" if isinstance(place, int) else "localhost"
+        """What a browser would call it."""
+        self._clients: dict[str, aiohttp.ClientSession] = {}
+        """By the server's name for TLS."""
         self._greets: dict[str, bool] = {}
         """By WebSocket: whether the server speaks first."""
 
     async def connect(self, protocol: asyncio.Protocol, name: str = "") -> asyncio.BaseTransport:
         """Open a connection; with TLS if the server's name is given."""
-        loop, tls = asyncio.get_running_loop(), _ANY_CERTIFICATE if name else None
+        loop, tls = asyncio.get_running_loop(), ANY_CERTIFICATE if name else None
         try:
             transport, _ = await (
                 loop.create_unix_connection(
@@ -136,25 +115,52 @@ class Door:
             response = await self._attempt(request, until)
             if response.status != 400 or b"HTTPS" not in response.body or not await self.speaks_tls(request):
                 self.tls = False
-                return response
+                is_misnamed = response.status in (400, 421) and "host" not in request.headers
+                if not (is_misnamed and await self._turns_to_its_address()):
+                    return response
         except Timeout as failure:
             if failure.code == Timeout.code or not await self.speaks_tls(request):
                 raise
         return await self._attempt(request, until)
 
+    async def _turns_to_its_address(self) -> bool:
+        """Call the server 127.0.0.1 from now on, if it accepts only that."""
+        address, statuses = self.host.replace("localhost", "127.0.0.1"), []
+        with contextlib.suppress(Failure):
+            for host in self.host, address:
+                statuses.append((await self._attempt(Request("GET", "/", b"", {"host": host}), None)).status)
+            if statuses[0] in (400, 421) and statuses[1] != statuses[0]:
+                self.host = address
+        return self.host == address
+
+    def client(self, host: str) -> aiohttp.ClientSession:
+        """The client for requests to the addresses from ``url``."""
+        name = _server_name(host) if self.tls else ""
+        if name not in self._clients:
+            self._clients[name] = aiohttp.ClientSession(
+                connector=connector_to(self.place, name), cookie_jar=aiohttp.DummyCookieJar(),
+                middlewares=(_once,), request_class=Attempt, response_class=_Answer,
+                timeout=aiohttp.ClientTimeout(), trust_env=False, max_field_size=1 << 16,
+                skip_auto_headers=("content-type", "accept-encoding"), headers={"user-agent": "polyarch"},
+            )  # fmt: skip
+        return self._clients[name]
+
+    def url(self, target: str) -> URL:
+        """The address of a path and its query."""
+        path, _, query = quote(target.partition("#")[0], safe=_VISIBLE).partition("?")
+        port = self.place if isinstance(self.place, int) else None
+        return URL.build(
+            scheme="http", host="127.0.0.1", port=port, path=path, query_string=query, encoded=True
+        )
+
     async def _attempt(self, request: Request, until: Until) -> Response:
-        self._client = client = self._client or aiohttp.ClientSession(
-            connector=_Connector(self), cookie_jar=aiohttp.DummyCookieJar(), middlewares=(_once,),
-            timeout=aiohttp.ClientTimeout(), trust_env=False, max_field_size=1 << 16, response_class=_Answer,
-            skip_auto_headers=("content-type", "accept-encoding"), headers={"user-agent": "polyarch"},
-        )  # fmt: skip
         headers = {n: _as_text(v) for n, v in request.headers.items() if n not in _OF_THE_CONNECTION}
-        origin = "https://localhost" if self.tls else "http://127.0.0.1"
+        client = self.client(headers.setdefault("host", self.host))
         try:
             async with asyncio.timeout(float(request.headers.get(TIMEOUT, PATIENCE))):
                 if request.method == TCP:
                     return await self._line(request.target)
-                url = URL(origin + quote(request.target.partition("#")[0], safe=_VISIBLE), encoded=True)
+                url = self.url(request.target)
                 if request.method == WEBSOCKET:
                     async with client.ws_connect(url, headers=headers) as socket:
                         return await self._message(socket, request, until)
@@ -220,8 +226,8 @@ class Door:
 
     async def close(self) -> None:
         """Close all connections."""
-        if self._client is not None:
-            await self._client.close()
+        for client in self._clients.values():
+            await client.close()
 
 
 def _as_text(value: str) -> str:
@@ -271,8 +277,9 @@ async def _event(stream: aiohttp.StreamReader, until: Until) -> bytes:
 class Doors:
     """The ports at which users reach one service."""
 
-    def __init__(self, main: str | int) -> None:
-        """The sockets of a service's doors differ only in their suffixes, which are the ports."""
+    def __init__(self, main: str | int, host_ports: Mapping[int, int] = {}) -> None:
+        """The sockets of a service's doors differ only in their suffixes, which are the ports.  A door is
+        also known by the port of the machine at which it would be published."""
         self.main, path = Door(main), Path(str(main))
         beside = sorted(path.parent.glob(f"{path.stem}.*")) if isinstance(main, str) else []
         self.by_port = {
@@ -280,6 +287,10 @@ class Doors:
             for one in beside
             if one.suffix[1:].isdigit()
         }
+        for port, door in list(self.by_port.items()):
+            outer = host_ports.get(port, port)
+            door.host = "localhost" if outer in (80, 443) else f"localhost:{outer}"
+            self.by_port.setdefault(outer, door)
         self._secure: Door | None = None
 
     async def exchange(self, request: Request, until: Until = None) -> Response:

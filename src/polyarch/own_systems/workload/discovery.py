@@ -81,16 +81,21 @@ class Discovery:
         """Whether there was time for all candidates."""
         self._random, self._until = Random(0).fork("discovery"), time.monotonic() + _SECONDS
 
-    async def run(self, front: str, *, writes: bool, logs_in: bool) -> None:
-        """Look at the front, and at other published services as long as no write is accepted."""
-        others = [name for name in possible_fronts(self.description) if name != front] if writes else []
+    async def run(self, front: str, *, writes: bool, logs_in: bool, others: Sequence[str] = ()) -> None:
+        """Look at the front, and at the other services that users can reach.  Once a write is accepted, those
+        are skipped that another one is known to call."""
+        others = [name for name in others or possible_fronts(self.description) if name != front and writes]
+        services = self.description.services
+        behind = {name for one in services for name in one.needs}
+        behind |= {name for name in others for one in services if f"//{name}" in str(one.environment)}
+        has_proxy = any(one.what in WEB_SERVERS for one in services)
         for name, host in ((front, ""), *zip(others, others)):
+            if self.writes and (has_proxy or name in behind):
+                continue
             candidates = await self._offered(name, host)
             self.candidates += candidates
             if writes:
                 await self._write(candidates, host, logs_in=logs_in and not self.setup)
-            if self.writes:
-                return
 
     async def reads(self) -> list[Script]:
         """The reads that succeed.  Writes would change the answers for ids that do not exist yet."""

@@ -34,7 +34,7 @@ _MOST_KEPT = 50_000
 """Different requests of a log that are in memory at a time."""
 _MOST_VALUES, _MOST_TARGETS = 20, 5
 """How many requests stand for a kind: if one part of it varies, and if several do."""
-_OF_THE_BROWSER = re.compile(
+OF_THE_BROWSER = re.compile(
     r"(:|sec-|proxy-|if-none-|if-modified-).*|host|cookie|origin|referer|connection|keep-alive|upgrade.*|te|expect"
     r"|content-length|(accept|content|transfer)-encoding|priority|pragma|cache-control|dnt"
 )
@@ -106,7 +106,7 @@ def own_entries(entries: list[Any]) -> tuple[list[Any], str]:
 def _recorded(request: dict[str, Any], path: str, query: str) -> Template | None:
     """None if its body cannot be sent again."""
     pairs = ((str(one["name"]).lower(), str(one["value"])) for one in request.get("headers") or ())
-    headers = {k: v for k, v in pairs if not _OF_THE_BROWSER.fullmatch(k) and f"{k}{v}".isprintable()}
+    headers = {k: v for k, v in pairs if not OF_THE_BROWSER.fullmatch(k) and f"{k}{v}".isprintable()}
     posted = request.get("postData") or {}
     body, kind = posted.get("text") or "", posted.get("mimeType") or ""
     if not isinstance(body + kind, str) or not re.fullmatch("[A-Za-z-]+", request["method"]):

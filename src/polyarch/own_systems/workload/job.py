@@ -8,28 +8,29 @@ import functools
 import itertools
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from polyarch.core import Failure, Job, Operation, Request, Verdict, parameter
-from polyarch.core.errors import Refused
+from polyarch.core import Job, Operation, Request, Verdict, parameter
 from polyarch.core.job import Done, Visit
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.jobs.pay_per_use import MEASURES
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.detect import described
+from polyarch.own_systems.readers.located_yaml import Map
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.workload.postman_variables import environment_in
 from polyarch.own_systems.workload.read_back import key_of
+from polyarch.own_systems.workload.secrets import secrets_for
+from polyarch.own_systems.workload.setup import perform
 from polyarch.own_systems.workload.sources import Template, arrivals, guessed
 from polyarch.own_systems.workload.statuses import NO_VERDICT, words_of
 from polyarch.own_systems.workload.user import KEPT, Answer, Asking, User, confirms
 from polyarch.own_systems.workload.visits import (
-    SETUP,
     Manner,
     Script,
     label,
@@ -60,8 +61,8 @@ __all__ = [
 ACCEPTED = "requests are accepted"
 CONFIRMED, ONCE = "what was confirmed is there", "nothing is done twice"
 """Verdicts of an audit."""
-_PAUSE, _STARTING = 0.25, 120
-"""Seconds between two attempts, and their number for a setup while the system is still starting."""
+_PAUSE = 0.25
+"""Seconds between two looks for missing work."""
 _UNIQUE = re.compile(r"(?<!\d)[1-9]\d{15}(?!\d)")
 _IN_VAIN = 12
 """Number of read-backs without progress, after which missing work is not expected to appear."""
@@ -154,12 +155,36 @@ class Requests(Job):
         """The setup and the visits in the system's settings."""
         if not self.file or self.file.startswith("$ "):
             return Script(steps=()), []
-        return scripts_in(read_settings(Path(self.file), os.environ))
+        return self.read(read_settings(Path(self.file), os.environ))
+
+    def read(self, settings: Map) -> tuple[Script, list[Script]]:
+        """The setup and the visits in these settings."""
+        setup, visits = scripts_in(settings)
+        services = self._description.services if setup.commands and self._description else ()
+        running = [service.name for service in services if not service.completes]
+        for command in (one for one in setup.commands if one.service not in running):
+            raise ValueError(
+                f"{command.place}: no service {command.service!r} keeps running; "
+                f"choose from {', '.join(running)}"
+            )
+        return self._placed([setup])[0], self._placed(visits)
+
+    @functools.cached_property
+    def secrets(self) -> dict[str, str]:
+        """The values of ``{env:NAME}`` in the requests."""
+        description = self._description
+        texts = (
+            self.ask,
+            self.final,
+            repr(self._written),
+            repr(description and (description.ask, description.audit)),
+        )
+        return secrets_for(texts, Path(description.root if description else "."))
 
     @functools.cached_property
     def setup(self) -> Script:
         """What is done once, before all visits."""
-        return self._placed([self._written[0]])[0]
+        return self._written[0]
 
     def adopt(self, scripts: list[Script], *, has_writes: bool) -> None:
         """Replace the guesses from the source by those that the running system has accepted."""
@@ -192,7 +217,7 @@ class Requests(Job):
         if self.ask or description is None:
             return self.scripts_for(self.ask.splitlines())
         lines = guessed(description) if self.is_guessed else description.ask
-        return [*self.scripts_for(lines, description.root), *self._placed(self._written[1])]
+        return [*self.scripts_for(lines, description.root), *self._written[1]]
 
     @property
     def templates(self) -> list[Template]:
@@ -215,19 +240,14 @@ class Requests(Job):
         return sum(s.weight * len(s.steps) for s in self.scripts) / sum(s.weight for s in self.scripts)
 
     async def prepare(self, client: Any) -> None:
-        """Perform the setup.  Its first request is repeated while the system is still starting."""
-        setup = self.setup
-        for at, step in enumerate(setup.visit(Random(0), SETUP, SETUP)):
-            for left in reversed(range(1 if at else _STARTING)):
-                try:
-                    answer = await client.ask(*step.arguments)
-                    break
-                except Failure as failure:
-                    if not left or failure.code.startswith(("http-2", "http-3", "http-4", "no-capture")):
-                        raise Refused(f"setup: {step.kind} fails: {failure.code} {failure.detail}") from None
-                    await asyncio.sleep(_PAUSE)
-            if (answer.status >= 400 or answer.error) and not setup.steps[at].status:
-                raise Refused(f"setup: {step.kind} gets {answer.status}: {words_of(answer.body)}")
+        """Perform the setup, unless it has commands."""
+        await self.prepare_live(client, None, lambda _: None)
+
+    async def prepare_live(self, client: Any, sandbox: Any, phase: Callable[[str], object]) -> None:
+        """Perform the setup, and report each step."""
+        if self.secrets:
+            await client.know(self.secrets)
+        await perform(self.setup, client, sandbox, phase)
 
     def visits(self, random: Random) -> Iterator[Visit]:
         wanted = self.scripts
@@ -278,8 +298,9 @@ class Requests(Job):
             for kind in self.kinds
             if (reason := refusal([done for done in history if done.name == kind], redirects=False))
         ]
-        learnt = len(refused) < len(self.kinds) or None  # a few wrongly derived requests do no harm
-        accepted = Verdict(ACCEPTED, learnt, "; ".join(refused))
+        # A few wrongly guessed requests do no harm.
+        learnt = len(refused) < len(self.kinds) if self.is_guessed else not refused
+        accepted = Verdict(ACCEPTED, learnt or None, "; ".join(refused))
         if why := next((NO_VERDICT[done.code] for done in history if done.code in NO_VERDICT), ""):
             accepted = Verdict(ACCEPTED, None, why, undecided=True)
         if audit is None:

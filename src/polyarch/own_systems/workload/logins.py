@@ -56,7 +56,7 @@ class Logins:
 
     def __init__(
         self,
-        send: Callable[[Session, Sent], Awaitable[Response]],
+        send: Callable[[Session, Sent], Awaitable[bool]],
         sleep: Callable[[float], Awaitable[object]],
     ) -> None:
         self._send, self._sleep = send, sleep
@@ -115,13 +115,21 @@ class Logins:
         self.refresh(session)
         return renewals != self.renewals
 
+    async def afresh(self, session: Session) -> Session | None:
+        """The same user after a new login, if there is a login; None if that fails."""
+        fresh = Session({}, dict(session.values), session.logins or self.setup.logins)
+        if not any(LOGIN.search(sent.target) and sent.method != "GET" for sent in fresh.logins):
+            fresh.logins = self.setup.logins  # the user's own steps have only fetched a form's token
+        if not any(LOGIN.search(sent.target) and sent.method != "GET" for sent in fresh.logins):
+            return session
+        return fresh if await self.repeat(fresh) else None
+
     async def repeat(self, session: Session) -> bool:
         """Repeat a user's own login.  Returns whether its last step succeeded: a registration before it may
         well be refused."""
         succeeded = False
         with contextlib.suppress(Failure):
             for sent in session.logins:
-                response = await self._send(session, sent)
-                succeeded = response.status < 400 and not session.capture(sent.capture, response)
+                succeeded = await self._send(session, sent)
             return succeeded
         return False

@@ -40,6 +40,8 @@ class _Write:
     """The latest answer to its read-back, as from ``_look``."""
     times: int | None = None
     """How often its work is there; None: unknown."""
+    is_doubtful: bool = False
+    """Whether it is missing for a user who cannot log in, and so might only be hidden."""
     at: float = dataclasses.field(default_factory=time.monotonic)
 
 
@@ -47,8 +49,10 @@ class ReadBacks:
     """The writes that name a read-back.  Many systems answer 200 for what they do not have, so answers are
     compared with those for names that were never written."""
 
-    def __init__(self, send: Send) -> None:
-        self._send = send
+    def __init__(
+        self, send: Send, log_in: Callable[[Session], Awaitable[Session | None]] | None = None
+    ) -> None:
+        self._send, self._log_in = send, log_in
         self._writes: list[_Write] = []
         self._absent: dict[str, list[tuple[int, bytes, int]]] = {}
         """By kind: the answers for names that were never written."""
@@ -82,12 +86,36 @@ class ReadBacks:
         self._learn()
         for write in self._writes:
             write.times = self._times(write.how.kind, write.answer)
+        if everything:
+            await self._control()
         blind = {kind for kind, answers in self._absent.items() if answers and self._times(kind, answers[1])}
         return {
             key_of(write.how): write.times
             for write in self._writes
-            if write.times is not None and write.how.kind not in blind
+            if write.times is not None
+            and write.how.kind not in blind
+            and (write.times or not write.is_doubtful)
         }
+
+    async def _control(self) -> None:
+        """Look again after a new login, because many sites answer "not found" to a user whom they have
+        forgotten.  A user who still sees other writes of the kind needs none."""
+        seeing = {(write.how.kind, str(write.session.cookies)) for write in self._writes if write.times}
+        renewed: dict[str, Session | None] = {}
+        for write in [write for write in self._writes if write.confirmed and write.times == 0]:
+            old, write.is_doubtful = write.session, False
+            if self._log_in is None or not old.cookies or (write.how.kind, str(old.cookies)) in seeing:
+                continue
+            if (user := str([sent for sent in old.logins if sent.method != "GET"])) not in renewed:
+                renewed[user] = await self._log_in(old)
+            if (fresh := renewed[user]) is None:
+                write.is_doubtful = True
+            elif fresh.logins:
+                with contextlib.suppress(Failure):
+                    session = Session(dict(fresh.cookies), old.values, old.logins)
+                    answer = await self._look(write.how, session, write.how.unique)
+                    if times := self._times(write.how.kind, answer):
+                        write.session, write.answer, write.times = session, answer, times
 
     async def _answer(self, write: _Write, latest: Session) -> tuple[int, bytes, int] | None:
         how = write.how

@@ -11,7 +11,7 @@ from email.utils import parsedate_to_datetime
 from html.parser import HTMLParser
 from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import quote, quote_plus
+from urllib.parse import quote, quote_plus, unquote
 
 from polyarch.core import Request, Response
 from polyarch.own_systems.workload.curl import Field
@@ -19,8 +19,9 @@ from polyarch.own_systems.workload.statuses import words_of
 
 __all__ = ["Session", "check_capture"]
 
-_NAME = re.compile(r"\{(\w+)\}")
+_NAME = re.compile(r"\{((?:env:)?\w+)\}")
 _FORM = re.compile(r"[\w.%\[\]-]+=[^&\s]*(&[\w.%\[\]-]+=[^&]*)*")
+_FIELD = re.compile(rb"""<!--.*?(?:-->|\Z)|(<(?:input|meta)\s(?:"[^"]*+"|'[^']*+'|[^<>])*+>)""", re.I | re.S)
 _FORM_TYPE = "application/x-www-form-urlencoded"
 _LONG_AGO = 2020
 """A server deletes a cookie by letting it expire before this year."""
@@ -43,6 +44,7 @@ class Session:
     """One user's cookies and values."""
 
     cookies: dict[str, str] = dataclasses.field(default_factory=dict)
+    """By name; one that is for a part of the site has its path too: ``id;/admin``."""
     values: dict[str, str] = dataclasses.field(default_factory=dict)
     logins: tuple[Sent, ...] = ()
     """The requests by which this user has logged in."""
@@ -60,10 +62,10 @@ class Session:
             sent.setdefault("content-type", "application/json")
         elif _FORM.fullmatch(body):
             sent.setdefault("content-type", _FORM_TYPE)
-        if self.cookies:
+        if cookies := self._cookies_for(self._filled(target, quote)):
             own = sent.get("cookie", "")
             named = {pair.partition("=")[0].strip() for pair in own.split(";")}
-            pairs = (f"{name}={value}" for name, value in self.cookies.items() if name not in named)
+            pairs = (f"{name}={value}" for name, value in cookies if name not in named)
             sent["cookie"] = "; ".join(filter(None, (own, *pairs)))
         if form:
             content, kind = self._encoded(form)
@@ -72,6 +74,22 @@ class Session:
         kind = sent.get("content-type", "")
         body = self._filled(body, quote_plus if _FORM_TYPE in kind else _in_json if "json" in kind else str)
         return Request(method, self._filled(target, quote), body.encode(), sent)
+
+    def _cookies_for(self, target: str) -> list[tuple[str, str]]:
+        """Those whose paths match, the longest first (RFC 6265, 5.4)."""
+        asked = target.partition("?")[0] + "/"
+        kept = [(*key.partition(";")[::2], value) for key, value in self.cookies.items()]
+        kept.sort(key=lambda cookie: -len(cookie[1]))
+        return [(name, value) for name, path, value in kept if asked.startswith(f"{path}/")]
+
+    def cookie(self, name: str) -> str | None:
+        """The value of a cookie, whatever its path."""
+        return next((value for key, value in self.cookies.items() if key.partition(";")[0] == name), None)
+
+    def value_at(self, where: str, response: Response) -> str | None:
+        """The value at a place in an answer, such as ``json:token``."""
+        source, _, key = where.partition(":")
+        return _SOURCES[source](self, response, key.strip())
 
     def _encoded(self, form: Sequence[Field]) -> tuple[bytes, str]:
         """A body with uploads, and its type."""
@@ -92,10 +110,12 @@ class Session:
         return _NAME.sub(lambda m: escape(values[m[1]]) if m[1] in values else m[0], text) if values else text
 
     def keep_cookies(self, response: Response) -> None:
-        """Set and delete cookies.  Their paths and domains are ignored."""
+        """Set and delete cookies.  Domains are ignored, and one without a path is for the whole site."""
         for line in response.cookies:
             pair, *attributes = (part.strip() for part in line.split(";"))
             name, _, value = pair.partition("=")
+            paths = [one[5:].rstrip("/") for one in attributes if one.lower().startswith("path=/")]
+            name += f";{paths[-1]}" if paths and paths[-1] else ""
             self.cookies[name] = value
             if any(map(_has_expired, attributes)):
                 del self.cookies[name]
@@ -103,8 +123,7 @@ class Session:
     def capture(self, wanted: Mapping[str, str], response: Response) -> str:
         """Keep values from an answer.  Returns the place of one that it lacks."""
         for name, where in wanted.items():
-            source, _, key = where.partition(":")
-            value = _SOURCES[source](self, response, key.strip())
+            value = self.value_at(where, response)
             if value is None:
                 return where
             self.values[name] = value
@@ -113,8 +132,7 @@ class Session:
     def unmet(self, expected: Mapping[str, str], response: Response) -> str:
         """How an answer differs from the values that are expected at its places; empty if it does not."""
         for where, text in expected.items():
-            source, _, key = where.partition(":")
-            value, wanted = _SOURCES[source](self, response, key.strip()), self._filled(text, str)
+            value, wanted = self.value_at(where, response), self._filled(text, str)
             if not _are_equal("null" if value is None else value, wanted):
                 return f"{where} is {'missing' if value is None else words_of(value)[:60]}, not {wanted}"
         return ""
@@ -165,10 +183,16 @@ class _Fields(HTMLParser):
             self.found.setdefault(named.get("name"), named.get("value", named.get("content")))
 
 
-def _field(_: Session, response: Response, name: str) -> str | None:
+def fields_of(response: Response) -> dict[str | None, str | None]:
+    """The values of a page's ``input`` and ``meta`` elements, by name."""
     fields = _Fields()
-    fields.feed(response.body.decode(errors="replace"))
-    return fields.found.get(name)
+    fields.feed(b"".join(_FIELD.findall(response.body)).decode(errors="replace"))
+    return fields.found
+
+
+def _in_location(_: Session, response: Response, pattern: str) -> str | None:
+    found = re.search(pattern, unquote(response.headers.get("location", "")))
+    return found and found[1 if found.re.groups else 0]
 
 
 def _matched(_: Session, response: Response, pattern: str) -> str | None:
@@ -178,11 +202,13 @@ def _matched(_: Session, response: Response, pattern: str) -> str | None:
 
 _SOURCES: dict[str, Callable[[Session, Response, str], str | None]] = {
     "json": _json,
-    "field": _field,
+    "field": lambda _, response, name: fields_of(response).get(name),
     "header": lambda _, response, name: {"content-type": response.content_type, **response.headers}.get(
         name.lower()
     ),
-    "cookie": lambda session, _, name: session.cookies.get(name),
+    "cookie": lambda session, _, name: session.cookie(name),
+    "decoded-cookie": lambda session, _, name: (value := session.cookie(name)) and unquote(value),
+    "location": _in_location,
     "regex": _matched,
 }
 
@@ -195,7 +221,7 @@ def check_capture(where: str, field: str = "capture") -> None:
             f"{field}: write json:PATH, field:NAME, header:NAME, cookie:NAME or regex:PATTERN, not {where!r}"
         )
     try:
-        re.compile(key.strip() if source == "regex" else "")
+        re.compile(key.strip() if source in ("regex", "location") else "")
     except re.error as error:
         raise ValueError(f"{field}: {key!r} is not a regular expression: {error}") from None
 

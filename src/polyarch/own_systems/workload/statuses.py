@@ -56,6 +56,8 @@ class Statuses:
             usual[status, place] += 1
             return False
         self._refusals[kind] = self._refusals[kind] + 1 if status >= 400 else 0
+        if status == 200 and not got and not varies and usual and all(place for _, place in usual):
+            return True  # a form that is shown again has not been accepted
         if status < 300 or status == 304 or not any(known < 400 for known, _ in usual):
             return False
         if varies and status in _OF_THE_VALUES:

@@ -34,7 +34,8 @@ SCHEME, PORT, TIMEOUT = ":scheme", ":port", ":timeout"
 KINDS = ("unique", "word", "email", "uuid", "date")
 """The names of placeholders."""
 _PLACEHOLDER = re.compile(
-    r"\{(?:(?P<low>\d+)-(?P<high>\d+)|(?P<kind>unique|word|email|uuid|date)|(?P<choice>[\w.@+-]+(?:,[\w.@+-]+)+))\}"
+    r"\{(?:(?P<low>\d+)-(?P<high>\d+)|(?P<kind>unique(?:-uuid)?|word|email|uuid|date)"
+    r"|(?P<choice>[\w.@+-]+(?:,[\w.@+-]+)+))\}"
 )
 _WEIGHT = re.compile(r"(\d+(?:\.\d+)?)% +")
 _REQUEST = re.compile(
@@ -77,12 +78,14 @@ class Template(Record, frozen=True, kw_only=True):
     """Whether it is sent with TLS, if the service has that."""
     form: tuple[Field, ...] = ()
     """Uploads and other fields, in place of the body."""
+    name: str = ""
+    """What reports call it, in place of its whole line."""
 
     @property
     def placeholders(self) -> set[str]:
         """The kinds of its placeholders: ``unique``, ``word``, …, and ``""`` for ranges and choices."""
         text = "" if self.is_literal else str(self)
-        return {found["kind"] or "" for found in _PLACEHOLDER.finditer(text)}
+        return {(found["kind"] or "").removesuffix("-uuid") for found in _PLACEHOLDER.finditer(text)}
 
     def concrete(self, random: Random, load: str, unique: str = "") -> Asked:
         """Generate a request.  ``load`` names the load that it belongs to: the same seed gives the same
@@ -100,9 +103,9 @@ class Template(Record, frozen=True, kw_only=True):
                 return chosen.zfill(len(low)) if low.startswith("0") and len(low) > 1 else chosen
             if choice := found["choice"]:
                 return str(random.choice(choice.split(",")))
-            if found["kind"] == "unique":
+            if found["kind"].startswith("unique"):
                 unique = unique or unique_value(random, load)
-                return unique
+                return unique if found["kind"] == "unique" else _uuid(Random(0).fork(unique))
             return _KINDS[found["kind"]](random)
 
         target, body, *headers = (
@@ -174,7 +177,7 @@ def template(text: str, captured: Collection[str] = (), folder: str | Path = "."
     if found is None:
         raise ValueError(f"invalid request {text!r}; write METHOD PATH [BODY], as in GET /products/{{1-100}}")
     braces = re.findall(r"\{[^}]*\}?", _PLACEHOLDER.sub("", found["target"] or ""))
-    if wrong := [one for one in braces if one[1:-1] not in captured]:
+    if wrong := [one for one in braces if one[1:-1] not in captured and not one.startswith("{env:")]:
         raise ValueError(
             f"{text!r}: unknown placeholder {wrong[0]}; write {{1-100}}, {{a,b}}, {{word}} or {{unique}}, "
             "or capture it from an answer"

@@ -88,15 +88,19 @@ class User(Node, Asking):
     """The ports that the file publishes on the machine, by service and port: ``web:80``."""
 
     async def start(self) -> None:
-        self.client = Client(self, self.addresses, self.members)
-        self.logins = Logins(self._answer, self.sleep)
+        self.client = Client(self, self.addresses, self.members, self.host_ports)
+        self.logins = Logins(self._log_in, self.sleep)
         self.sessions = {SETUP: self.logins.setup}
         self.latest = self.sessions[SETUP]
         """That of the latest successful request."""
         self.statuses, self.shapes = Statuses(), Shapes()
-        self.writes = ReadBacks(self._read)
+        self.writes = ReadBacks(self._read, self.logins.afresh)
         self.admitted: set[str] = set()
         """The kinds of request for which a login has been good enough."""
+        self.former = Session()
+        """The setup's session before it was repeated."""
+        self.redirecting: set[str] = set()
+        """The writes of the setup that were answered with a redirect."""
         self.patient_until = 0.0
         """Until when reads wait for a rate limit."""
 
@@ -145,12 +149,18 @@ class User(Node, Asking):
                     first, following = await self.client.send(session, sent, how.kind, how.status, until)
                 elif how.kind in self.admitted and has_expired(_credentials(session, sent), first):
                     raise failure_from_wire(EXPIRED, _words(first), True)
-            last, place = await self._followed(session, first, following)
+            last, place, page = await self._followed(session, first, following)
             is_early = last.status == 404 or (last.status < 300 and not unmet(last, expected.values))
             if self.now >= deadline or not is_early or last.content_type == EVENTS or not unmet(last):
                 break
             await self.sleep(_POLL)
-        answer = self._accepted(how, session, sent, first, last, place)
+        answer = self._accepted(how, sent, first, last, place)
+        for name, where in how.capture.items():
+            if session.capture({name: where}, first) and session.capture({name: where}, page):
+                said = f"its answer ({answer.error or answer.status}) has no {where}"
+                raise failure_from_wire("no-capture", said, False)
+        if answer.status < 400 and not how.read_back:
+            self.logins.note(session, sent, first)
         if how.expected and (difference := unmet(last)):
             raise failure_from_wire("unexpected-value", difference, False)
         return answer
@@ -169,27 +179,28 @@ class User(Node, Asking):
 
     async def _followed(
         self, session: Session, first: Response, following: Sent | None
-    ) -> tuple[Response, str]:
-        """The page to which an answer redirects, and its place.  A login or a missing page is no result, so
-        the redirect itself then stands."""
+    ) -> tuple[Response, str, Response]:
+        """The result of a request, and the place and the page to which it redirects.  A login or a missing
+        page is no result, so the redirect itself then stands."""
         place = place_of(first.headers.get("location", "")) if 300 <= first.status < 400 else ""
         if following is None:
-            return first, place
+            return first, place, first
         last, path = await self.client.follow(session, following)
         is_result = (
             last.status >= 500 or last.status == 429 or (last.status < 300 and not is_login_page(path, last))
         )
-        return last if is_result else first, place_of(path)
+        return last if is_result else first, place_of(path), last
 
-    def _accepted(
-        self, how: Manner, session: Session, sent: Sent, first: Response, last: Response, place: str
-    ) -> Answer:
+    def _accepted(self, how: Manner, sent: Sent, first: Response, last: Response, place: str) -> Answer:
         """The answer, unless it is a failure.  ``first`` and ``last``: before and after redirects."""
         status, got = last.status, sent.target if sent.method == "GET" else ""
         wrong = status not in how.status if how.status else status >= 500 or status == 429
         if not wrong and (place or not how.status):
             wrong = self.statuses.is_unusual(how.kind, first.status, place, got, how.varies)
             status = first.status if wrong else status
+        if how.user == SETUP and not got and not how.status:  # a repeated sign-up shows its form again
+            wrong = wrong or (how.kind in self.redirecting and not place)
+            self.redirecting |= {how.kind} if place else set()
         if wrong:
             words = f"redirected to {place}" if place and status < 400 else _words(last)
             raise failure_from_wire(
@@ -201,21 +212,24 @@ class User(Node, Asking):
             if words := self.shapes.error(how.kind, shape, varies=how.varies):
                 raise failure_from_wire(ERROR_ANSWER, words, False)
             error = shape.trouble if shape.is_error and not how.expected else ""
-        for name, where in how.capture.items():
-            if session.capture({name: where}, first) and session.capture({name: where}, last):
-                raise failure_from_wire("no-capture", f"its answer ({error or status}) has no {where}", False)
-        if status < 400 and not how.read_back:
-            self.logins.note(session, sent, first)
         text = last.body[: 2 * KEPT].decode(errors="replace")[:KEPT]
         return Answer(status, text, hashlib.blake2b(last.body, digest_size=8).hexdigest(), place, error=error)
 
-    async def _answer(self, session: Session, sent: Sent) -> Response:
+    async def _answer(self, session: Session, sent: Sent, *, follows: bool = False) -> Response:
         """The answer to a request that is not judged."""
         while True:
-            response, _ = await self.client.send(session, sent)
+            response, following = await self.client.send(session, sent)
+            if follows and following:
+                response, _ = await self.client.follow(session, following)
             if response.status != 429 or self.client.limited_until > self.patient_until:
                 return response
             await self.sleep(max(0.0, self.client.limited_until - self.now))
+
+    async def _log_in(self, session: Session, sent: Sent) -> bool:
+        """Repeat a step of a login, and return whether it has succeeded."""
+        headers = {name: value for name, value in sent.headers.items() if name != TIMEOUT}
+        response = await self._answer(session, sent._replace(headers=headers), follows=sent.method == "GET")
+        return response.status < 400 and not session.capture(sent.capture, response)
 
     async def _read(
         self, session: Session, method: str, target: str, headers: dict[str, str], body: str, service: str
@@ -271,13 +285,29 @@ class User(Node, Asking):
         )
         with contextlib.suppress(Failure):
             first, following = await self.client.send(session, sent)
-            last, _ = await self._followed(session, first, following)
+            last, _, page = await self._followed(session, first, following)
             if first.status < 400 and not wants_login(first):
                 self.admitted.add(manner.kind)
-            if session.capture(manner.capture, first):
-                session.capture(manner.capture, last)
+            for name, where in manner.capture.items():
+                if session.capture({name: where}, first) and session.capture({name: where}, page):
+                    session.values.pop(name, None)
             return Response(last.status, last.body[:_PROBED], last.content_type, first.headers, first.cookies)
         return Response(0)
+
+    @rpc
+    async def known_to(self, user: str) -> list[str]:
+        """The names of the values that a user has."""
+        return list(self.sessions[user].values)
+
+    @rpc
+    async def know(self, values: dict[str, str]) -> None:
+        """Give these values to the setup, and so to all new users."""
+        self.logins.setup.values.update(values)
+
+    @rpc(timeout=_SEVERAL)
+    async def log_in_again(self) -> bool:
+        """Repeat the setup's login, and return whether that has succeeded."""
+        return await self.logins.renew(Session(), self.logins.renewals)
 
     @rpc
     async def learn(self, learning: bool) -> None:
@@ -305,9 +335,19 @@ class User(Node, Asking):
     @rpc
     async def forget(self) -> None:
         """End all sessions, as before the setup."""
+        self.former = self.logins.setup
         self.logins.forget()
         self.sessions = {SETUP: self.logins.setup}
         self.latest = self.sessions[SETUP]
+        self.latest.values.update(self.former.values)  # for the steps that follow a refused one
+
+    @rpc
+    async def recall(self, session: bool) -> None:
+        """End a repeated setup: keep the former login's steps, and its ``session`` if there is no new one."""
+        setup = self.logins.setup
+        setup.logins = self.former.logins or setup.logins
+        if session:
+            setup.cookies.update(self.former.cookies)
 
 
 def _words(response: Response) -> str:

@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import re
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -23,7 +24,8 @@ from polyarch.own_systems.readers.located_yaml import Map, Place, Plain, place_o
 from polyarch.own_systems.workload.curl import Field
 from polyarch.own_systems.workload.documents import parsed
 from polyarch.own_systems.workload.har_and_logs import from_har, lines_of, own_entries
-from polyarch.own_systems.workload.redirects import REDIRECTS
+from polyarch.own_systems.workload.recording.exchanges import Exchange, from_entry, numbered
+from polyarch.own_systems.workload.recording.steps import with_captures
 from polyarch.own_systems.workload.sessions import check_capture
 from polyarch.own_systems.workload.sources import collection_in, requests
 from polyarch.own_systems.workload.templates import KINDS, WEBSOCKET, Template, template, unique_value
@@ -37,7 +39,7 @@ USERS = 4
 _READ_BACK = re.compile(r"\s+=>\s+(?=[A-Z]+ +(?:/|http|ws)|curl )")
 _MOST_WITH_READ_BACKS = 10_000
 _OF_VALUES = ("expect", "eventually", "within")
-_FIELDS = ("ask", "status", "capture", "read_back", *_OF_VALUES)
+_FIELDS = ("ask", "status", "capture", "read_back", *_OF_VALUES, "name")
 _EVENTUALLY, _LONGEST = 10.0, 60.0
 """Seconds for which values are awaited: by default, and at most."""
 
@@ -96,6 +98,16 @@ class Step(Record, frozen=True, kw_only=True):
     expected_back: Expected | None = None
 
 
+class Command(Record, frozen=True, kw_only=True):
+    """A step of the setup that runs inside a service."""
+
+    service: str
+    words: tuple[str, ...]
+    after: int
+    """The number of requests before it."""
+    place: str
+
+
 class Script(Record, frozen=True, kw_only=True):
     """A kind of visit."""
 
@@ -104,6 +116,7 @@ class Script(Record, frozen=True, kw_only=True):
     new_user: bool = False
     """Whether each visit is made by a new user, or by one of ``USERS`` who keep their cookies."""
     cookies: dict[str, str] = {}
+    commands: tuple[Command, ...] = ()
 
     def visit(self, random: Random, load: str, user: str = "") -> Visit:
         """The operations of one visit, in all of which ``{unique}`` has the same value."""
@@ -152,6 +165,8 @@ class Script(Record, frozen=True, kw_only=True):
 
 def label(request: Template) -> str:
     """The label of a kind of request."""
+    if request.name:  # the method comes first in every label
+        return f"{request.method} {request.name.removeprefix(f'{request.method} ')}"
     scheme = "https" if request.is_secure else "http"
     target = f"{scheme}://{request.host}{request.target}" if request.host else request.target
     return " ".join(filter(None, (request.method, target, request.body, *map(str, request.form))))
@@ -226,21 +241,42 @@ def _read_back(line: str, captured: Collection[str], folder: str | Path) -> Temp
     return found
 
 
-def _recorded(path: Path) -> Script:
-    """A browser's recording as one visit.  Of its cookies, those remain that it did not get from the server
-    during the recording."""
+def _entries(path: Path) -> list[dict[str, Any]]:
+    """Those of a HAR file that went to the system, in their order."""
     entries = parsed(path, HAR)["log"]["entries"]
     entries.sort(key=lambda entry: str(entry.get("startedDateTime", "")))
     entries, host = own_entries(entries)
-    steps, cookies, given = [], dict[str, str](), set[str]()
-    for entry in (one for one in entries if urlsplit(one["request"]["url"]).netloc == host):
-        response = entry.get("response") or {}
+    return [one for one in entries if urlsplit(one["request"]["url"]).netloc == host]
+
+
+def _exchanges(entries: list[dict[str, Any]]) -> list[Exchange]:
+    return numbered([from_entry(e, one) for e in entries for one in from_har({"log": {"entries": [e]}}, [])])
+
+
+def exchanges_in(path: Path) -> list[Exchange]:
+    """The requests and answers of a HAR file.  ``ValueError`` says what is wrong with it."""
+    if not path.is_file():
+        raise ValueError(f"no such file: {path}")
+    requests(str(path), ".")
+    if path.suffix.lower() != ".har" or "log" not in parsed(path, HAR):
+        raise ValueError(f"{path}: a draft needs a browser's recording, in a file that ends with .har")
+    return _exchanges(_entries(path))
+
+
+def _recorded(path: Path) -> Script:
+    """A browser's recording as one visit, which captures the values that came from earlier answers.  Of its
+    cookies, those remain that it did not get from the server during the recording."""
+    entries, steps, cookies, given = _entries(path), [], dict[str, str](), set[str]()
+    for entry in entries:
         for name, value in _cookies(entry["request"], "cookie"):
             if name not in given:
                 cookies.setdefault(name, value)
-        given.update(name for name, _ in _cookies(response, "set-cookie"))
-        status = (response["status"],) if response.get("status") in REDIRECTS else ()
-        steps += [Step(request=one, status=status) for one in from_har({"log": {"entries": [entry]}}, [])]
+        given.update(name for name, _ in _cookies(entry.get("response") or {}, "set-cookie"))
+    exchanges = _exchanges(entries)
+    for one, (request, capture) in zip(exchanges, with_captures(exchanges)):
+        steps.append(
+            Step(request=request, status=(one.response.status,) if one.redirects else (), capture=capture)
+        )
     return Script(steps=tuple(steps), new_user=True, cookies=cookies)
 
 
@@ -257,7 +293,7 @@ def _cookies(message: dict[str, Any], header: str) -> Iterator[tuple[str, str]]:
 
 def scripts_in(settings: Map) -> tuple[Script, list[Script]]:
     """The setup and the visits.  ``ValueError`` names the line of a mistake."""
-    setup = Script(steps=_steps(settings.get("setup") or [], settings.at("setup"), set()))
+    setup = _setup(settings.get("setup") or [], settings.at("setup"))
     shared = {name for step in setup.steps for name in step.capture}
     given, place = settings.get("visits") or [], settings.at("visits")
     if isinstance(given, Map):
@@ -268,6 +304,37 @@ def scripts_in(settings: Map) -> tuple[Script, list[Script]]:
     else:
         raise ValueError(f"{place}: visits takes names, each with a list of steps")
     return setup, [_visit(one, place_of(one, place), shared) for one in visits]
+
+
+def _setup(given: Any, place: Place) -> Script:
+    asked, commands = list[Any](), []
+    for one in given if isinstance(given, list) else [given]:
+        if _is_command(one):
+            commands.append(_command(one, len(asked)))
+        else:
+            asked.append(one)
+    return Script(steps=_steps(asked, place, set()), commands=tuple(commands))
+
+
+def _is_command(step: Any) -> bool:
+    return isinstance(step, Map) and bool({"service", "command"} & step.keys()) and "ask" not in step
+
+
+def _command(given: Map, after: int) -> Command:
+    """A line gets a shell only if it needs one, because some images have none."""
+    _check_fields(given, ("service", "command"))
+    service, words = given.get("service"), given.get("command")
+    if isinstance(words, str):
+        try:
+            needs_a_shell = re.search(r"[|&;<>$`*\n]|^\w+=", words.strip())
+            words = ["sh", "-c", words] if needs_a_shell else shlex.split(words)
+        except ValueError:
+            raise ValueError(f"{given.at('command')}: a quote in the command is not closed") from None
+    if not isinstance(service, str) or not isinstance(words, list) or not words:
+        raise ValueError(
+            f"{given.place}: write a command as {{service: web, command: python manage.py migrate}}"
+        )
+    return Command(service=str(service), words=tuple(map(str, words)), after=after, place=str(given.place))
 
 
 def _visit(given: Any, place: Place, shared: set[str]) -> Script:
@@ -285,13 +352,15 @@ def _visit(given: Any, place: Place, shared: set[str]) -> Script:
 def _steps(given: Any, place: Place, captured: set[str]) -> tuple[Step, ...]:
     steps = []
     for one in given if isinstance(given, list) else [given]:
+        if _is_command(one):
+            raise ValueError(f"{one.place}: a command can only be a step of the setup")
         if isinstance(one, Map):
             _check_fields(one, _FIELDS)
             if isinstance(one.get("read_back"), Map):
                 _check_fields(one["read_back"], ("ask", *_OF_VALUES))
         try:
             steps.append(
-                _step(one if isinstance(one, Map) else {"ask": one}, captured, Path(place.file).parent)
+                step_of(one if isinstance(one, Map) else {"ask": one}, captured, Path(place.file).parent)
             )
         except ValueError as error:
             raise ValueError(f"{place_of(one, place)}: {error}") from None
@@ -308,8 +377,8 @@ def _check_fields(given: Map, known: Collection[str]) -> None:
             raise ValueError(f"{given.at(key)}: unknown field {key}; {hint}")
 
 
-def _step(given: dict[str, Any], captured: set[str], folder: Path) -> Step:
-    """``captured``: the names that have values; this step's are added."""
+def step_of(given: dict[str, Any], captured: set[str], folder: Path) -> Step:
+    """A step of the settings.  ``captured``: the names that have values; this step's are added."""
     line, capture, back = given.get("ask"), given.get("capture") or {}, given.get("read_back")
     of_back = back if isinstance(back, dict) else {}
     back = of_back.get("ask", back)
@@ -339,7 +408,7 @@ def _step(given: dict[str, Any], captured: set[str], folder: Path) -> Step:
             f"eventually would repeat a {request.method}: put it under read_back, or in a step that reads"
         )
     return Step(
-        request=request,
+        request=msgspec.structs.replace(request, name=str(given.get("name") or "")),
         status=tuple(map(int, statuses)),
         capture={str(name): str(where) for name, where in capture.items()},
         read_back=_read_back(str(back), captured, folder) if back else step.read_back,

@@ -37,6 +37,8 @@ class Calls(Member):
         """The port on which each process accepts frames."""
         self.hosts: dict[str, str] = {}
         """The hosts of processes that are not on this machine."""
+        self.http_hosts: dict[str, str] = {}
+        """The ``Host`` of requests to the services of an own system, by address."""
         self.http_ports: dict[str, int | str] = {}
         """The address of each node that answers HTTP or DNS: a port, or the path of a socket."""
         self.rules: list[Rule] = []

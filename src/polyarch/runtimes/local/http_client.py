@@ -18,6 +18,7 @@ from typing import NamedTuple, cast
 from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 
 from polyarch.core.errors import Broken, Failure, Timeout, Unreachable
+from polyarch.runtimes.base import STALE
 from polyarch.runtimes.local.http_headers import METHODS
 
 Done = Callable[[int, bytes, Failure | None], None]
@@ -125,6 +126,8 @@ class HttpPool:
         self._sweeper: asyncio.TimerHandle | None = None
         self._idler: asyncio.TimerHandle | None = None
         self._closed = False
+        self._keeps_alive: bool | None = None
+        """Whether a third-party server answers further requests on a connection; None until it is known."""
 
     def request(
         self,
@@ -220,7 +223,8 @@ class HttpPool:
         if len(self._heads) >= _HEADS:
             self._heads.clear()
         host = f"[{self.host}]" if ":" in self.host else self.host
-        line = f"{method} {target} HTTP/1.1\r\nhost: {host}:{self.port}\r\n".encode()
+        host += "" if self.port == 80 else f":{self.port}"
+        line = f"{method} {target} HTTP/1.1\r\nhost: {host}\r\n".encode()
         head = line + headers + b"content-length: "
         if len(head) <= _SHORT:
             self._heads[method, target, headers] = head
@@ -405,7 +409,7 @@ class _Connection(asyncio.Protocol):
         else:
             body = b""
         exchange = self._flight.popleft()
-        if parser.should_keep_alive():
+        if parser.should_keep_alive() and self._pool._keeps_alive is not False:
             # Before the callback, because requests that already wait take precedence over its next one.
             self._pool._offer(self)
         else:
@@ -467,9 +471,32 @@ class _ForeignConnection(_HeaderConnection):
     """A connection to a server that may end an answer by closing the connection (RFC 9112, 6.3)."""
 
     _delimited = True
+    _requests = 0
+    _failed = False  # after an error, even a server that keeps connections may close one
+
+    def send(self, exchange: Exchange) -> None:
+        self._requests += 1
+        super().send(exchange)
+
+    def on_headers_complete(self) -> None:
+        super().on_headers_complete()
+        self._failed = self._parser is None or self._parser.get_status_code() >= 500
+
+    def _closed_by_the_server(self) -> None:
+        is_stale = self._requests > 1 and self._flight and not self._flight[0].received
+        if self.open and (is_stale or (self._requests and not self._flight)):
+            if self._pool._keeps_alive is None and not self._failed:  # uWSGI closes each without saying so
+                self._pool._keeps_alive = False
+            self.lose(STALE)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._closed_by_the_server()
+        super().connection_lost(error)
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
+        if self._requests > 1:
+            self._pool._keeps_alive = True
         self._delimited = False
 
     def on_header(self, name: bytes, value: bytes) -> None:
@@ -479,4 +506,5 @@ class _ForeignConnection(_HeaderConnection):
     def eof_received(self) -> None:
         if self.open and self._flight and not self._delimited and not self._heads:
             self.on_message_complete()
+        self._closed_by_the_server()
         super().eof_received()

@@ -59,7 +59,8 @@ class HttpLinks:
                 process.ready.append((task.throw, (Unreachable(f"{to} speaks no HTTP"),)))
                 return
             if isinstance(port, str):  # a socket that is forwarded to a service of the user's own system
-                pool = HttpPool(HOST, 80, limit=256, path=port)
+                name, _, number = process.http_hosts.get(to, HOST).partition(":")
+                pool = HttpPool(name, int(number or 80), limit=256, path=port)
                 self._wired.add(to)
             else:
                 host = process.hosts.get(process.places.get(to, ""), HOST)

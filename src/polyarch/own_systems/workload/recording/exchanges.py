@@ -1,0 +1,176 @@
+"""Recorded requests with their answers, and which of them a user has meant."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import dataclasses
+import functools
+import re
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+from urllib.parse import unquote, urljoin, urlsplit
+
+from polyarch.core import Response
+from polyarch.own_systems.workload.har_and_logs import OF_THE_BROWSER
+from polyarch.own_systems.workload.redirects import REDIRECTS
+from polyarch.own_systems.workload.sessions import Session, fields_of
+from polyarch.own_systems.workload.templates import Template
+
+_ASSET_TYPE = re.compile(r"css|script|wasm|manifest|event-stream|^(image|font|audio|video)/")
+_ASSET_PATH = re.compile(r"\.(css|m?js|map|ico|png|jpe?g|gif|svg|webp|woff2?|ttf|webmanifest)$")
+_QUERY = re.compile(rb'"query":\s*"(?:\s|\\n)*(query|\{)')
+_POLLS = 3
+"""Number of equal requests from which a script is taken to poll."""
+
+
+@dataclasses.dataclass(eq=False)
+class Exchange:
+    """A request, and its answer."""
+
+    method: str
+    target: str
+    headers: dict[str, str]
+    body: bytes
+    response: Response
+    service: str = ""
+    """Empty: the front."""
+    number: int = 0
+    """Its position in the recording."""
+    landing: Exchange | None = None
+    """The request at the end of its redirects."""
+    jar: Session = dataclasses.field(default_factory=Session)
+    """The cookies after its answer."""
+    is_of_a_script: bool = False
+    """Whether a page has sent it, without leaving for another."""
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.path}"
+
+    @property
+    def path(self) -> str:
+        return self.target.partition("?")[0]
+
+    @property
+    def writes(self) -> bool:
+        return self.method not in ("GET", "HEAD", "OPTIONS") and not _QUERY.search(self.body)
+
+    @property
+    def redirects(self) -> bool:
+        return self.response.status in REDIRECTS
+
+    @property
+    def page(self) -> Response:
+        """The answer after its redirects."""
+        return (self.landing or self).response
+
+    @functools.cached_property
+    def fields(self) -> dict[str, str]:
+        """Those of the forms on its page."""
+        return {name: value for name, value in fields_of(self.page).items() if name and value}
+
+    @property
+    def is_asset(self) -> bool:
+        is_static = _ASSET_TYPE.search(self.response.content_type) or _ASSET_PATH.search(self.path)
+        is_beacon = self.method == "POST" and self.headers.get("sec-fetch-mode") == "no-cors"
+        return is_beacon or self.method in ("HEAD", "OPTIONS") or (self.method == "GET" and bool(is_static))
+
+
+def numbered(exchanges: Sequence[Exchange]) -> list[Exchange]:
+    """The exchanges, each of which now has its position and its cookies."""
+    jar = Session()
+    for number, one in enumerate(exchanges):
+        jar.keep_cookies(one.response)
+        one.number, one.jar = number, jar.copy()
+    return list(exchanges)
+
+
+def meant(recorded: Sequence[Exchange]) -> list[Exchange]:
+    """The exchanges without assets and the hops of redirects.  The page to which a write leads remains,
+    because another visit may begin there."""
+    kept, hops = numbered([one for one in recorded if not one.is_asset]), set[Exchange]()
+    for one in kept:
+        one.is_of_a_script = one.headers.get("sec-fetch-dest", "document") != "document"
+        one.headers = _own_headers(one, kept[: one.number])
+        last = one
+        while one not in hops and (following := _following(last, kept)):
+            hops.add(last := following)
+        if last is not one:
+            one.landing, one.jar = last, last.jar
+            if one.writes and not last.writes:
+                hops.remove(last)
+    return [one for one in kept if one not in hops]
+
+
+def _own_headers(one: Exchange, earlier: Sequence[Exchange]) -> dict[str, str]:
+    """The headers that may matter to the application.  Users keep the cookies that the server sets.  Of the
+    others, only a token that a script has stored is the application's: localhost has those of all ports."""
+    kept = {name: value for name, value in one.headers.items() if not OF_THE_BROWSER.fullmatch(name)}
+    for name in "user-agent", "accept-language", "accept", "traceparent":
+        kept.pop(name, None)
+    accepted = one.headers.get("accept", "*/*").partition(",")[0]
+    varies = "accept" in re.split(r"[, ]+", one.response.headers.get("vary", "").lower())
+    if accepted != "*/*" and (accepted != "text/html" or varies):
+        kept["accept"] = accepted
+    if one.writes:
+        kept |= {name: one.headers[name] for name in ("origin", "referer") if name in one.headers}
+    stored = [
+        f"{name}={value}"
+        for name, value in re.findall(r"([^;\s=]+)=([^;]{16,})", one.headers.get("cookie", ""))
+        if all(other.jar.cookie(name) is None for other in earlier)
+        and any(value.encode() in other.response.body for other in earlier if other.writes)
+    ]
+    return {**kept, "cookie": "; ".join(stored)} if stored else kept
+
+
+def _following(one: Exchange, kept: Sequence[Exchange]) -> Exchange | None:
+    with contextlib.suppress(ValueError):
+        if one.redirects:
+            to = urlsplit(urljoin(one.target, one.response.headers.get("location", "")))
+            target = unquote(f"{to.path or '/'}?{to.query}").rstrip("?")
+            method = one.method if one.response.status in (307, 308) else "GET"
+            for later in kept[one.number + 1 : one.number + 10]:
+                if (later.method, unquote(later.target).rstrip("?")) == (method, target):
+                    return later
+                if later.writes:
+                    break
+    return None
+
+
+def polls(exchanges: Sequence[Exchange]) -> set[Exchange]:
+    """The requests that a script repeats: reads of one path, and writes that a page sends by itself again
+    and again with nothing but new numbers, and with the same answer."""
+
+    def kind(one: Exchange) -> tuple[object, ...]:
+        if not one.writes:
+            return one.service, one.path, one.body
+        return one.service, one.path, re.sub(rb"\d{9,}", b"", one.body + one.response.body)
+
+    by_scripts = [
+        one
+        for one in exchanges
+        if "html" not in one.page.content_type and (not one.writes or one.is_of_a_script)
+    ]
+    times = Counter(map(kind, by_scripts))
+    return {one for one in by_scripts if times[kind(one)] >= _POLLS}
+
+
+def from_entry(entry: dict[str, Any], request: Template) -> Exchange:
+    """An entry of a HAR file, whose request has been read.  Of its answer, what can be read is kept."""
+    lines, body, status, kind = list[tuple[str, str]](), b"", 200, ""
+    with contextlib.suppress(AttributeError, LookupError, TypeError, ValueError):
+        given = entry["response"]
+        status = int(given["status"])
+        lines = [("location", str(given["redirectURL"]))] if given.get("redirectURL") else []
+        lines += [(str(one["name"]).lower(), str(one["value"])) for one in given.get("headers") or ()]
+        if "set-cookie" not in dict(lines):
+            lines += [("set-cookie", f"{one['name']}={one['value']}") for one in given.get("cookies") or ()]
+        content = given["content"]
+        kind, text = str(content.get("mimeType") or ""), content["text"]
+        body = (
+            base64.b64decode(text) if content.get("encoding") == "base64" else text.encode(errors="replace")
+        )
+    cookies = tuple(line for name, value in lines if name == "set-cookie" for line in value.split("\n"))
+    response = Response(status, body, kind, dict(lines), cookies)
+    return Exchange(request.method, request.target, dict(request.headers), request.body.encode(), response)

@@ -1,0 +1,256 @@
+"""The one rule of recordings: a value that a request sends, and that an earlier answer held, is captured."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import itertools
+import json
+import re
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, NamedTuple
+from urllib.parse import unquote
+
+from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.recording.slots import Slot, slots_of
+from polyarch.own_systems.workload.templates import KINDS
+
+_ID = re.compile(r"(?i:(?:^|[\W_])(?:ids?|pk|key|number|no|slug|ref|code|version|rev\w*)\W*$)|[a-z]I[dD]s?$")
+_PROOF = re.compile(r"token|nonce|[cx]srf|authorization|session|if-match", re.IGNORECASE)
+_PASSWORD = re.compile(r"passw(or)?d|passphrase|(?<![a-z])(pass|pwd?)(?![a-z])", re.IGNORECASE)
+_PASSWORD_INPUT = re.compile(rb"""<input(?=[^<>]*type=["']?password)[^<>]*\sname=["']?([^\s"'>]+)""")
+_OF_EVERY_ANSWER = re.compile(r"content-.*|date|age|expires|server|vary|set-cookie|access-control-.*")
+_LOOKED_AT = 200
+"""Number of earlier answers in which a value is looked for."""
+_CERTAIN = 4
+"""Length from which a value does not match by chance."""
+
+
+class Link(NamedTuple):
+    """Where a value comes from."""
+
+    source: Exchange
+    where: str
+    name: str
+
+
+class Place(NamedTuple):
+    """A place in an answer that holds a value."""
+
+    where: str
+    name: str = ""
+    """What the answer calls it."""
+
+
+class Links:
+    """The origin of every value in a recording."""
+
+    def __init__(self, exchanges: Sequence[Exchange], taken: Collection[str] = ()) -> None:
+        """``taken``: names that captures must not have."""
+        self.slots = {one: slots_of(one) for one in exchanges}
+        self.of: dict[Exchange, dict[Slot, Link]] = {}
+        self.first_sent: dict[str, Exchange] = {}
+        """The first request with each value."""
+        self._taken, self._names = {*taken, *KINDS}, dict[tuple[Exchange, str], str]()
+        self._latest: dict[Slot, Link] = {}
+        self._leaves = functools.cache(_leaves_of)
+        inputs = (name for one in exchanges for name in _PASSWORD_INPUT.findall(one.page.body))
+        self._password_fields = {name.decode(errors="replace") for name in inputs}
+        for at, one in enumerate(exchanges):
+            earlier = exchanges[max(0, at - _LOOKED_AT) : at]
+            found = ((slot, self._link(slot, earlier)) for slot in self.slots[one])
+            self.of[one] = {slot: link for slot, link in found if link}
+            self._latest |= self.of[one]
+            for slot in self.slots[one]:
+                self.first_sent.setdefault(slot.value, one)
+
+    def is_password(self, slot: Slot) -> bool:
+        """Whether a user has typed it as a password."""
+        is_named = _PASSWORD.search(slot.name) and not _PROOF.search(slot.name)
+        is_switch = slot.value.lower() in ("on", "off", "true", "false", "0", "1")
+        is_about_one = re.search(r"(?i)algo|type|polic|length|hint|mode", slot.name)
+        return slot.part in ("field", "query", "login") and (
+            slot.name in self._password_fields or bool(is_named and not is_switch and not is_about_one)
+        )
+
+    def _link(self, slot: Slot, earlier: Sequence[Exchange]) -> Link | None:
+        value = slot.value
+        if self.is_password(slot) or re.search(r"\s|^(/|https?://)[\w/.:-]*(\?|$)", value) or value == "0":
+            return None
+        held = [(one, place) for one in earlier for place in self._places(one, slot)]
+        if not held:
+            return self._latest.get(slot)
+        sender = self.first_sent.get(value)
+        if sender and sender.number <= held[0][0].number and not _is_small(value):
+            return None  # the user has chosen it, and the answers only repeat it
+        last_write = next((one for one in reversed(earlier) if one.writes), None)
+        ranked = []
+        for one, place in held:
+            if _is_generated(slot) or not _is_small(value):
+                rank = self._rank(slot, one, place, is_first=one is held[0][0])
+            else:
+                rank = self._rank_of_a_number(slot, one, place, is_latest=one is last_write)
+            ranked += [(rank, one, place)] if rank else []
+        if not ranked:
+            return self._latest.get(slot)
+        _, source, place = max(ranked, key=lambda entry: entry[0])
+        if (source, place.where) not in self._names:
+            self._names[source, place.where] = unused(_name_for(slot, place), self._taken)
+            self._taken.add(self._names[source, place.where])
+        return Link(source, place.where, self._names[source, place.where])
+
+    def _rank_of_a_number(
+        self, slot: Slot, one: Exchange, place: Place, *, is_latest: bool
+    ) -> tuple[int, ...]:
+        """A small number matches by chance, unless the names on both sides agree.  ``is_latest``: whether
+        the answer is that of the latest write."""
+        kind, wanted = place.where.partition(":")[0], _stems(slot.name)
+        is_echo = any(sent.value == slot.value and _stems(sent.name) & wanted for sent in self.slots[one])
+        is_made = one.writes and not is_echo
+        is_id = kind == "location" or _ID.search(place.name)
+        wants_an_id = slot.part == "path" or _ID.search(slot.name)
+        about = _stems(place.name) or _stems("".join(re.findall(r"[A-Za-z]{2,}", unquote(one.path))[-1:]))
+        if kind == "regex":  # the answer links to the very address
+            return 2, False, not is_echo, one.number
+        if wanted & about and (is_id or wants_an_id) and (is_id or slot.name == place.name):
+            return 2, is_made, not is_echo, one.number
+        if slot.name == place.name and wants_an_id:
+            return 1, is_made, not is_echo, one.number
+        is_own_id = kind == "location" or place.name.lower() in ("id", "pk", "data.id")
+        is_vague = slot.part == "path" or slot.name == "id"
+        if is_vague and ((is_latest and is_own_id) or (slot.name == "id" and kind == "field" and is_id)):
+            return 0, one.number
+        return ()
+
+    def _rank(self, slot: Slot, one: Exchange, place: Place, *, is_first: bool) -> tuple[int, ...]:
+        """How likely a place is the origin of a value; empty if the match is chance.  An id comes from the
+        write that made it, and a form's token from the latest page.  ``is_first``: whether no earlier answer
+        has the value."""
+        kind, value = place.where.partition(":")[0], slot.value
+        is_echo = any(sent.value == value for sent in self.slots[one])
+        is_new = one.writes and is_first and not is_echo
+        if not _is_generated(slot):
+            typed = (sent.value for sent in self.slots[one] if sent.part == "field")
+            is_slug = _letters(value) in map(_letters, typed)
+            is_id = _ID.search(place.name) if kind == "json" else re.search(r"\d|.[A-Z]", value)
+            return (2,) if is_new and kind in ("json", "location") and (is_slug or is_id) else ()
+        if is_new and (
+            kind in ("json", "location", "header") or slot.part == "path" or slot.name == "authorization"
+        ):
+            return 3, kind != "regex"
+        return 2, not is_echo, not one.writes, kind != "regex", one.number, place.name == slot.name
+
+    def _places(self, one: Exchange, slot: Slot) -> Iterator[Place]:
+        value, page = slot.value, one.page
+        for path in self._leaves(page.body).get(value, ())[:20]:
+            yield Place(f"json:{path}", ".".join(re.findall(r"[^.\d][^.]*", path)[-2:]))
+        location = unquote(one.response.headers.get("location", ""))
+        for found in re.finditer(rf"([A-Za-z_-]*)([/=]){re.escape(value)}(?=[/?&#]|$)", location):
+            for pattern in _patterns_in_address(location, found):
+                if one.jar.value_at(where := f"location:{pattern}", one.response) == value:
+                    yield Place(where, found[1])
+                    break
+        yield from (Place(f"field:{name}", name) for name, held in one.fields.items() if held == value)
+        if _is_generated(slot):
+            for name, held in one.response.headers.items():
+                if held == value and not _OF_EVERY_ANSWER.fullmatch(name):
+                    yield Place(f"header:{name}", name)
+            for key, held in one.jar.cookies.items():
+                if value in (held, unquote(held)):
+                    name = key.partition(";")[0]
+                    yield Place(f"cookie:{name}" if value == held else f"decoded-cookie:{name}", name)
+        is_new_id = value.isdigit() and one.writes and slot.part in ("path", "query")
+        is_in_text = (_is_generated(slot) or is_new_id) and value.encode(errors="replace") in page.body
+        if is_in_text and (pattern := _pattern_in_text(page.body.decode(errors="replace"), slot)):
+            yield Place(f"regex:{pattern}", slot.name)
+
+
+def unused(name: str, taken: Collection[str], joint: str = "_") -> str:
+    """The name, with a number if it is taken."""
+    names = itertools.chain([name], (f"{name}{joint}{number}" for number in itertools.count(2)))
+    return next(one for one in names if one not in taken)
+
+
+def _letters(text: str) -> str:
+    return re.sub(r"[\W_]", "", text).lower()
+
+
+def _is_small(value: str) -> bool:
+    return value.isdigit() and len(value) <= _CERTAIN
+
+
+def _is_generated(slot: Slot) -> bool:
+    """Whether a value looks as if a program had made it up."""
+    value = slot.value
+    if _PROOF.search(slot.name) and slot.part not in ("path", "referer") and not _ID.search(slot.name):
+        return value not in ("1", "true", "false", "null")
+    if value.isdigit():
+        return not _is_small(value)
+    changes = len(re.findall(r"\d(?=[A-Za-z])|[A-Za-z](?=\d)|[a-z](?=[A-Z])|[A-Z](?=[A-Z][a-z])", value))
+    return len(value) >= 8 and (changes >= 3 or bool(re.search(r"\d{4}|^[0-9a-f]+$", value)))
+
+
+def _stems(name: str) -> set[str]:
+    """What a name is about: ``order`` for ``orders``, ``orderId`` and ``data.order.id``."""
+    words = (word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+", name))
+    plain = (word for word in words if not _ID.fullmatch(word) and word not in ("data", "result"))
+    return {re.sub(r"(?<=..)(ies|y|e?s|e)$", "", word) for word in plain}
+
+
+def _name_for(slot: Slot, place: Place) -> str:
+    if slot.name == "authorization":
+        return "token"
+    name = f"{slot.name.removesuffix('s')}_id" if slot.part in ("path", "referer") else slot.name
+    name = name if 3 <= len(name) <= 30 else place.name if len(place.name) >= 3 else "id"
+    return "_".join(re.findall(r"[a-z]+", name.lower().removeprefix("x-"))) or "value"
+
+
+def _leaves_of(body: bytes) -> dict[str, list[str]]:
+    """The paths to each text and whole number in JSON, the shortest first."""
+    found: dict[str, list[str]] = {}
+    with contextlib.suppress(ValueError, RecursionError):
+        waiting: list[tuple[str, Any]] = [("", json.loads(body))]
+        for path, value in waiting:
+            if isinstance(value, dict | list):
+                items = value.items() if isinstance(value, dict) else enumerate(value)
+                waiting += [
+                    (f"{path}.{key}", one) for key, one in items if re.fullmatch(r"[\w@-]+", str(key))
+                ]
+            elif type(value) in (str, int):
+                found.setdefault(str(value), []).append(path[1:])
+    return found
+
+
+def _patterns_in_address(address: str, found: re.Match[str]) -> Iterator[str]:
+    if found[1] and address[: found.start()][-1:] in ("", "/", "?", "&"):
+        yield rf"\b{found[1]}{found[2]}([^/?&#]+)"
+    after = re.split("[?#]", address[found.end() :])[0].count("/")
+    yield f"([^/?#]+){'/[^/?#]*' * after}(?:[?#]|\\Z)"
+
+
+def _pattern_in_text(text: str, slot: Slot) -> str:
+    """A pattern that finds a value by the shortest text before it, which has no numbers that may change."""
+    value = slot.value
+    shape = (
+        r"(\d+)"
+        if value.isdigit()
+        else r"([\w-]+)"
+        if re.fullmatch(r"[\w-]+", value)
+        else r"""([^\s"'<>&]+)"""
+    )
+    if text.strip() == value:
+        return shape
+    if _is_small(value):
+        name = re.escape(slot.name)
+        pattern = rf"/{name}\\?/{shape}" if slot.part == "path" else rf"\?{name}={shape}"
+        return pattern if set(re.findall(pattern, text)) == {value} else ""
+    for found in itertools.islice(re.finditer(rf"(?<![\w-]){re.escape(value)}(?![\w-])", text), 10):
+        pieces = re.findall(r"\w+|\s+|.", text[max(0, found.start() - 80) : found.start()])
+        general = [r"\s+" if p.isspace() else r"\w+" if re.search(r"\d", p) else re.escape(p) for p in pieces]
+        for count in range(1, len(pieces) + 1):
+            is_telling = len("".join(pieces[-count:])) >= 10 and pieces[-count].isalpha()
+            if is_telling or count == len(pieces):
+                again = re.search(pattern := "".join(general[-count:]) + shape, text)
+                if again and again[1] == value:
+                    return pattern
+    return ""

@@ -1,0 +1,358 @@
+"""Finds out, on a fresh copy of the system, which recorded writes can be repeated and how they are read back.
+
+The writes are sent again in their order.  After each, new users try it as a visit."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from typing import Any
+
+from polyarch.core import Response
+from polyarch.own_systems.workload.logins import LOGIN
+from polyarch.own_systems.workload.recording.attempts import Attempts, Unlike
+from polyarch.own_systems.workload.recording.exchanges import Exchange, polls
+from polyarch.own_systems.workload.recording.reading_back import ReadBack, Trial, read_back_for
+from polyarch.own_systems.workload.recording.slots import Slot
+from polyarch.own_systems.workload.recording.steps import UUID, Steps
+from polyarch.own_systems.workload.setup import STARTING
+from polyarch.own_systems.workload.shapes import shape_of
+from polyarch.own_systems.workload.statuses import words_of
+
+_LOGOUT = re.compile(r"(log|sign)[_-]?(out|off)", re.IGNORECASE)
+_PROSE = re.compile(
+    r"title|name$|slug|text$|body|content$|comment$|message$|subject|descr|note$|e_?mail$", re.I
+)
+_NO_TEXT = re.compile(r"(?is)on|off|true|false|null|none|yes|[\d\W_TZ]*|[{\[/].*|http://localhost.*")
+_EARLIER, _SINGLY, _MOST_VISITS, _MOST_PAGES = 5, 4, 12, 3
+"""The most writes that a visit takes from before, and values that are tried one by one."""
+
+
+@dataclasses.dataclass
+class Visit:
+    """Recorded requests that new users can repeat."""
+
+    chain: list[Exchange]
+    uniques: set[str]
+    read_back: ReadBack | None = None
+
+
+class Rehearsal:
+    """Sorts a recording into a setup and visits."""
+
+    def __init__(
+        self, exchanges: Sequence[Exchange], steps: Steps, attempts: Attempts, phase: Callable[[str], object]
+    ) -> None:
+        self.exchanges, self.steps, self.links = exchanges, steps, steps.links
+        self.attempts, self.phase, self.polls = attempts, phase, polls(exchanges)
+        self.once: list[Exchange] = []
+        """The writes of the setup."""
+        self.visits: list[Visit] = []
+        self.notes: list[str] = []
+        self._sent: set[Exchange] = set()
+        self._account = -1
+        """The position of the latest sign-up or login.  Visits take nothing from before it."""
+        self._pages: dict[Exchange, list[Exchange]] = {}
+        """The reads that a write needs, although it takes no value from them."""
+        self._repeatable: dict[Exchange, Visit] = {}
+        self._tried: set[str] = set()
+        """The passwords for which it is known whether another will do."""
+
+    async def run(self, configured: str) -> None:
+        """``configured``: the system's settings, in which the passwords stand that it knows already."""
+        writes = self._writes()
+        self._tried = {
+            one for one in self.steps.passwords if re.search(rf"(?<!\w){re.escape(one)}(?!\w)", configured)
+        }
+        for number, write in enumerate(writes, 1):
+            self.phase(f"trying write {number} of {len(writes)}")
+            try:
+                await self._as_recorded(write)
+            except Unlike as problem:
+                self.notes.append(f"{write} is left out: on a fresh copy, {problem}")
+                continue
+            if self._is_of_an_account(write):
+                if self._account < 0:  # the first pages of an installer
+                    self.once += [one.chain[-1] for one in self.visits if not one.read_back]
+                    self.visits = [one for one in self.visits if one.read_back]
+                self.once.append(write)
+                self._account = write.number
+            elif write.response.status < 400:
+                await self._sort(write)
+        self._choose()
+        await self._browse()
+
+    def _writes(self) -> list[Exchange]:
+        """Those that have worked, without polls and the last logout."""
+        sources = {link.source for those in self.links.of.values() for link in those.values()}
+        found: list[Exchange] = []
+        for one in (one for one in reversed(self.exchanges) if one.writes and one not in self.polls):
+            status = one.response.status
+            is_corrected = not one.redirects and any(
+                later.redirects and self._shape(later) == self._shape(one) for later in found[:1]
+            )
+            if status >= 500 or ((status >= 400 or shape_of(one.response).is_error) and one not in sources):
+                said = words_of(one.response.body[:20_000].decode(errors="replace"))[:120]
+                self.notes.insert(0, f"{one} is left out: it got {status} when it was recorded: {said}")
+            elif not is_corrected and (not _logs_out(one) or any(map(self._has_password, found))):
+                found.insert(0, one)
+        return found
+
+    def _has_password(self, write: Exchange) -> bool:
+        return any(slot.part != "login" and self.links.is_password(slot) for slot in self.links.slots[write])
+
+    def _is_of_an_account(self, write: Exchange) -> bool:
+        links = (pair for those in self.links.of.values() for pair in those.items())
+        gives_a_token = any(slot.name == "authorization" and link.source is write for slot, link in links)
+        logs_in = LOGIN.search(write.path) and write.response.cookies
+        return bool(self._has_password(write) or gives_a_token or logs_in or _logs_out(write))
+
+    # -- as recorded --------------------------------------------------------------------------------------
+
+    def needs(self, wanted: Iterable[Exchange], after: int = -1) -> list[Exchange]:
+        """These requests, and those after a position from which they take values, in their order."""
+        found = list(dict.fromkeys(wanted))
+        for one in found:
+            more = [link.source for slot, link in self.links.of[one].items() if slot.part != "referer"]
+            more += self._pages.get(one, ())
+            for slot in (slot for slot in self.links.slots[one] if slot.part != "referer"):
+                maker = self.links.first_sent.get(slot.value)
+                if maker in self._repeatable and slot.value in self._repeatable[maker].uniques:
+                    more.append(maker)
+            is_wanted = (
+                m for m in dict.fromkeys(more) if m.number > after and (after < 0 or m not in self.once)
+            )
+            found += [other for other in is_wanted if other not in found]
+        return sorted(found, key=lambda one: one.number)
+
+    async def _as_recorded(self, write: Exchange) -> None:
+        """Send a write as the setup.  If it creates an account, any password will do."""
+        earlier = [one for one in self.exchanges if one.number < write.number]
+        since = max((one.number for one in earlier if one.writes), default=-1)
+        pages = [
+            one for one in earlier if one.number > since and one.page.status < 400 and one not in self.polls
+        ]
+        jars = dict(zip(earlier, [{}, *(one.jar.cookies for one in earlier)]))
+        needed = self.needs([write])
+        givers = {
+            name: next((other for other in needed if other in pages and other.page.cookies), one)
+            for one in pages
+            for name in one.jar.cookies.keys() - jars[one].keys()
+        }
+        self._pages[write] = [*givers.values(), *filter(_logs_out, pages)]
+        new = [
+            s.value
+            for s in self.links.slots[write]
+            if self.links.is_password(s) and s.value not in self._tried
+        ]
+        self._tried.update(new)
+        for password in dict.fromkeys(new):
+            self.steps.made_up[password] = f"Made-up-Pass-{len(self.steps.made_up) + 1}!x"
+        with contextlib.suppress(Unlike):
+            response = await self._set_up(write)
+            if not new or response.cookies or not write.response.cookies:
+                return
+        for password in new:
+            self.steps.made_up.pop(password, None)
+        self._sent -= {write, *pages}
+        if not new:
+            self._pages[write] = pages[-_EARLIER:]
+        await self._set_up(write)
+
+    async def _set_up(self, write: Exchange) -> Response:
+        x, response = self.attempts.x, Response(0)
+        for one in [one for one in self.needs([write]) if one not in self._sent]:
+            if one.writes and one is not write:
+                raise Unlike(f"it needs {one}, which is left out")
+            is_early = not one.writes and self._account == max(
+                (sent.number for sent in self._sent), default=-1
+            )
+            until = x.now + STARTING * is_early  # a system may start again after its installer
+            while one not in self._sent:
+                try:
+                    response, _ = await self.attempts.send(0, [(one, self._for_all(one, (), self._sent))])
+                    self._sent.add(one)
+                except Unlike:
+                    if x.now >= until:
+                        raise
+                    await x.sleep(0.5)
+        return response
+
+    def _for_all(
+        self, one: Exchange, uniques: Collection[str], known: Collection[Exchange]
+    ) -> dict[str, Any]:
+        """A step that captures for any later request.  What only reads would use may be missing."""
+        step = self.steps.step(one, uniques, known, self.links.of)
+        vital = self.steps.step(one, uniques, known, (other for other in self.exchanges if other.writes))
+        return {**step, "vital": vital.get("capture", {})}
+
+    # -- as a visit ---------------------------------------------------------------------------------------
+
+    def _typed(self, write: Exchange) -> list[Slot]:
+        """The values that the user or the page's script has made up for a write."""
+        pages = [one for one in self.exchanges if one.number < write.number][-10:]
+        last = write.path.rstrip("/").rpartition("/")[2]
+
+        def is_typed(slot: Slot) -> bool:
+            if slot in self.links.of[write] or slot.value in self.steps.passwords:
+                return False
+            if slot.part == "path":
+                is_new = self.links.first_sent[slot.value] is write
+                return (
+                    is_new
+                    and slot.value == last
+                    and (write.method == "PUT" or bool(re.search(r"\d{4}", last)))
+                )
+            if slot.part not in ("field", "query") or any(
+                p.fields.get(slot.name) == slot.value for p in pages
+            ):
+                return False
+            sender = self.links.first_sent[slot.value]
+            if sender is not write and (sender in self.once or sender in self._repeatable):
+                return False
+            if slot.name == "id" or UUID.fullmatch(slot.value):
+                return True
+            is_offered = any(slot.value.encode(errors="replace") in page.page.body for page in pages)
+            return not _NO_TEXT.fullmatch(slot.value) and bool(_PROSE.search(slot.name) or not is_offered)
+
+        return list(filter(is_typed, self.links.slots[write]))
+
+    def _shape(self, write: Exchange) -> tuple[object, ...]:
+        """What writes of one kind have in common."""
+
+        def varies(slot: Slot) -> bool:
+            is_word = slot.part == "path" or re.search("(?i)action|operation|query|method|cmd", slot.name)
+            return (
+                slot in self.links.of[write]
+                or not is_word
+                or bool(re.search(r"\d", slot.value) and slot.part == "path")
+            )
+
+        slots = (slot for slot in self.links.slots[write] if slot.part in ("path", "query", "field"))
+        named = (("" if s.part == "path" else s.name, "" if varies(s) else s.value) for s in slots)
+        return write.service, write.method, *dict.fromkeys(named)
+
+    async def _sort(self, write: Exchange) -> None:
+        typed, shape = self._typed(write), self._shape(write)
+        for other, like in self._repeatable.items():
+            if other.number > self._account and self._shape(other) == shape:
+                names = {slot.name for slot in self.links.slots[other] if slot.value in like.uniques}
+                own = {slot.value for slot in typed if slot.name in names}
+                self._repeatable[write] = Visit(self._chain([write]), own)
+                return
+        reason = ""
+        for chain in self._chains(write):
+            inherited = {
+                value for one in chain if one in self._repeatable for value in self._repeatable[one].uniques
+            }
+            best = None
+            for own in _choices(typed):
+                if best and not own and best.uniques & _likely(typed):
+                    break
+                try:
+                    visit = await self._tried_as(Visit(chain, inherited | own), own)
+                except Unlike as problem:
+                    reason = str(problem)
+                    continue
+                best = visit if visit.read_back or not own else best or visit
+                if visit.read_back:
+                    break
+            if best:
+                self._repeatable[write] = best
+                self.visits.append(best)
+                return
+        if write.method == "DELETE":
+            self.notes.append(f"{write} is left out: when it is repeated, {reason}")
+        else:
+            self.notes.append(f"{write} is a step of the setup: when it is repeated, {reason}")
+            self.once.append(write)
+
+    def _chain(self, writes: Sequence[Exchange]) -> list[Exchange]:
+        direct = self.needs(writes, self._account)
+        whole = {
+            step
+            for one in direct
+            for step in (self._repeatable[one].chain if one in self._repeatable else [one])
+        }
+        return sorted((one for one in whole if one not in self.once), key=lambda one: one.number)
+
+    def _chains(self, write: Exchange) -> Iterator[list[Exchange]]:
+        """The write with what it is known to need; then with more and more of the writes before it, as an
+        order needs a filled basket."""
+        earlier, shorter = [one for one in self._repeatable if one not in self.once][::-1], None
+        for count in range(min(len(earlier), _EARLIER) + 1):
+            if (chain := self._chain([write, *earlier[:count]])) != shorter:
+                yield (shorter := chain)
+
+    def _shared(self) -> set[Exchange]:
+        """The requests whose values the setup can give to all users."""
+        return {one for one in self._sent if one.number <= self._account or one in self.once}
+
+    async def _tried_as(self, visit: Visit, own: Collection[str]) -> Visit:
+        known = {*self._shared(), *visit.chain}
+        trial = Trial(self.attempts, [(one, self._for_all(one, visit.uniques, known)) for one in visit.chain])
+        for _ in range(3):
+            await trial.again()
+        later = [one for one in self.links.of if one.number > visit.chain[-1].number and not one.writes]
+        reads = [
+            (one, self.steps.step(one, visit.uniques, known, ()))
+            for one in later
+            if self._is_known(one, known)
+        ]
+        visit.read_back = await read_back_for(trial, reads, own, has_others=len(visit.uniques) > len(own))
+        return visit
+
+    def _is_known(self, read: Exchange, known: Collection[Exchange]) -> bool:
+        has_values = all(link.source in known for link in self.links.of[read].values())
+        return has_values and read.response.status < 300 and not _logs_out(read)
+
+    def _choose(self) -> None:
+        """Drop the visits that are only the beginning of another, and those beyond the limit."""
+        inner = {one for visit in self.visits for one in visit.chain[:-1]}
+        self.visits = [visit for visit in self.visits if visit.read_back or visit.chain[-1] not in inner]
+        for visit in sorted(self.visits, key=lambda visit: not visit.read_back)[_MOST_VISITS:]:
+            self.notes.append(f"{visit.chain[-1]} is left out: a draft has at most {_MOST_VISITS} visits")
+            self.visits.remove(visit)
+
+    async def _browse(self) -> None:
+        """Add a visit of a few pages that need nothing but the setup."""
+        pages, shared = dict[str, Exchange](), self._shared()
+        used = {one.path for visit in self.visits for one in visit.chain if not one.writes}
+        for one in (one for one in self.exchanges if not one.writes and one.number > self._account):
+            is_a_page = not one.is_of_a_script and one not in self.polls
+            is_alone = self._is_known(one, shared) and self.needs([one], max(self._account, 0)) == [one]
+            if is_a_page and is_alone and one.path not in {*used, *pages} and len(pages) < _MOST_PAGES:
+                with contextlib.suppress(Unlike):
+                    await self.attempts.send(
+                        self.attempts.new_user(), [(one, self.steps.step(one, (), shared, ()))]
+                    )
+                    pages[one.path] = one
+        self.visits += [Visit([page], set()) for page in pages.values()]
+
+
+def _logs_out(one: Exchange) -> bool:
+    return bool(_LOGOUT.search(one.target) or (one.method == "DELETE" and LOGIN.search(one.path)))
+
+
+def _is_key(slot: Slot) -> bool:
+    is_named = slot.part == "path" and re.search(r"\d", slot.value)
+    return bool(is_named or UUID.fullmatch(slot.value) or re.search("(?i)^id$|idempoten", slot.name))
+
+
+def _likely(typed: Sequence[Slot]) -> set[str]:
+    """The keys and the prose.  Another value may as well name something that must exist."""
+    return {
+        s.value
+        for s in typed
+        if _is_key(s) or (s.part != "path" and (_PROSE.search(s.name) or " " in s.value))
+    }
+
+
+def _choices(typed: Sequence[Slot]) -> list[set[str]]:
+    """The sets of values that may have to be new in each visit, the likeliest first."""
+    keys, likely = {slot.value for slot in typed if _is_key(slot)}, _likely(typed)
+    values = sorted(dict.fromkeys(slot.value for slot in typed), key=lambda value: value not in likely)
+    choices = [likely, *({*keys, value} for value in values[:_SINGLY]), set(values), likely - keys, keys]
+    return [*(one for at, one in enumerate(choices) if one and one not in choices[:at]), set()]

@@ -1,0 +1,154 @@
+"""Stands between a browser and the private copy of a system, and records what passes.
+
+The system sees the address at which its file publishes it, as in every later run.  The browser sees only the
+relay's, so that no link or redirect leads it to another instance that is running at the published one."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import re
+from collections.abc import Mapping
+
+import aiohttp
+from aiohttp import web
+
+from polyarch.core import Failure, Request, Response
+from polyarch.own_systems.workload.connections import Door
+from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.statuses import EVENTS
+
+MOST = 2000
+"""Number of requests that are recorded, apart from assets."""
+_LARGEST, _KEPT = 20 << 20, 2 << 20
+"""Bytes of a request, and of an answer that are searched for values."""
+_OF_THE_HOP = re.compile(
+    r"connection|keep-alive|upgrade|te|expect|content-length|(accept|transfer)-encoding|proxy-.*|sec-websocket-.*"
+    r"|if-modified-since|strict-transport-security"
+)
+_TEXT = re.compile(r"text/|json|xml|script|form")
+_HERE = re.compile(rb"(?:localhost|127\.0\.0\.1)(?:(:|%3A|%253A)(\d+)|(?<=/localhost)(?=[/\\\"'?]|$))", re.I)
+
+
+def _moved(data: bytes, ports: Mapping[int, int]) -> bytes:
+    """A text in which these ports of the machine are replaced."""
+
+    def new(found: re.Match[bytes]) -> bytes:
+        if (port := ports.get(int(found[2] or 80))) is None:
+            return found[0]
+        return b"localhost" if port == 80 else b"localhost%b%d" % (found[1] or b":", port)
+
+    return _HERE.sub(new, data)
+
+
+def _moved_text(text: str, ports: Mapping[int, int]) -> str:
+    return _moved(text.encode(errors="surrogateescape"), ports).decode(errors="replace")
+
+
+class Relay:
+    """A port on loopback for each service that users talk to."""
+
+    def __init__(self, doors: Mapping[str, Door]) -> None:
+        """``doors``: by service; that of the front has no name."""
+        self.doors = doors
+        self.addresses: dict[str, str] = {}
+        self.exchanges: list[Exchange] = []
+        self.is_full = self.has_sockets = False
+        self._runners: list[web.AppRunner] = []
+        self._inward: dict[int, int] = {}
+        self._outward: dict[int, int] = {}
+
+    async def open(self) -> None:
+        """Begin to listen."""
+        for service, door in self.doors.items():
+            with contextlib.suppress(Failure):
+                await door.exchange(Request("OPTIONS", "/"), None)  # shows whether it has TLS
+            application = web.Application(client_max_size=_LARGEST)
+            application.router.add_route("*", "/{path:(?s:.*)}", functools.partial(self._pass_on, service))
+            runner = web.AppRunner(application, access_log=None, shutdown_timeout=0.5, max_field_size=1 << 16)
+            self._runners.append(runner)
+            await runner.setup()
+            await web.TCPSite(runner, "127.0.0.1", 0).start()
+            own, published = runner.addresses[0][1], int(door.host.partition(":")[2] or 80)
+            self._inward[own] = published
+            self._outward.setdefault(published, own)
+            self.addresses[service] = f"http://localhost:{own}"
+
+    async def close(self) -> None:
+        """End all connections."""
+        for runner in self._runners:
+            await runner.cleanup()
+        for door in self.doors.values():
+            await door.close()
+
+    async def _pass_on(self, service: str, request: web.Request) -> web.StreamResponse:
+        if request.host.partition(":")[0] not in ("localhost", "127.0.0.1"):
+            return web.Response(status=421, text=f"Use {self.addresses[service]}\n")
+        door, body = self.doors[service], await request.read()
+        lines = ((name.lower(), _moved_text(value, self._inward)) for name, value in request.headers.items())
+        headers = {n: v for n, v in lines if not _OF_THE_HOP.fullmatch(n) and n != "content-encoding"}
+        headers["host"] = door.host
+        if request.method == "GET":
+            headers.pop("if-none-match", None)  # values are looked for in whole answers
+        body = _moved(body, self._inward) if _TEXT.search(request.content_type) else body
+        target = _moved_text(request.rel_url.raw_path_qs, self._inward)
+        asked = Exchange(request.method, target, headers, body, Response(0), service)
+        try:
+            if request.headers.get("upgrade", "").lower() == "websocket":
+                return await self._socket(door, asked, request)
+            async with door.client(door.host).request(
+                asked.method, door.url(target), headers=headers, data=body or None, allow_redirects=False
+            ) as answer:
+                return await self._answer(asked, answer, request)
+        except (Failure, aiohttp.ClientError, OSError, ValueError):
+            return web.Response(status=502, text="The application gave no answer.\n")
+
+    async def _answer(
+        self, asked: Exchange, answer: aiohttp.ClientResponse, request: web.Request
+    ) -> web.StreamResponse:
+        lines = [(name.lower(), value) for name, value in answer.headers.items()]
+        shown = [
+            (name.title(), value if name == "set-cookie" else _moved_text(value, self._outward))
+            for name, value in lines
+            if not _OF_THE_HOP.fullmatch(name) and name != "content-encoding"
+        ]
+        if answer.content_type == EVENTS:
+            stream = web.StreamResponse(status=answer.status, headers=shown)
+            await stream.prepare(request)
+            with contextlib.suppress(aiohttp.ClientError, OSError):
+                async for piece in answer.content.iter_any():
+                    await stream.write(piece)
+            return stream
+        body, cookies = await answer.read(), tuple(value for name, value in lines if name == "set-cookie")
+        asked.response = Response(answer.status, body[:_KEPT], answer.content_type, dict(lines), cookies)
+        if not asked.is_asset:
+            self.is_full = len(self.exchanges) == MOST
+            self.exchanges += [] if self.is_full else [asked]
+        body = _moved(body, self._outward) if _TEXT.search(answer.content_type) else body
+        return web.Response(status=answer.status, headers=shown, body=body)
+
+    async def _socket(self, door: Door, asked: Exchange, request: web.Request) -> web.StreamResponse:
+        """Pass a WebSocket's messages on, without recording them."""
+        self.has_sockets = True
+        protocols = re.findall(r"[^,\s]+", request.headers.get("sec-websocket-protocol", ""))
+        async with door.client(door.host).ws_connect(
+            door.url(asked.target), headers=asked.headers, protocols=protocols
+        ) as inner:
+            outer = web.WebSocketResponse(protocols=[inner.protocol] if inner.protocol else [])
+            await outer.prepare(request)
+            await asyncio.gather(_pump(inner, outer), _pump(outer, inner))
+        return outer
+
+
+_Socket = aiohttp.ClientWebSocketResponse | web.WebSocketResponse
+
+
+async def _pump(source: _Socket, sink: _Socket) -> None:
+    with contextlib.suppress(aiohttp.ClientError, OSError):
+        async for message in source:
+            if isinstance(message.data, str):
+                await sink.send_str(message.data)
+            elif isinstance(message.data, bytes):
+                await sink.send_bytes(message.data)
+    await sink.close()

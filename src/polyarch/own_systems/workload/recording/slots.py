@@ -1,0 +1,181 @@
+"""The values in a recorded request, and the same request with placeholders for some of them."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import email.policy
+import json
+import re
+from collections.abc import Callable, Iterator
+from typing import Any, Literal, NamedTuple
+from urllib.parse import parse_qsl, quote, quote_plus, unquote
+
+from polyarch.own_systems.workload.curl import FORM, basic
+from polyarch.own_systems.workload.recording.exchanges import Exchange
+
+Part = Literal["path", "query", "field", "header", "referer", "login"]
+
+_OPEN, _CLOSE, _BARE = "\ue000", "\ue001", "\ue002"
+"""Stand for the braces of a placeholder while a request is encoded, and mark a number in JSON."""
+_MARKED = re.compile(f"({_OPEN}.*?{_CLOSE})")
+_ADDRESS = re.compile(r"(https?://localhost(?::\d+)?)?(/[^\s?#]*)(?:\?([^\s#]*))?")
+_LIKE_A_PLACEHOLDER = re.compile(r"\{(?=[\w.@+,:-]+\})|(?<= )=(?=> )")
+_CONSTANT = re.compile(r"accept.*|content-type|origin|user-agent|x-requested-with")
+
+
+class Slot(NamedTuple):
+    """A value in a request."""
+
+    part: Part
+    """``login`` is the password of basic authentication."""
+    name: str
+    """That of its field or header; in a path, the segment before it."""
+    value: str
+
+
+Change = Callable[[Slot], str | None]
+"""Gives the new text of a value, or None to keep it."""
+
+
+class Upload(NamedTuple):
+    """A part of a multipart form; without a name, a body that is not text."""
+
+    name: str
+    content: str | bytes
+    filename: str = ""
+    type: str = ""
+
+
+class Rewritten(NamedTuple):
+    """A request with placeholders."""
+
+    target: str
+    headers: dict[str, str]
+    body: str = ""
+    form: tuple[Upload, ...] = ()
+
+
+def placeholder(name: str) -> str:
+    """What stands for ``{name}`` in the result of a ``Change``."""
+    return f"{_OPEN}{name}{_CLOSE}"
+
+
+def slots_of(exchange: Exchange) -> list[Slot]:
+    """All values that a request sends."""
+    found: list[Slot] = []
+    rewritten(exchange, found.append)
+    return [slot for slot in dict.fromkeys(found) if slot.value]
+
+
+def rewritten(exchange: Exchange, change: Change) -> Rewritten:
+    """The request with changed values."""
+    path, _, query = exchange.target.partition("?")
+    target = _braced(_address(path, query, change))
+    headers = {name: _braced(_header(name, value, change)) for name, value in exchange.headers.items()}
+    kind = exchange.headers.get("content-type", "")
+    if kind.startswith("multipart/form-data") and (form := tuple(_parts(kind, exchange.body, change))):
+        del headers["content-type"]
+        return Rewritten(target, headers, form=form)
+    try:
+        text = exchange.body.decode()
+    except UnicodeError:
+        text = "\0"
+    if "\0" in text:
+        return Rewritten(target, headers, form=(Upload("", exchange.body, "body"),))
+    with contextlib.suppress(ValueError, RecursionError):
+        if text.lstrip().startswith(("{", "[")):
+            body = json.dumps(_json(json.loads(text), "", change), ensure_ascii=False)
+            body = _LIKE_A_PLACEHOLDER.sub(lambda found: f"\\u{ord(found[0]):04x}", body)
+            return Rewritten(target, headers, _braced(re.sub(f'"{_BARE}(.*?)"', r"\1", body)))
+    is_form = kind.startswith(FORM) and "=" in text
+    return Rewritten(
+        target,
+        headers,
+        _braced(_pairs(text, "field", change) if is_form else _value(Slot("field", "body", text), change)),
+    )
+
+
+def _braced(text: str) -> str:
+    return text.replace(_OPEN, "{").replace(_CLOSE, "}")
+
+
+def _encoded(text: str, encode: Callable[[str], str]) -> str:
+    return "".join(piece if at % 2 else encode(piece) for at, piece in enumerate(_MARKED.split(text)))
+
+
+def _value(slot: Slot, change: Change) -> str:
+    """A value that is an address within the system has values of its own."""
+    if (new := change(slot)) is not None:
+        return new
+    found = _ADDRESS.fullmatch(slot.value)
+    if found is None or slot.value.count("?") > 3:
+        return slot.value
+
+    def inner(one: Slot) -> str | None:
+        return change(one._replace(part="referer") if "referer" in slot.name.lower() else one)
+
+    new = (found[1] or "") + _address(found[2], found[3] or "", inner)
+    return new if _OPEN in new else slot.value
+
+
+def _address(path: str, query: str, change: Change) -> str:
+    segments, before = [], ""
+    for segment in path.split("/"):
+        stem = re.sub(r"\.(json|html|xml)$", "", segment)
+        new = change(Slot("path", before, unquote(stem)))
+        kept = segment.replace("{", "%7B").replace("}", "%7D")
+        segments.append(kept if new is None else _encoded(new, quote) + segment[len(stem) :])
+        before = unquote(stem) or before
+    return "/".join(segments) + (f"?{_pairs(query, 'query', change)}" if query else "")
+
+
+def _pairs(text: str, part: Part, change: Change) -> str:
+    def encode(piece: str) -> str:
+        return quote_plus(piece, safe="/:@,", errors="surrogateescape")
+
+    pairs = []
+    for pair in text.split("&"):
+        for name, value in parse_qsl(pair, keep_blank_values=True, errors="surrogateescape"):
+            new = _encoded(_value(Slot(part, name, value), change), encode)
+            pairs.append(f"{encode(name)}={new}" if "=" in pair else quote(pair, safe="%/+:,"))
+    return "&".join(pairs)
+
+
+def _json(value: Any, name: str, change: Change) -> Any:
+    if isinstance(value, dict):
+        return {key: _json(one, key, change) for key, one in value.items()}
+    if isinstance(value, list):
+        return [_json(one, name, change) for one in value]
+    if type(value) is int:
+        new = change(Slot("field", name, str(value)))
+        return value if new is None else _BARE * new.startswith(_OPEN) + new
+    return _value(Slot("field", name, value), change) if isinstance(value, str) else value
+
+
+def _header(name: str, value: str, change: Change) -> str:
+    if _CONSTANT.fullmatch(name):
+        return value
+    if name == "cookie":
+        cookies = (pair.strip().partition("=") for pair in value.split(";"))
+        return "; ".join(f"{key}={_value(Slot('header', key, one), change)}" for key, _, one in cookies)
+    scheme, _, rest = value.partition(" ")
+    if name != "authorization" or not rest:
+        return _value(Slot("referer" if name == "referer" else "header", name, value), change)
+    with contextlib.suppress(ValueError):
+        if scheme.lower() == "basic":
+            user, _, password = base64.b64decode(rest).decode().partition(":")
+            if (new := change(Slot("login", "password", password))) and _OPEN not in new:
+                return basic(f"{user}:{new}")
+    return f"{scheme} {_value(Slot('header', name, rest), change)}"
+
+
+def _parts(kind: str, body: bytes, change: Change) -> Iterator[Upload]:
+    head = f"Content-Type: {kind}\r\n\r\n".encode(errors="replace")
+    for part in email.message_from_bytes(head + body, policy=email.policy.HTTP).iter_parts():
+        name, content = str(part.get_param("name", "", "content-disposition")), part.get_payload(decode=True)
+        content = content if isinstance(content, bytes) else b""
+        if filename := part.get_filename():
+            yield Upload(name, content, filename, part.get_content_type())
+        elif filename is None and name:
+            yield Upload(name, _braced(_value(Slot("field", name, content.decode(errors="replace")), change)))

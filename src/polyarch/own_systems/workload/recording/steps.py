@@ -1,0 +1,172 @@
+"""Writes recorded requests as steps of the settings: with captures and ``{unique}``, and without secrets."""
+
+from __future__ import annotations
+
+import base64
+import re
+import shlex
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+from urllib.parse import unquote
+
+from polyarch.core.redaction import is_secret, remember
+from polyarch.own_systems.workload.curl import FORM, Field
+from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.recording.links import Link, Links, unused
+from polyarch.own_systems.workload.recording.slots import Rewritten, Slot, Upload, placeholder, rewritten
+from polyarch.own_systems.workload.templates import Template
+
+UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+_ONCE = re.compile(r"idempoten|(request|correlation|transaction)[-_]?id", re.IGNORECASE)
+_NAMES = re.compile(r"user|login|^log$|name|database|host|type", re.IGNORECASE)
+"""Fields that may equal a weak password, and are not one."""
+_LONG = 70
+"""Length of a request from which it gets a short name."""
+
+
+def with_unique(text: str, unique: str) -> str:
+    """A text that is new in each visit, and is still an address or markup if it was one."""
+    found = re.search(r"(?<=\w)(@[\w.-]+$|\.[a-z]{2,4}$|[.!?]*</|[.!?\s]*$)", text)
+    at = found.start() if found else len(text)
+    return f"{text[:at]}{' ' if ' ' in text[:at] else ''}{unique}{text[at:]}"
+
+
+class Steps:
+    """Knows how each value of a recording is written."""
+
+    def __init__(self, links: Links, variables: Mapping[str, str], uploads: Path) -> None:
+        """``variables``: those that the project has.  ``uploads``: a new folder for uploaded files."""
+        self.links, self.variables, self.uploads = links, variables, uploads
+        slots = [slot for those in links.slots.values() for slot in those]
+        self.passwords = list(dict.fromkeys(slot.value for slot in slots if links.is_password(slot)))
+        remember((), named=[("password", one) for one in self.passwords])
+        self.made_up: dict[str, str] = {}
+        """What replaces the passwords of the accounts that the recording has created."""
+        self.secrets: dict[str, str] = {}
+        """The values of ``{env:NAME}``, by name."""
+        self._uses = Counter(slot.value for slot in slots)
+        self._files: dict[bytes, str] = {}
+        self._names: dict[str, str] = {}
+
+    def step(
+        self,
+        one: Exchange,
+        uniques: Collection[str],
+        known: Collection[Exchange],
+        readers: Iterable[Exchange],
+        *,
+        named: bool = False,
+    ) -> dict[str, Any]:
+        """``uniques``: the values that get ``{unique}``.  ``known``: the steps whose captures it can use.
+        ``readers``: those for which it captures.  ``named``: whether a long request gets a name."""
+        request = self._rewritten(one, uniques, known)
+        line, step = self._line(one, request), dict[str, Any]()
+        if named and (len(request.target + request.body) > _LONG or request.form):
+            path = request.target.partition("?")[0]
+            short = (
+                unquote(request.target.partition("&")[0]) if re.search(r"\?\w+=/", request.target) else path
+            )
+            step["name"] = self._names.setdefault(
+                line, unused(f"{one.method} {short}", self._names.values(), " no. ")
+            )
+        step["ask"] = line
+        if one.response.status >= 400:
+            step["status"] = one.response.status
+        wanted = (link for reader in readers for link in self.links.of[reader].values())
+        if capture := {link.name: link.where for link in wanted if link.source is one}:
+            step["capture"] = capture
+        return step
+
+    def _rewritten(self, one: Exchange, uniques: Collection[str], known: Collection[Exchange]) -> Rewritten:
+        def change(slot: Slot) -> str | None:
+            link, value = self.links.of[one].get(slot), slot.value
+            if link:
+                return placeholder(link.name) if link.source in known else None
+            is_repeated = slot.part == "field" and len(value) >= 6 and not _NAMES.search(slot.name)
+            if value in self.passwords and (self.links.is_password(slot) or is_repeated):
+                return self.made_up.get(value) or self._secret(slot)
+            if value in uniques and UUID.fullmatch(value):
+                return placeholder("unique-uuid" if self._uses[value] > 1 else "uuid")
+            if value in uniques:
+                return placeholder("unique") if value.isdigit() else with_unique(value, placeholder("unique"))
+            if slot.part == "header" and _ONCE.search(slot.name):
+                return placeholder("uuid")
+            is_named = slot.part in ("header", "query", "field") and not value.startswith(
+                ("/", "http://localhost")
+            )
+            return self._secret(slot) if is_named and is_secret(slot.name, value) else None
+
+        return rewritten(one, change)
+
+    def _secret(self, slot: Slot) -> str:
+        known = {**self.variables, **self.secrets}
+        new = "_".join(["POLYARCH", *re.findall("[A-Z]+", slot.name.upper())])
+        name = next(
+            (name for name, value in known.items() if value == slot.value and name.isidentifier()),
+            unused(new, known),
+        )
+        self.secrets[name] = slot.value
+        remember((), named=[("secret", slot.value)])
+        return placeholder(f"env:{name}")
+
+    def _line(self, one: Exchange, request: Rewritten) -> str:
+        body, headers = request.body, dict(request.headers)
+        words = [one.method, f"http://{one.service}{request.target}" if one.service else request.target]
+        kind = headers.get("content-type", "").partition(";")[0]
+        is_json = body.startswith(('{"', "[", "{}")) and kind == "application/json"
+        is_form = kind == FORM and re.fullmatch(r"\w[\w.%-]*=[^&\s]*(&[\w.%-]+=[^&\s]*)*", body)
+        if is_json or is_form:
+            del headers["content-type"]
+            words.append(body)
+        elif body:
+            words += ["--data-raw", shlex.quote(body)]
+        words += map(self._upload, request.form)
+        for name, value in headers.items():
+            if name == "authorization" and re.fullmatch(r"Basic (?:[A-Za-z0-9+/=]{4})+", value):
+                words += ["-u", shlex.quote(base64.b64decode(value[6:]).decode(errors="replace"))]
+            else:
+                words += ["-H", shlex.quote(f"{name.title()}: {value}")]
+        return " ".join(words)
+
+    def _upload(self, part: Upload) -> str:
+        if isinstance(part.content, str):
+            option = "--form-string" if re.search(r'^[@<"]|;', part.content) else "-F"
+            return f"{option} {shlex.quote(f'{part.name}={part.content}')}"
+        if part.content not in self._files:
+            name = f"{len(self._files) + 1}-{re.sub(r'[^A-Za-z0-9.-]', '_', part.filename)[-80:]}"
+            self.uploads.mkdir(exist_ok=True)
+            (self.uploads / name).write_bytes(part.content)
+            self._files[part.content] = f"{self.uploads.name}/{name}"
+        file = self._files[part.content]
+        if not part.name:
+            return f"--data-binary {shlex.quote(f'@{file}')}"
+        return f"-F {shlex.quote(f'{part.name}=@{file};filename={part.filename};type={part.type}')}"
+
+
+def with_captures(exchanges: Sequence[Exchange]) -> list[tuple[Template, dict[str, str]]]:
+    """For each exchange, its request with the values from earlier answers, and what it captures."""
+    links = Links([one for one in exchanges if not one.is_asset])
+    captures: dict[Exchange, dict[str, str]] = {one: {} for one in exchanges}
+    for link in (link for those in links.of.values() for link in those.values()):
+        captures[link.source][link.name] = link.where
+
+    def request(one: Exchange, own: dict[Slot, Link]) -> Template:
+        new = Rewritten(one.target, one.headers, one.body.decode())
+        if own:
+            new = rewritten(one, {slot: placeholder(link.name) for slot, link in own.items()}.get)
+        form = tuple(
+            Field(name=name, text=text if isinstance(text, str) else text.decode(), filename=file, type=kind)
+            for name, text, file, kind in new.form
+        )
+        return Template(
+            method=one.method,
+            target=new.target,
+            headers=new.headers,
+            body=new.body,
+            form=form,
+            is_literal=True,
+        )
+
+    return [(request(one, links.of.get(one, {})), captures[one]) for one in exchanges]

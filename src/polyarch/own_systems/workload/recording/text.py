@@ -1,0 +1,120 @@
+"""The result of a rehearsal as the text of a ``polyarch.yaml``."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from typing import Any
+
+import yaml
+
+from polyarch.own_systems.workload.recording.links import unused
+from polyarch.own_systems.workload.recording.rehearsal import Rehearsal
+
+_COMMENTS = {
+    "setup": "# Runs once on each fresh copy.  All users begin with its cookies and captured values.\n",
+    "visits": "# Each visit is made by a new user.  A read-back shows whether its write was lost.\n",
+}
+
+
+def settings_of(rehearsal: Rehearsal, taken: set[str]) -> dict[str, Any]:
+    """The setup and the visits.  ``taken``: names that visits must not have."""
+    steps, visits = rehearsal.steps, dict[str, Any]()
+    members = [[*one.chain, *([one.read_back.read] if one.read_back else [])] for one in rehearsal.visits]
+    borrowed = [one for own in members for one in rehearsal.needs(own) if one not in own]
+    setup = rehearsal.needs([*rehearsal.once, *borrowed])
+    for visit, own in zip(rehearsal.visits, members):
+        known, last = {*setup, *visit.chain}, visit.chain[-1]
+        written = [steps.step(one, visit.uniques, known, own, named=True) for one in visit.chain]
+        if back := visit.read_back:
+            line = steps.step(back.read, visit.uniques, known, ())["ask"]
+            written[-1]["read_back"] = {"ask": line, "expect": back.expect} if back.expect else line
+        path = re.sub(r"[^/]*\{.*?\}|\.php|\?\w+=(?=/)|[?&].*", "", written[-1]["ask"].split()[1])
+        name = "-".join([last.method, *re.findall(r"[A-Za-z]{2,}", path)[-2:]]).lower()
+        visits[unused(name, {*taken, *visits}, "-")] = list(map(_shortest, written))
+    first = [
+        steps.step(
+            one, (), setup, [*setup, *(r for own in members if one not in own for r in own)], named=True
+        )
+        for one in setup
+    ]
+    return {"setup": list(map(_shortest, first)), "visits": visits}
+
+
+def _shortest(step: dict[str, Any]) -> Any:
+    return step["ask"] if len(step) == 1 else step
+
+
+class _Dumper(yaml.SafeDumper):  # type: ignore[misc]
+    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
+        super().increase_indent(flow, False)
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+
+def _scalar(dumper: _Dumper, text: str) -> yaml.Node:
+    is_long = len(text) > 90 or ("'" in text and ": " in text)
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text.replace("$", "$$"), ">" if is_long else None)
+
+
+_Dumper.add_representer(str, _scalar)
+
+
+def dumped(value: Any) -> str:
+    """YAML in which long requests are folded, and no dollar sign begins a variable."""
+    return str(yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=90))
+
+
+def merged(existing: str, new: dict[str, Any]) -> str:
+    """The existing settings as they were written, with the new steps and visits after their own."""
+    text = existing.replace("\r\n", "\n").rstrip() + "\n" if existing.strip() else ""
+    for key, value in new.items():
+        if value:
+            text = _with(text, key, value)
+    return text.lstrip("\n")
+
+
+def _with(text: str, key: str, value: Any) -> str:
+    documents = [one for one in yaml.compose_all(text, yaml.SafeLoader) if isinstance(one, yaml.MappingNode)]
+    if documents and documents[-1].flow_style:
+        documents[-1].flow_style = False
+        return _with(yaml.serialize_all(documents, Dumper=_Dumper, allow_unicode=True), key, value)
+    entries = [pair for one in documents for pair in one.value if pair[0].value == key]
+    if not entries:
+        margin = " " * documents[-1].start_mark.column if documents else ""
+        return text + textwrap.indent(f"\n{_COMMENTS[key]}{dumped({key: value})}", margin)
+    name, node = entries[-1]
+    kind = yaml.SequenceNode if key == "setup" else yaml.MappingNode
+    if isinstance(node, kind) and not node.flow_style:
+        before = text[: node.end_mark.index].rstrip(" ")
+        end = len(re.sub(r"(?m)(^(#.*)?\n)+\Z", "", before))  # such comments belong to the next field
+        first = (node.value[0] if key == "setup" else node.value[0][0]).start_mark
+        lines = [
+            line
+            for line in text.split("\n")[name.start_mark.line + 1 : first.line + 1]
+            if re.match(r" *[^ #]", line)
+        ]
+        margin = " " * (len(lines[0]) - len(lines[0].lstrip()))
+        return text[:end] + textwrap.indent(dumped(value), margin) + text[end:]
+    whole = yaml.compose(dumped({key: value}), yaml.SafeLoader)
+    whole.value[0][1].value[:0] = _entries(node, key)
+    block: str = yaml.serialize(whole, Dumper=_Dumper, allow_unicode=True, width=90)
+    return text[: name.start_mark.index] + block + text[node.end_mark.index :].lstrip(" ")
+
+
+def _entries(node: yaml.Node, key: str) -> list[Any]:
+    """Existing steps as items of a list, or existing visits with names."""
+    if not node.value or node.tag.endswith(":null"):
+        return []
+    if key == "setup":
+        return list(node.value) if isinstance(node, yaml.SequenceNode) else [node]
+    if isinstance(node, yaml.MappingNode):
+        return list(node.value)
+    are_several = all(
+        isinstance(one, yaml.SequenceNode)
+        or (isinstance(one, yaml.MappingNode) and any(k.value == "steps" for k, _ in one.value))
+        for one in node.value
+    )
+    visits = node.value if are_several else [node]
+    return [(yaml.ScalarNode("tag:yaml.org,2002:str", f"visit-{n}"), one) for n, one in enumerate(visits, 1)]

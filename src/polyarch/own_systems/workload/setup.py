@@ -1,0 +1,96 @@
+"""Performs the setup: the requests and commands that come once, before all visits."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shlex
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from polyarch.components.base import ComponentError
+from polyarch.core import Failure, Operation, Random
+from polyarch.core.errors import Refused
+from polyarch.core.redaction import redacted
+from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.workload.logins import LOGIN
+from polyarch.own_systems.workload.statuses import words_of
+from polyarch.own_systems.workload.user import Answer
+from polyarch.own_systems.workload.visits import SETUP, Command, Script
+
+FOR_A_REQUEST, _FOR_A_COMMAND = 300.0, 1800.0
+"""Seconds that a step may take."""
+STARTING, _PAUSE = 30.0, 0.25
+"""Seconds for which a step is repeated while the system starts, as it may again after its installer."""
+
+
+async def perform(setup: Script, client: Any, sandbox: Any, phase: Callable[[str], object]) -> None:
+    """``Refused`` names the step that fails."""
+    operations = setup.visit(Random(0), SETUP, SETUP)
+    steps: list[Command | Operation] = list(operations)
+    for command in reversed(setup.commands):
+        steps.insert(command.after, command)
+    for number, step in enumerate(steps, 1):
+        what = shlex.join(step.words) if isinstance(step, Command) else " ".join(step.kind.split()[:2])
+        phase(f"setup, step {number} of {len(steps)}: {words_of(redacted(what))[:60]}")
+        if isinstance(step, Command):
+            await asyncio.ensure_future(_execute(step, sandbox))
+        else:
+            await _ask(step, client, is_first=step is operations[0])
+
+
+async def _ask(step: Operation, client: Any, *, is_first: bool) -> None:
+    *request, how = step.arguments
+    until, reads = time.monotonic() + STARTING, request[0] == "GET"
+    while True:
+        try:
+            answer: Answer = await client.ask(*request, {**how, "patience": FOR_A_REQUEST})
+        except Failure as failure:
+            problem = f"fails: {failure.code} {failure.detail}"
+            is_answer = failure.code.startswith(("http-2", "http-3", "http-4", "no-capture"))
+            may_be_early = (reads and not is_first) if is_answer else (is_first or reads or failure.definite)
+        else:
+            if how.get("status") or not (answer.status >= 400 or answer.error):
+                return
+            problem = f"gets {answer.status}: {words_of(answer.body)}"
+            may_be_early = reads and not is_first and answer.status == 404
+        if not may_be_early or time.monotonic() > until:
+            raise Refused(f"setup: {step.kind} {problem}")
+        await asyncio.sleep(_PAUSE)
+
+
+async def _execute(command: Command, sandbox: Any) -> None:
+    what = f"setup: {shlex.join(command.words)} in {command.service}"
+    if not hasattr(sandbox, "execute"):
+        raise Refused(f"{what} requires --on local or --on docker")
+    log = Path(sandbox.description.logs, f"{command.service}-setup.txt")
+    log.touch()
+    before = log.stat().st_size
+    try:
+        async with asyncio.timeout(_FOR_A_COMMAND):
+            status = await sandbox.execute(f"{command.service}-0", command.words, str(log))
+    except TimeoutError:
+        raise Refused(f"{what} has not finished after {_FOR_A_COMMAND / 60:g} minutes; see {log}") from None
+    except ComponentError as error:
+        raise Refused(f"{what}: {error}") from None
+    if status:
+        cause = cause_in(log.read_bytes()[before:].decode(errors="replace"))[:300] or "it printed nothing"
+        raise Refused(f"{what} ended with status {status} ({cause}); see {log}")
+
+
+async def repeat(setup: Script, client: Any) -> None:
+    """Repeat the requests, because a restart may have ended sessions or lost accounts.  An installer or a
+    sign-up may well be refused; if no login follows, users keep the session that they had."""
+    await client.forget()
+    is_logged_in = True
+    for step in setup.visit(Random(0), SETUP, SETUP):
+        method, target, *_, how = step.arguments
+        works = False
+        with contextlib.suppress(Failure):
+            answer = await client.ask(*step.arguments)
+            works = bool(how.get("status")) or (answer.status < 400 and not answer.error)
+        if method != "GET" and (not works or LOGIN.search(target.partition("?")[0])):
+            is_logged_in = works
+    await client.recall(not is_logged_in)
