@@ -72,7 +72,9 @@ def answer(
     first: list[Any] = []
 
     def early(found: Any) -> None:
-        """Print the first results, which are not repeated later."""
+        """Print the first results, which are not repeated later.  A short answer begins with its findings."""
+        if not full:
+            return
         tell("", 0.0, None)
         for part in parts(shown(found), out.width, full):
             out.print(part, crop=False)

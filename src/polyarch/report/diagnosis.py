@@ -51,7 +51,9 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         yield from failing[:1]
         yield from (f"Undecided: {reason.rstrip('.')}." for reason in found.undecided)
         return
-    yield from failing
+    yield from failing[:2]
+    if failing[2:]:
+        yield f"The same is true of {counted(len(failing) - 2, 'other request')}."
     new = [one for one in found.findings if one.new]
     worst = [one.evidence for one in _surprises_first(found.findings)[:1]]
     yield from worst
@@ -92,7 +94,7 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         yield f"It is unknown whether a failed call leaves {several(found.calls.unjudged, 'or')} half done."
     yield from (f"Undecided: {reason.rstrip('.')}." for reason in found.undecided)
     if found.undecided and found.proof and all(one.no_verdict for one in found.proof.asked):
-        yield "Say what users do with --ask, or draft a polyarch.yaml with polyarch init."
+        yield "Say what users do with --ask, or show it with polyarch init --browse."
     for verdict in found.run.verdicts:
         if verdict.broken and verdict.name != CONFIRMED and f"{verdict.detail.rstrip('.')}." not in worst:
             yield f"Violated: {verdict.name}: {verdict.detail}."
@@ -190,11 +192,11 @@ def diagnosis_document(found: Diagnosis) -> Document:
                 _findings("Findings, the worst first", shown, more),
                 *call_grids(found.calls, wrong=True),
                 *_fix(found.fix),
-                needs_grid(found),
-                timeouts_grid(found),
                 failures_grid(found),
                 events_grid(found),
                 Grid("Other observations", [""], [[line] for line in rest]),
+                needs_grid(found),
+                timeouts_grid(found),
                 *(_proof(found.proof) if found.requests else ()),
                 *map(_cost, found.requests),
             )

@@ -32,6 +32,7 @@ from polyarch.report.scale import scale_document
 from polyarch.report.sweep import sweep_document
 from polyarch.report.table import Command, shown
 from polyarch.report.transparency import transparency_document
+from polyarch.report.two_screens import shortened
 
 _Command = Command
 """Its name in ``programs.py``."""
@@ -59,6 +60,12 @@ document.register(Profile, profile_document)
 @parts.register
 def _(record: ResultRecord, width: int, full: bool = False) -> Iterable[RenderableType]:
     return shown(document(record), width, full=full)
+
+
+@parts.register
+def _(record: Diagnosis, width: int, full: bool = False) -> Iterable[RenderableType]:
+    whole = document(record)
+    return shown(whole if full else shortened(whole, width), width, full=full)
 
 
 @write.register
