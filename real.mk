@@ -1,0 +1,34 @@
+# make real: six released applications, each shown once to polyarch init and then run with --quick.
+#
+#   APPS="kinto gitea"   only these; kinto:docker runs on a private engine, which needs root
+#   KEEP=FOLDER          where the drafted projects, their answers and their records are kept (out/real)
+#
+# WordPress, MariaDB and Chromium are Debian's, and Gitea is conda-forge's.  To upgrade the others:
+#   uv pip compile --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
+#       --upgrade tests/real/programs.in -o tests/real/programs.lock
+
+APPS ?= wordpress gitea oscar wagtail synapse kinto kinto:docker
+KEEP ?= out/real
+REAL := .venv-real
+chosen = $(if $(filter $(1),$(APPS)),$(2))
+REAL_PACKAGES := iproute2 $(call chosen,wordpress gitea oscar wagtail,chromium) \
+	$(call chosen,wordpress,wordpress wordpress-theme-twentytwentythree php php-cgi php-cli php-xml nginx-light mariadb-server)
+
+.PHONY: real
+real: $(INSTALLED_DEV) $(call chosen,wordpress gitea oscar wagtail,$(INSTALLED_BROWSER)) \
+		$(call chosen,oscar wagtail synapse kinto%,$(REAL)/.installed) $(call chosen,gitea,$(REAL)/conda/bin/gitea) \
+		$(call chosen,%:docker,$(FOR_ENGINE)/.installed-$(ENGINE))
+	@dpkg --status $(REAL_PACKAGES) >/dev/null 2>&1 || { test "$$(id -u)" = 0 || { \
+		echo "polyarch: run this first: sudo apt-get install $(REAL_PACKAGES)" >&2; exit 1; }; apt-get update -qq && \
+		RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(REAL_PACKAGES) >/dev/null; }
+	$(call chosen,%:docker,$(ON_ENGINE)) $(BIN)/python tests/real/yardstick.py --keep $(KEEP) $(APPS)
+
+# With byte code beside the sources, because what a service writes is gone with its run.
+$(REAL)/.installed: tests/real/programs.lock | $(BIN)/python
+	$(BIN)/python -m venv $(REAL)
+	PYTHONPYCACHEPREFIX= $(REAL)/bin/python -m pip install --quiet --disable-pip-version-check --no-input --require-hashes -r $<
+	@touch $@
+
+$(REAL)/conda/bin/gitea:
+	@test -n "$(CONDA)" || { echo "polyarch: Gitea needs micromamba or conda" >&2; exit 1; }
+	$(CONDA) create --yes --quiet --prefix $(CURDIR)/$(REAL)/conda --override-channels --channel conda-forge gitea=1.25.5 >/dev/null

@@ -1,0 +1,2 @@
+setup:
+  - {service: web, command: kinto migrate --ini kinto.ini}

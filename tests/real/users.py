@@ -1,0 +1,162 @@
+"""A user of each application: ``python users.py NAME`` uses the one at ``POLYARCH_URL``."""
+
+import base64
+import contextlib
+import json
+import os
+import shutil
+import sys
+import time
+import urllib.error
+import urllib.request
+from urllib.parse import quote
+
+PASSWORD = "Typed by-the user&7"
+QUIET = [
+    "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-sync",
+    "--disable-component-update", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost",
+]  # fmt: skip
+
+
+@contextlib.contextmanager
+def browser():
+    from playwright.sync_api import sync_playwright
+
+    with sync_playwright() as driver:
+        chromium = driver.chromium.launch(executable_path=shutil.which("chromium"), args=QUIET)
+        page = chromium.new_page(base_url=os.environ["POLYARCH_URL"])
+        page.set_default_timeout(120_000)
+        yield page
+
+
+def fill(page, **fields):
+    for name, value in fields.items():
+        page.locator(f"[name='{name}']:visible").first.fill(value)
+
+
+def submit(page, button):
+    with page.expect_navigation():
+        page.locator(f"{button} >> visible=true").first.click()
+
+
+def call(method, path, body=None, login=""):
+    headers = ({"Authorization": login} if login else {}) | (
+        {"Content-Type": "application/json"} if body else {}
+    )
+    request = urllib.request.Request(
+        os.environ["POLYARCH_URL"] + path, body and json.dumps(body).encode(), headers, method=method
+    )
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+        return json.load(answer)
+
+
+def wordpress():
+    with browser() as page:
+        page.goto("/")
+        fill(
+            page,
+            weblog_title="Field notes",
+            user_name="ada",
+            admin_password=PASSWORD,
+            admin_email="ada@example.com",
+        )
+        page.check("#blog_public")  # it then tells no search engine about new posts
+        submit(page, "#submit")
+        submit(page, "text=Log In")
+        page.wait_for_function("document.activeElement.name == 'log'")
+        fill(page, log="ada", pwd=PASSWORD)
+        submit(page, "#wp-submit")
+        page.goto("/wp-admin/post-new.php")
+        page.click(".edit-post-welcome-guide .components-modal__header button")
+        page.fill(".editor-post-title__input", "Herons at dawn")
+        page.click(".editor-post-publish-panel__toggle")
+        page.click(".editor-post-publish-panel .editor-post-publish-button")
+        submit(page, ".post-publish-panel__postpublish-buttons >> text=View Post")
+        fill(page, comment="Two more by the weir")
+        submit(page, "#submit")
+
+
+def gitea():
+    with browser() as page:
+        page.goto("/")
+        submit(page, "button:has-text('Install Gitea')")
+        page.wait_for_url("**/user/sign_up")
+        fill(page, user_name="ada", email="ada@example.com", password=PASSWORD, retype=PASSWORD)
+        submit(page, "button:has-text('Register Account')")
+        page.goto("/repo/create")
+        fill(page, repo_name="herons")
+        submit(page, "button:has-text('Create Repository')")
+        page.goto("/ada/herons/issues/new")
+        fill(page, title="Count the nests")
+        submit(page, "button:has-text('Create Issue')")
+        page.wait_for_url("**/issues/1")
+
+
+def oscar():
+    with browser() as page:
+        page.goto("/accounts/register/")
+        fill(page, email="ada@example.com", password1=PASSWORD, password2=PASSWORD)
+        submit(page, "button:has-text('Register')")
+        page.goto("/catalogue/")
+        submit(page, "button:has-text('Add to basket')")
+        page.goto("/checkout/")
+        fill(
+            page,
+            first_name="Ada",
+            last_name="Byron",
+            line1="12 Heron Lane",
+            line4="London",
+            postcode="N1 9GU",
+        )
+        submit(page, "button:has-text('Continue')")
+        submit(page, "#view_preview")
+        submit(page, "#place-order")
+        page.goto("/accounts/orders/")
+        submit(page, "table a:has-text('View')")
+
+
+def wagtail():
+    with browser() as page:
+        page.goto("/admin/")
+        fill(page, username="ada", password="Seeded-in-setup-7")
+        submit(page, "button[type=submit]")
+        page.goto("/admin/pages/3/add_subpage/")
+        fill(page, title="Herons at dawn")
+        page.keyboard.press("Tab")
+        page.wait_for_function("document.querySelector('[name=slug]').value")
+        page.click("footer .w-dropdown__toggle")
+        submit(page, "[name=action-publish]")
+        page.goto("/herons-at-dawn/")
+
+
+def synapse():
+    api, account = "/_matrix/client/v3", {"username": "ada", "password": PASSWORD}
+    try:
+        call("POST", f"{api}/register", account)
+    except urllib.error.HTTPError as challenge:
+        account["auth"] = {"type": "m.login.dummy", "session": json.load(challenge)["session"]}
+    login = "Bearer " + call("POST", f"{api}/register", account)["access_token"]
+    room = f"{api}/rooms/" + quote(
+        call("POST", f"{api}/createRoom", {"name": "Bird watchers"}, login)["room_id"]
+    )
+    call("GET", f"{room}/state/m.room.name", login=login)
+    message = {"msgtype": "m.text", "body": "Herons at dawn"}
+    sent = call("PUT", f"{room}/send/m.room.message/m{time.time_ns() // 10**6}.0", message, login)
+    since = ""
+    for _ in range(3):
+        since = "&since=" + call("GET", f"{api}/sync?timeout=100{since}", login=login)["next_batch"]
+    call("GET", f"{room}/event/{quote(sent['event_id'])}", login=login)
+
+
+def kinto():
+    call("PUT", "/v1/accounts/ada", {"data": {"password": PASSWORD}})
+    login = "Basic " + base64.b64encode(f"ada:{PASSWORD}".encode()).decode()
+    call("POST", "/v1/buckets", {"data": {"id": "birds"}}, login)
+    call("POST", "/v1/buckets/birds/collections", {"data": {"id": "sightings"}}, login)
+    records = "/v1/buckets/birds/collections/sightings/records"
+    call("POST", records, {"data": {"title": "Herons at dawn", "count": 2}}, login)
+    call("GET", records, login=login)
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()

@@ -1,0 +1,121 @@
+"""Shows released applications to ``polyarch init`` once, runs the unedited drafts, and prints a row for each.
+
+``make real`` installs the applications and runs this.  Polyarch, the application and its user run in a
+network namespace without a route out.  It fails if a draft reaches no write, if no call is broken, or if a
+finding that is known to be true is missed."""
+
+import argparse
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from rich.console import Console
+from rich.table import Table
+from users import PASSWORD
+
+HERE = Path(__file__).resolve().parent
+PROGRAMS = HERE.parents[1] / ".venv-real"
+NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())
+
+KNOWN = {"wordpress": [("twice", "wp_posts")]}
+"""The kind of each finding that has been reproduced without Polyarch, and a pattern for its evidence."""
+
+
+def polyarch(folder, log, *arguments):
+    """Returns the exit code and the seconds."""
+    private = ["unshare", "--net", *(["--map-root-user"] if os.geteuid() else [])]
+    words = [
+        *private,
+        "sh",
+        "-c",
+        'ip link set lo up && exec "$@"',
+        "-",
+        Path(sys.executable).with_name("polyarch"),
+    ]
+    path = f"{PROGRAMS}/bin:{os.environ['PATH']}:/usr/sbin:{PROGRAMS}/conda/bin"
+    began = time.monotonic()
+    with (folder / log).open("w") as out:
+        variables = {**os.environ, "PATH": path, "COLUMNS": "80", "POLYARCH_PROGRESS": "60"}
+        ended = subprocess.run([*words, *arguments], cwd=folder, env=variables, stdout=out)
+    return ended.returncode, round(time.monotonic() - began)
+
+
+def measure(choice, keep):
+    """The row of an application, and whether it is as it must be."""
+    name, _, on = choice.partition(":")
+    folder, system = keep / choice.replace(":", "-"), ["compose.yaml", "--on", on or "local"]
+    if (folder / "init.txt").exists():  # from an earlier time
+        shutil.rmtree(folder)
+    shutil.copytree(HERE / "projects" / name, folder)
+    user = shlex.join([sys.executable, str(HERE / "users.py"), name])
+    status, drafting = polyarch(folder, "init.txt", "init", *system, "--traffic", user, "-o", "draft.yaml")
+    if status:
+        return [choice, "no", "", "", "", "", str(drafting), ""], False
+    draft = (folder / "draft.yaml").replace(folder / "polyarch.yaml")
+    assert PASSWORD.split()[1] not in draft.read_text(), f"{draft} holds the user's password"
+    _, running = polyarch(folder, "answer.txt", "run", *system, "--quick", "--json", "record.json")
+    if not (folder / "record.json").exists():
+        return [choice, "no", "", "", "", "", f"{drafting} + {running}", ""], False
+    record = json.loads((folder / "record.json").read_text())
+    findings, calls = record["findings"] or [], record.get("calls") or {}
+    writes = any(
+        not one["request"].startswith("GET ") and not one.get("no_verdict")
+        for one in record["proof"]["asked"]
+    )
+    matches = [
+        [one for one in findings if one["kind"] == kind and re.search(pattern, one["evidence"])]
+        for kind, pattern in KNOWN.get(name, ())
+    ]
+    true = [one for one in findings if any(one in those for those in matches)]
+    untested = [*record.get("undecided", ()), *calls.get("unjudged", ())]
+    lines = len((folder / "answer.txt").read_text().splitlines())
+    row = [
+        choice, "yes" if writes else "no", str(calls.get("hit", 0)), kinds(true),
+        kinds([one for one in findings if one not in true]), "; ".join(one[:80] for one in untested) or "-",
+        f"{drafting} + {running}", str(lines),
+    ]  # fmt: skip
+    return row, bool(writes and calls.get("hit") and all(matches) and lines <= 100)
+
+
+def kinds(findings):
+    found = [one["kind"] for one in findings]
+    return ", ".join(f"{found.count(kind)} {kind}" for kind in dict.fromkeys(found)) or "-"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("applications", nargs="+", choices=[*NAMES, "kinto:docker"])
+    parser.add_argument("--keep", type=Path, default=Path("out/real"), help="the folder for the projects")
+    given = parser.parse_args()
+    if "kinto:docker" in given.applications:
+        subprocess.run([sys.executable, HERE / "kinto_image.py", PROGRAMS], check=True)
+    table = Table(
+        "",
+        "write",
+        "calls broken",
+        "known to be true",
+        "other findings",
+        "not tested",
+        "seconds: init + run",
+        "lines",
+        box=None,
+    )
+    failed = []
+    for choice in given.applications:
+        print(f"{choice} …", flush=True)
+        row, is_good = measure(choice, given.keep.resolve())
+        table.add_row(*row)
+        failed += [] if is_good else [choice]
+    Console(markup=False, width=shutil.get_terminal_size((130, 24)).columns).print(table)
+    print(f"The drafts, answers and records are in {given.keep}.")
+    return f"These fall short: {', '.join(failed)}" if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
