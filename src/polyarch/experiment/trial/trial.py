@@ -162,9 +162,8 @@ class Trial:
                 raised = "".join(f"; {bug}" for bug in (await x.control.traffic()).bugs[:1])
                 raise SessionError(f"{name} is not ready for work: {missing}{raised}")
             if (sandbox := getattr(self.session, "wires", None)) and hasattr(q.job, "prepare_live"):
-                await q.job.prepare_live(x.client, sandbox, self.phase)  # it may run commands in services
-            else:
-                await asking(q.job.prepare, x.client)
+                return await q.job.prepare_live(x.client, sandbox, self.phase)  # type: ignore[no-any-return]
+            await asking(q.job.prepare, x.client)
         except Failure as failure:
             if failure.__cause__ is not None:  # a bug, not an answer of the system
                 raise
