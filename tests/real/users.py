@@ -25,7 +25,7 @@ def browser():
     with sync_playwright() as driver:
         chromium = driver.chromium.launch(executable_path=shutil.which("chromium"), args=QUIET)
         page = chromium.new_page(base_url=os.environ["POLYARCH_URL"])
-        page.set_default_timeout(120_000)
+        page.set_default_timeout(60_000)
         yield page
 
 
@@ -71,9 +71,13 @@ def wordpress():
         page.fill(".editor-post-title__input", "Herons at dawn")
         page.click(".editor-post-publish-panel__toggle")
         page.click(".editor-post-publish-panel .editor-post-publish-button")
+        # The editor saves a draft first.  Publishing tools create a post with one request, as here.
+        post = {"title": "Otters at dusk", "status": "publish"}
+        other = page.evaluate("data => wp.apiFetch({path: '/wp/v2/posts', method: 'POST', data})", post)
         submit(page, ".post-publish-panel__postpublish-buttons >> text=View Post")
         fill(page, comment="Two more by the weir")
         submit(page, "#submit")
+        page.goto(other["link"])
 
 
 def gitea():
@@ -97,7 +101,7 @@ def oscar():
         page.goto("/accounts/register/")
         fill(page, email="ada@example.com", password1=PASSWORD, password2=PASSWORD)
         submit(page, "button:has-text('Register')")
-        page.goto("/catalogue/")
+        page.goto("/catalogue/field-guide_1/")
         submit(page, "button:has-text('Add to basket')")
         page.goto("/checkout/")
         fill(

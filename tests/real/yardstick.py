@@ -23,7 +23,7 @@ HERE = Path(__file__).resolve().parent
 PROGRAMS = HERE.parents[1] / ".venv-real"
 NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())
 
-KNOWN = {"wordpress": [("twice", "wp_posts")]}
+KNOWN = {"wordpress": [("twice", "wp_posts"), ("twice", "wp_comments")]}  # see double_post.py
 """The kind of each finding that has been reproduced without Polyarch, and a pattern for its evidence."""
 
 

@@ -232,6 +232,7 @@ class _Drafter:
 
             async def replay(x: Experimenter) -> list[Replayed]:
                 await x.client.know({f"env:{name}": value for name, value in rehearsal.steps.secrets.items()})
+                await x.client.learn(True)  # as at the beginning of a run
                 found = [await replay_setup(x, setup, trial.phase)] if setup.steps else []
                 if not any(one.problem for one in found):
                     for name, script, visit in zip(settings["visits"], visits, rehearsal.visits):

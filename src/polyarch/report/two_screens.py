@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import io
+import re
 from collections.abc import Iterable, Sequence
 
 from rich.console import Console, RenderableType
@@ -17,11 +18,13 @@ _ANSWER, _WARNINGS, _CELL = 18, 9, 7
 """The most lines for each."""
 _FIRST = 0.6
 """The share of the tables' lines that the first of them gets before the others get any."""
+_REQUEST = re.compile(r"\b(GET|HEAD|POST|PUT|PATCH|DELETE|WS|tcp:) ")
 _MORE = "The answer was shortened; --full prints all of it."
 
 
 def shortened(document: Document, width: int) -> Document:
-    """The document itself if it fits.  Its first table matters most, and those with timelines least."""
+    """The document itself if it fits.  Its first table matters most, and those about a single request least:
+    they are shown whole or not at all."""
     if _height(shown(document, width), width) <= LINES:
         return document
     rest = dataclasses.replace(
@@ -32,15 +35,16 @@ def shortened(document: Document, width: int) -> Document:
     )
     room = LINES - _height(shown(rest, width), width)
     tables = [_Table(grid, width) for grid in document.brief if grid.rows]
-    plain = [table for table in tables if "timeline" not in table.grid.names]
+    plain = [table for table in tables if not _REQUEST.search(table.grid.title)]
 
     def grow(those: Sequence[_Table], lines: float) -> None:
         while those:
             those = [one for one in those if one.grow(lines - sum(table.height for table in tables))]
 
-    grow(tables[:1], _FIRST * room)
+    grow(plain[:1], _FIRST * room)
     grow(plain, room)
-    for table in tables:
+    for table in (table for table in tables if table not in plain and len(table.grid.rows) < room):
+        table.ends = table.ends[-1:]
         grow([table], room)
     return dataclasses.replace(rest, brief=[table.beginning(table.count) for table in tables if table.count])
 

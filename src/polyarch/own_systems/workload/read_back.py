@@ -18,6 +18,8 @@ __all__ = ["ReadBacks", "key_of"]
 
 Send = Callable[[Session, str, str, dict[str, str], str, str], Awaitable[Response]]
 _GONE = (404, 410)
+_FORBIDDEN = 403
+"""Some systems say this of what does not exist.  It counts only for a user who can see other writes."""
 _MISSING = re.compile(r"not.?found|no such|not exist|unknown|missing|no \w+ (?:found|with)", re.IGNORECASE)
 """An error with these words means that the work is not there; any other leaves that open."""
 _NEVER_WRITTEN = ("9100000000000001", "9200000000000002")
@@ -44,6 +46,12 @@ class _Write:
     """Whether it is missing for a user who cannot log in, and so might only be hidden."""
     at: float = dataclasses.field(default_factory=time.monotonic)
 
+    @property
+    def reader(self) -> tuple[str, str]:
+        """Its kind, and the credentials with which it is read back."""
+        assert self.how.read_back is not None
+        return self.how.kind, str(self.session.request(*self.how.read_back[:4]).headers)
+
 
 class ReadBacks:
     """The writes that name a read-back.  Many systems answer 200 for what they do not have, so answers are
@@ -54,6 +62,7 @@ class ReadBacks:
     ) -> None:
         self._send, self._log_in = send, log_in
         self._writes: list[_Write] = []
+        self._is_down = False
         self._absent: dict[str, list[tuple[int, bytes, int]]] = {}
         """By kind: the answers for names that were never written."""
         self._mentions: dict[str, int] = {}
@@ -82,12 +91,17 @@ class ReadBacks:
         for write in list(self._writes):
             if everything or write.times is None or (write.confirmed and not write.times):
                 write.answer = await self._answer(write, latest) if unanswered < _GIVE_UP else None
-                unanswered = 0 if write.answer else unanswered + 1
+                unanswered = 0 if write.answer else unanswered + (write.confirmed or self._is_down)
         self._learn()
         for write in self._writes:
             write.times = self._times(write.how.kind, write.answer)
+        missing = [write for write in self._writes if write.times == 0]
+        seeing = {write.reader for write in self._writes if write.times} if missing else set()
+        for write in missing:
+            if write.answer and write.answer[0] == _FORBIDDEN and write.reader not in seeing:
+                write.times = None
         if everything:
-            await self._control()
+            await self._control(seeing)
         blind = {kind for kind, answers in self._absent.items() if answers and self._times(kind, answers[1])}
         return {
             key_of(write.how): write.times
@@ -97,14 +111,13 @@ class ReadBacks:
             and (write.times or not write.is_doubtful)
         }
 
-    async def _control(self) -> None:
+    async def _control(self, seeing: set[tuple[str, str]]) -> None:
         """Look again after a new login, because many sites answer "not found" to a user whom they have
         forgotten.  A user who still sees other writes of the kind needs none."""
-        seeing = {(write.how.kind, str(write.session.cookies)) for write in self._writes if write.times}
         renewed: dict[str, Session | None] = {}
         for write in [write for write in self._writes if write.confirmed and write.times == 0]:
             old, write.is_doubtful = write.session, False
-            if self._log_in is None or not old.cookies or (write.how.kind, str(old.cookies)) in seeing:
+            if self._log_in is None or not old.cookies or write.reader in seeing:
                 continue
             if (user := str([sent for sent in old.logins if sent.method != "GET"])) not in renewed:
                 renewed[user] = await self._log_in(old)
@@ -118,10 +131,15 @@ class ReadBacks:
                         write.session, write.answer, write.times = session, answer, times
 
     async def _answer(self, write: _Write, latest: Session) -> tuple[int, bytes, int] | None:
-        how = write.how
+        how, self._is_down = write.how, True
         with contextlib.suppress(Failure):
             session = write.session
             answer = await self._look(how, session, how.unique)
+            self._is_down = answer[0] >= 500
+            if answer[0] == _FORBIDDEN and any(
+                one[0] == _FORBIDDEN for one in self._absent.get(how.kind, ())
+            ):
+                return answer
             if answer[0] >= 300 and answer[0] not in _GONE:
                 session = Session(dict(latest.cookies), session.values)
                 answer = await self._look(how, session, how.unique)

@@ -24,6 +24,7 @@ from polyarch.runtimes.local.http_headers import METHODS
 Done = Callable[[int, bytes, Failure | None], None]
 """Called once per request: ``done(status, body, None)``, or ``done(0, b"", failure)``."""
 
+_CLOSING = 0.05  # seconds in which a server closes a connection after its answer, if it always does
 _SWEEP = 0.05  # seconds between two checks for requests that have timed out
 _HEADS = 4_096  # request heads kept encoded
 _SHORT = 512  # bytes of the longest head that is kept: the heads that a switch forwards are all different
@@ -472,14 +473,31 @@ class _ForeignConnection(_HeaderConnection):
 
     _delimited = True
     _requests = 0
+    _answered_at = 0.0
     _failed = False  # after an error, even a server that keeps connections may close one
 
     def send(self, exchange: Exchange) -> None:
-        self._requests += 1
-        super().send(exchange)
+        pool = self._pool
+        if pool._keeps_alive is None and self._requests and not exchange._data.startswith(b"GET "):
+            # A write cannot be repeated, so it waits until the server has shown that it stays.
+            pool._loop.call_at(self._answered_at + _CLOSING, self._send, exchange)
+        else:
+            self._send(exchange)
+
+    def _send(self, exchange: Exchange) -> None:
+        pool = self._pool
+        if pool._sweeper is None and not pool._closed:
+            pool._sweeper = pool._loop.call_later(_SWEEP, pool._sweep)
+        if self.open:
+            self._requests += 1
+            super().send(exchange)
+        else:
+            pool._waiting.appendleft(exchange)
+            pool._grow()
 
     def on_headers_complete(self) -> None:
         super().on_headers_complete()
+        self._answered_at = self._pool._loop.time()
         self._failed = self._parser is None or self._parser.get_status_code() >= 500
 
     def _closed_by_the_server(self) -> None:

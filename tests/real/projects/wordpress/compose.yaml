@@ -1,7 +1,7 @@
 services:
   web:
     image: php:8-cli
-    command: php -d opcache.enable_cli=1 -d sendmail_path=true -S 0.0.0.0:80 -t /usr/share/wordpress
+    command: php -d opcache.enable_cli=1 -d sendmail_path=/bin/true -S 0.0.0.0:80 -t /usr/share/wordpress
     environment: {PHP_CLI_SERVER_WORKERS: 4}
     volumes: ["./config:/etc/wordpress", "uploads:/usr/share/wordpress/wp-content/uploads"]
     ports: ["8080:80"]

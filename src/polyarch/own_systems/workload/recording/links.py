@@ -112,7 +112,7 @@ class Links:
         about = _stems(place.name) or _stems("".join(re.findall(r"[A-Za-z]{2,}", unquote(one.path))[-1:]))
         if kind == "regex":  # the answer links to the very address
             return 2, False, not is_echo, one.number
-        if wanted & about and (is_id or wants_an_id) and (is_id or slot.name == place.name):
+        if wanted & about and (is_id or wants_an_id) and (is_id or is_made or slot.name == place.name):
             return 2, is_made, not is_echo, one.number
         if slot.name == place.name and wants_an_id:
             return 1, is_made, not is_echo, one.number
@@ -132,8 +132,9 @@ class Links:
         if not _is_generated(slot):
             typed = (sent.value for sent in self.slots[one] if sent.part == "field")
             is_slug = _letters(value) in map(_letters, typed)
-            is_id = _ID.search(place.name) if kind == "json" else re.search(r"\d|.[A-Z]", value)
-            return (2,) if is_new and kind in ("json", "location") and (is_slug or is_id) else ()
+            is_code = re.search(r"\d|[a-z][A-Z]", value) and value not in self.first_sent
+            is_id = is_code or (kind == "json" and _ID.search(place.name))
+            return (2,) if is_new and kind in ("json", "location", "regex") and (is_slug or is_id) else ()
         if is_new and (
             kind in ("json", "location", "header") or slot.part == "path" or slot.name == "authorization"
         ):
@@ -159,7 +160,7 @@ class Links:
                 if value in (held, unquote(held)):
                     name = key.partition(";")[0]
                     yield Place(f"cookie:{name}" if value == held else f"decoded-cookie:{name}", name)
-        is_new_id = value.isdigit() and one.writes and slot.part in ("path", "query")
+        is_new_id = one.writes and slot.part in ("path", "query")
         is_in_text = (_is_generated(slot) or is_new_id) and value.encode(errors="replace") in page.body
         if is_in_text and (pattern := _pattern_in_text(page.body.decode(errors="replace"), slot)):
             yield Place(f"regex:{pattern}", slot.name)
@@ -240,7 +241,7 @@ def _pattern_in_text(text: str, slot: Slot) -> str:
     )
     if text.strip() == value:
         return shape
-    if _is_small(value):
+    if not _is_generated(slot):
         name = re.escape(slot.name)
         pattern = rf"/{name}\\?/{shape}" if slot.part == "path" else rf"\?{name}={shape}"
         return pattern if set(re.findall(pattern, text)) == {value} else ""

@@ -30,7 +30,7 @@ def settings_of(rehearsal: Rehearsal, taken: set[str]) -> dict[str, Any]:
             line = steps.step(back.read, visit.uniques, known, ())["ask"]
             written[-1]["read_back"] = {"ask": line, "expect": back.expect} if back.expect else line
         path = re.sub(r"[^/]*\{.*?\}|\.php|\?\w+=(?=/)|[?&].*", "", written[-1]["ask"].split()[1])
-        name = "-".join([last.method, *re.findall(r"[A-Za-z]{2,}", path)[-2:]]).lower()
+        name = "-".join([last.method, *(re.findall(r"[A-Za-z]{2,}", path)[-2:] or ["home"])]).lower()
         visits[unused(name, {*taken, *visits}, "-")] = list(map(_shortest, written))
     first = [
         steps.step(
@@ -69,6 +69,7 @@ def dumped(value: Any) -> str:
 def merged(existing: str, new: dict[str, Any]) -> str:
     """The existing settings as they were written, with the new steps and visits after their own."""
     text = existing.replace("\r\n", "\n").rstrip() + "\n" if existing.strip() else ""
+    text = re.sub(r"(?m)^\.\.\.\n\Z", "", text)  # it would end the document
     for key, value in new.items():
         if value:
             text = _with(text, key, value)
