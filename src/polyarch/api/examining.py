@@ -211,6 +211,8 @@ def _chosen(option: str, given: str | Sequence[str], known: Sequence[str]) -> li
     names = [
         name.strip() for one in ([given] if isinstance(given, str) else given) for name in one.split(",")
     ]
+    if option == "--parts":  # outside hosts are known only when the system runs
+        known = list(dict.fromkeys([*known, *(name for name in names if "." in name)]))
     if unknown := next((name for name in names if name and name not in known), None):
         raise BadUse(f"{option}: unknown name {unknown!r}; choose from {', '.join(known)}")
     return [name for name in known if name in names]

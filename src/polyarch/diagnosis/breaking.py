@@ -45,6 +45,8 @@ _PATIENCE, _HOPE = 40.0, 3.0
 """Seconds for a recovery; the second value: if a service has ended that nothing restarts."""
 BACKING_OFF = 20.0
 """Seconds within which a consumer must work again."""
+_JOINING = 330.0
+"""Seconds for which it may wait for its group before that."""
 _LATE = 0.3
 """Seconds by which a request must be late to count as slow."""
 _ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSHDB)\b")
@@ -371,8 +373,11 @@ class Breaker:
         await self._exchanges()
         begin, exchanges, idle = x.now, list[Exchange](), list(self.consumers)
         connections = await awaited(self.subject.connections())
+        latest = begin + _JOINING
         while idle and x.now < begin + BACKING_OFF:
             await x.sleep(_LOOK)
+            if any(one.joining for one in connections):
+                begin = min(x.now, latest)
             exchanges += await self._exchanges()
             before, connections = connections, await awaited(self.subject.connections())
             served = {name for name, _ in delivered(before, connections)} & self.reach.subscribers

@@ -18,7 +18,7 @@ Call = tuple[str, str, str]
 """Calling service, called service, and the shape of the request."""
 _MARGIN, _SEVERAL = 1.2, 3
 _POPS = {"BLPOP", "BRPOP", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "LPOP", "RPOP", "LMPOP", "SPOP"}
-_TAKES = {*_POPS, "BLMOVE", "BRPOPLPUSH", "XREAD", "XREADGROUP"}
+_TAKES = {*_POPS, "BLMOVE", "BRPOPLPUSH", "XREAD", "XREADGROUP", "FETCH"}
 _POLLS = {*_TAKES, "LMOVE", "RPOPLPUSH", "ZPOPMIN", "LINDEX", "SELECT", "UPDATE", "DELETE"}
 _READS = {"GET", "MGET", "HGET", "HMGET", "HGETALL", "EXISTS", "HEAD", "SELECT"}
 _GREETINGS = {"LOG", "AUTH", "HELLO", "CLIENT", "PING"}
@@ -130,7 +130,7 @@ class Reach:
         answered = Counter((call_of(e)[:2], bool(e.received) and e.protocol != "AMQP") for e in exchanges)
         self.awaited = {pair for pair, _ in answered if answered[pair, True] > answered[pair, False]}
         # A worker's queue is what it waits at, or what it polls while it is idle.
-        driven.sort(key=lambda call: (call[2].partition(" ")[0] not in _TAKES, call not in self._idle))
+        driven.sort(key=lambda call: (_verb(call) not in _TAKES, call not in self._idle))
         while True:
             reached = self.services
             for source, target, _shape in driven:

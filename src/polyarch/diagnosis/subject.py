@@ -12,7 +12,7 @@ from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import service_of
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.description import is_dashboard, possible_fronts
+from polyarch.own_systems.description import Service, is_dashboard, possible_fronts
 from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.readers.detect import is_compose_file
 from polyarch.own_systems.sandbox.interface import Sandbox
@@ -25,6 +25,13 @@ from polyarch.runtimes.local.session import LocalSession
 __all__ = ["Subject", "awaited"]
 
 T = TypeVar("T")
+
+
+class _Services(dict[str, Service]):
+    """An outside host appears on the wires like a service."""
+
+    def __missing__(self, name: str) -> Service:
+        return Service(name=name, command=(name,), folder="/")
 
 
 class Subject:
@@ -41,7 +48,7 @@ class Subject:
         self.epoch = self.session.process.epoch * 1e-9
         """The monotonic time at which the history's clock was 0."""
         self.description = self.system.description
-        self.services = {service.name: service for service in self.description.services}
+        self.services = _Services({service.name: service for service in self.description.services})
         self.parts = [
             name
             for name, service in self.services.items()

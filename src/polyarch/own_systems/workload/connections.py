@@ -22,6 +22,10 @@ from polyarch.own_systems.workload.connectors import ANY_CERTIFICATE, Attempt, c
 from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
 
+_HTTP2 = re.compile(r"\\x00\\x00.{1,4}\\x0[47](\\x00){5}")
+"""In a parser's complaint: the frame with which a server of HTTP/2 begins, or refuses."""
+_HTTP2_HINT = "the server speaks only gRPC or HTTP/2; name a service with HTTP/1.1 with --front"
+
 Until = Callable[[Response], bool] | None
 """Whether a message of a stream is the awaited one; None: the first one is."""
 _QUIET, _GREETING, _HANDSHAKE = 2.0, 0.3, 3.0
@@ -173,6 +177,8 @@ class Door:
         except (aiohttp.WSServerHandshakeError, aiohttp.TooManyRedirects) as error:
             return Response(error.status if error.status >= 400 else 400, b"no WebSocket was opened")
         except aiohttp.ClientResponseError as error:
+            if _HTTP2.search(error.message):
+                raise failure_from_wire(NOT_HTTP, _HTTP2_HINT, False) from None
             if self.tls is None and re.search("status line|HTTP/", error.message):
                 raise failure_from_wire(NOT_HTTP, TCP_HINT, False) from None
             raise Broken(f"the answer cannot be read: {' '.join(error.message.split())[:100]}") from None
