@@ -1,20 +1,30 @@
-"""How reliably faults at calls find nine bugs, and whether their correct twins raise an alarm.
+"""How reliably experiments at calls find 25 bugs, and whether their correct twins raise an alarm.
 
-    python benchmarks/calls.py [--runs 5] [--on docker] [--all-faults] [BUG ...]
+    python benchmarks/calls.py [--runs 5] [--on docker] [--all-faults] [--save FOLDER] [BUG ...]
 
-Each run starts the application in tests/systems/projects/calls anew, with another seed, and learns its calls.
-Every call of a bug's request then gets the kind of fault that shows the bug, or with --all-faults all four.
+Each run starts the applications in tests/systems/projects anew, with another seed, and learns their calls.
+The nine bugs of ``calls`` get the kind of fault that shows them at every call, or with --all-faults all four.
+The sixteen of ``effects`` get the faults, retries and races of --quick.  --save writes the observations that
+tests/diagnosis/observations holds.
 """
 
 from __future__ import annotations
 
 import argparse
+import gzip
 import json
 import os
-from collections import Counter
+import shutil
+import tempfile
+from collections import Counter, defaultdict
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
+
+import msgspec
 
 from polyarch.diagnosis.calls.aims import AT_A_CALL
+from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.invariants import Invariants
@@ -22,52 +32,98 @@ from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.readers.detect import described
 
-PROJECT = Path(__file__).resolve().parents[1] / "tests/systems/projects/calls"
-BUGS = json.loads((PROJECT / "bugs.json").read_text())
+PROJECTS = Path(__file__).resolve().parents[1] / "tests/systems/projects"
+BUGS = {name: json.loads((PROJECTS / name / "bugs.json").read_text()) for name in ("calls", "effects")}
+KINDS = {bug: entry[0] for bugs in BUGS.values() for bug, entry in bugs.items()}
 
 
-def outcomes(bugs: list[str], conditions: Conditions, *, all_faults: bool) -> set[tuple[str, str]]:
-    """The pairs of bug and outcome in one run."""
-    described.cache_clear()  # SOUND has changed
-    ask = [f"POST /{bug}/{{unique}}" for bug in bugs]
-    trial = Trial(resolve.question(str(PROJECT / "compose.yaml"), None, conditions, {"ask": ask}))
-    try:
-        examiner = Examiner(trial, Scripted(trial), Scope())
-        examiner.prove(None)
-        invariants = Invariants(trial, examiner.stores)
-        calls = CallFaults(examiner.breaker, invariants, Choice([*AT_A_CALL]), audited=False)
-        for request, aim in calls.aims():
-            if all_faults or aim.way == BUGS[request.name.split("/")[1]][1]:
-                calls.examine(request, [aim])
-        calls.review()
-        return {(one.request.name.split("/")[1], one.outcome) for one in calls.results}
-    finally:
-        trial.close()
+def run(
+    project: str, bugs: list[str], conditions: Conditions, given: argparse.Namespace
+) -> dict[str, set[str]]:
+    """By bug: the kinds of its findings, and ``open`` if its own kind was not ruled out."""
+    is_quick, found = project == "effects", defaultdict(set)
+    visits = {bug: BUGS[project][bug][1] if is_quick else [f"POST /{bug}/{{unique}}"] for bug in bugs}
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = shutil.copytree(PROJECTS / project, Path(scratch, project))
+        (folder / "polyarch.yaml").write_text(json.dumps({"visits": visits}))
+        trial = Trial(resolve.question(str(folder / "compose.yaml"), None, conditions, {}))
+        try:
+            examiner = Examiner(trial, Scripted(trial), Scope())
+            examiner.prove(None)
+            choice = Choice([*AT_A_CALL], quick=is_quick, races=True)
+            calls = CallFaults(examiner.breaker, Invariants(trial, examiner.stores), choice, audited=False)
+            races = Races(calls)
+            for experiment in [*calls.planned(), *races.planned()] if is_quick else ():
+                experiment.run()
+            for request, aim in () if is_quick else calls.aims():
+                if given.all_faults or aim.way == BUGS[project][bug_of(request.name)][1]:
+                    calls.examine(request, [aim])
+            for finding in *calls.findings(), *races.findings():
+                found[bug_of(finding.request)].add(finding.kind)
+            for gap in *calls.covered().gaps, *races.gaps:
+                if KINDS.get(bug_of(gap.request)) in gap.kinds:
+                    found[bug_of(gap.request)].add("open")
+            for bug in {*bugs} - {bug_of(one.request.name) for one in calls.results}:
+                found[bug].add("open")
+            for bug, saved in observations(calls, races) if given.save else ():
+                file = given.save / f"{bug}{'-twin' * bool(os.environ['SOUND'])}.json.gz"
+                file.write_bytes(gzip.compress(msgspec.json.encode(saved), mtime=0))
+        finally:
+            trial.close()
+    return found
+
+
+def bug_of(request: str) -> str:
+    return request.split("/")[1]
+
+
+def observations(calls: CallFaults, races: Races) -> Iterator[tuple[str, dict[str, Any]]]:
+    """For each bug, all that the checkers need."""
+    for request in (one for one in calls.requests if bug_of(one.name) in KINDS):
+        raced = [
+            (
+                [one.samples for one in races.orders(pair, 2)],
+                [one.samples for one in races.alone(pair, seen, 2)],
+                seen,
+            )
+            for pair, seen in races.observed
+            if pair.first is request
+        ]
+        struck = [one.seen for one in calls.results if one.request is request]
+        saved = {
+            "context": calls.visitor.context,
+            "samples": request.samples,
+            "struck": struck,
+            "raced": raced,
+        }
+        yield bug_of(request.name), saved
 
 
 def main() -> int:
-    """Print the table.  The exit code is 1 if a bug was missed, or a twin was not cleared."""
+    """Print the table.  The exit code is 1 if a bug was missed, or a twin was blamed."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("bugs", nargs="*", default=[*BUGS])
+    parser.add_argument("bugs", nargs="*", default=[*KINDS])
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--on", default="local")
     parser.add_argument("--all-faults", action="store_true")
-    given, found, cleared = parser.parse_args(), Counter[str](), Counter[str]()
+    parser.add_argument("--save", type=Path)
+    given, found, cleared, blamed = parser.parse_args(), Counter[str](), Counter[str](), Counter[str]()
     for seed in range(given.runs):
-        for os.environ["SOUND"] in "", "1":
-            seen = outcomes(given.bugs, Conditions(on=given.on, seed=seed), all_faults=given.all_faults)
-            for bug in given.bugs:
-                own = {outcome for name, outcome in seen if name == bug}
+        for project, every in BUGS.items():
+            bugs = [bug for bug in given.bugs if bug in every]
+            for os.environ["SOUND"] in ("", "1") if bugs else ():
+                seen = run(project, bugs, Conditions(on=given.on, seed=seed), given)
                 if os.environ["SOUND"]:
-                    cleared[bug] += set() < own <= {"nothing", "once"}
+                    cleared.update(bug for bug in bugs if not seen[bug])
+                    blamed.update(bug for bug in seen if seen[bug] - {"open"})
                 else:
-                    found[bug] += BUGS[bug][0] in own
-        print(f"after run {seed + 1}: {found.total()} found, {cleared.total()} twins cleared", flush=True)
-    for bug in given.bugs:
-        print(f"{bug:26} found in {found[bug]} of {given.runs}, twin cleared in {cleared[bug]}")
-    return int(any(min(found[bug], cleared[bug]) < given.runs for bug in given.bugs))
+                    found.update(bug for bug in bugs if KINDS[bug] in seen[bug])
+        print(f"after run {seed + 1}: {found.total()} found, {blamed.total()} twins blamed", flush=True)
+    for bug in dict.fromkeys([*given.bugs, *blamed]):
+        twin = f"twin cleared in {cleared[bug]}, blamed in {blamed[bug]}"
+        print(f"{bug:24} found in {found[bug]} of {given.runs}; {twin}")
+    return int(bool(blamed) or any(found[bug] < given.runs for bug in given.bugs))
 
 
 if __name__ == "__main__":

@@ -376,3 +376,22 @@ def test_the_simulator_needs_nothing_of_a_live_system() -> None:
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     assert done.stdout == "\n"
+
+
+def test_checkers_and_what_they_learn_from_need_no_sandbox_and_no_clock() -> None:
+    pure = tuple(f"polyarch.diagnosis.{name}" for name in ("checkers", "usual", "observation", "key_names"))
+    records = (
+        "diagnosis.calls.aims",
+        "diagnosis.calls.record",
+        "components.call_names",
+        "own_systems.feeds.feed",
+    )
+    allowed = (*pure, "polyarch.core.re", *(f"polyarch.{name}" for name in records))
+    for path in (
+        path for name in ("checkers", "usual") for path in (SOURCE / "diagnosis" / name).glob("*.py")
+    ):
+        for node in ast.walk(ast.parse(path.read_text())):
+            names = [one.name for one in node.names] if isinstance(node, ast.Import) else []
+            for name in [node.module] if isinstance(node, ast.ImportFrom) else names:
+                assert name not in ("time", "asyncio", "random", "os", "socket"), path
+                assert name.startswith(allowed) or not name.startswith("polyarch"), (path, name)

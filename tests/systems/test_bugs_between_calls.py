@@ -23,8 +23,8 @@ BUGS = json.loads((PROJECT / "bugs.json").read_text())
 def _no_slow_workers(monkeypatch):
     """These programs have no backoffs or timers to wait for.  The benchmark keeps the usual patience."""
     monkeypatch.setattr("polyarch.diagnosis.calls.series._PATIENT", 1.0)
-    monkeypatch.setattr("polyarch.diagnosis.calls.learning._WORKERS", 0.5)
-    monkeypatch.setattr("polyarch.diagnosis.calls.striking._RECOVERY", 5.0)
+    monkeypatch.setattr("polyarch.diagnosis.runner.learning._WORKERS", 0.5)
+    monkeypatch.setattr("polyarch.diagnosis.runner.recovery.RECOVERY", 5.0)
 
 
 @pytest.fixture
@@ -41,7 +41,13 @@ def diagnosed(namespaces, tmp_path, monkeypatch):
         monkeypatch.setattr(CallFaults, "aims", lambda self: [one for one in every(self) if is_aimed(one[1])])
         file = shutil.copytree(PROJECT, tmp_path / "calls") / "compose.yaml"
         ask = [f"POST /{bug}/{{unique}}" for bug in BUGS]
-        return pa.run(file, on="local", ask=ask, call="POST /: every>aimed call")
+        return pa.run(
+            file,
+            on="local",
+            ask=ask,
+            call="POST /: every>aimed call",
+            fault_kinds="mute,partition,pause,crash",
+        )
 
     monkeypatch.setattr(
         CallFaults, "_is_wanted", lambda self, request, aim: aim.way in request.calls[aim.call].ways
@@ -87,7 +93,7 @@ def test_a_read_back_misses_an_expiring_key_and_a_baseline_compares_each_call(na
     before = pa.run(folder / "compose.yaml", **options)
     (finding,) = (one for one in before.findings if one.call)
     assert finding.evidence.endswith("stock falls by 1, while the read-back does not find it.")
-    assert "because it expires: ticket:* in redis" in " ".join(before.calls.limits)
+    assert before.calls.writes.words == "2 writes: 2 compared, 0 ignored, 0 not visible"
     (baseline := tmp_path / "baseline.json").write_bytes(msgspec.json.encode(before))
     (folder / "revenue").touch()
     after = pa.run(folder / "compose.yaml", baseline=baseline, **options)

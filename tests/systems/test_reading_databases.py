@@ -3,7 +3,6 @@
 import asyncio
 import json
 import shutil
-from collections import Counter
 
 import pymongo
 import pymysql
@@ -11,8 +10,9 @@ import pytest
 from bson import Decimal128
 
 import polyarch as pa
-from polyarch.diagnosis.calls.figures import change_between
-from polyarch.diagnosis.rows import READERS
+from polyarch.diagnosis.checkers.wording import told
+from polyarch.diagnosis.usual.facts import facts_of
+from polyarch.own_systems.feeds.known import FEEDS
 from polyarch.own_systems.products.known import STORES
 from polyarch.stores.cluster import running
 from polyarch.stores.subject import subject_of
@@ -51,12 +51,13 @@ def mysql_writes(path):
         run("USE shop")
         run("CREATE TABLE `order` (id int, status text, total decimal(5, 2))")
         run("CREATE VIEW again AS SELECT * FROM `order`")
-        run("CREATE TABLE log (id int)")
+        run("CREATE TABLE log (id int, n int DEFAULT 0, data blob)")
         run("INSERT INTO `order` VALUES (1, 'open', 1)")
-        run("INSERT INTO log VALUES (1), (2), (3)")
+        run("INSERT INTO log (id) VALUES (1), (2), (3)")
         yield
         run("UPDATE `order` SET status = 'paid', total = 3.5")
-        run("INSERT INTO log VALUES (4)")
+        run("INSERT INTO log (id, data) VALUES (4, x'ff00')")
+        run("UPDATE log SET n = 7 WHERE id = 2")
         yield
 
 
@@ -64,30 +65,31 @@ def mongodb_writes(path):
     with pymongo.MongoClient(f"mongodb://root:pw-1@{path.replace('/', '%2F')}") as server:
         server.shop.order.insert_one({"status": "open", "total": Decimal128("1")})
         server.shop.create_collection("again", viewOn="order")
-        server.shop.log.insert_many([{}, {}, {}])
+        server.shop.log.insert_many([{}, {"n": 0}, {}])
         yield
         server.shop.order.update_one({}, {"$set": {"status": "paid", "total": Decimal128("3.5")}})
         server.shop.log.insert_one({})
+        server.shop.log.update_one({"n": 0}, {"$set": {"n": 7}})
         yield
 
 
 @pytest.mark.parametrize(
     ("program", "image", "variables", "writes", "unit"),
     [
-        ("mysqld", "mariadb", "MARIADB_ROOT_PASSWORD: pw-1", mysql_writes, "rows"),
+        ("mysqld", "mariadb", "MARIADB_ROOT_PASSWORD: pw-1", mysql_writes, "row"),
         (
             "mongod", "mongo", "MONGO_INITDB_ROOT_USERNAME: root, MONGO_INITDB_ROOT_PASSWORD: pw-1",
-            mongodb_writes, "documents",
+            mongodb_writes, "document",
         ),
     ],
     ids=["MySQL", "MongoDB"],
 )  # fmt: skip
-def test_a_reader_sees_updates_and_counts_large_tables(
+def test_a_feed_sees_updates_in_small_and_large_tables(
     project, monkeypatch, program, image, variables, writes, unit
 ):
     if not (shutil.which(program) or shutil.which(program, path="/usr/sbin")):
         pytest.skip(f"{program} is not installed")
-    monkeypatch.setattr("polyarch.diagnosis.rows.MOST_ROWS", 2)
+    monkeypatch.setattr("polyarch.own_systems.feeds.sql.LARGE", 2)
     file = project / "compose.yaml"
     file.write_text(f"services:\n  db: {{image: {image}, environment: {{{variables}}}}}\n")
     subject = subject_of(file)
@@ -96,14 +98,14 @@ def test_a_reader_sees_updates_and_counts_large_tables(
     async def snapshots():
         async with running(subject) as cluster:
             (link := cluster.site.folder / STORES[what].socket).symlink_to(await cluster.sandbox.door("db"))
-            reader = READERS[what](str(link), ("root", "pw-1"))
-            found = [await reader.rows() for _ in writes(str(link))]
-            await reader.close()
-            return [Counter(("db", row) for row in rows) for rows in found]
+            feed = FEEDS[what]("db", str(link), ("root", "pw-1"))
+            feed.may_instrument = True
+            found = [await feed.changes() for _ in writes(str(link))]
+            await feed.close()
+            return found
 
     before, after = asyncio.run(snapshots())
-    assert [row.weight for _, row in after if row.name == "log"] == [4]
-    assert {str(figure): n for figure, n in change_between(before, after).items()} == {
-        "order.status = open in db": -1, "order.status = paid in db": 1, "order.total in db": 2.5,
-        f"{unit} of log in db": 1,
+    assert any(change.table == "log" for change in before) == (what == "MongoDB")  # triggers need no copy
+    assert {told(one.kind, one.cells, 0, one.amount) for one in facts_of(after, (), ())} == {
+        'order.status becomes "paid"', "order.total rises by 2.5", f"log gains 1 {unit}", "log.n rises by 7",
     }  # fmt: skip

@@ -18,7 +18,7 @@ from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.core.durations import parse_duration
 from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
-from polyarch.diagnosis.calls.aims import parse_call
+from polyarch.diagnosis.calls.aims import RACE, parse_call
 from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
 from polyarch.diagnosis.findings import REPLACE
 from polyarch.diagnosis.fix import remedies, with_results
@@ -73,7 +73,9 @@ class Examination(DiagnosisOptions):
     def _scope(self, question: Question) -> Scope:
         system = cast("OwnSystem", question.architecture)
         running = [service.name for service in system.description.services if not service.completes]
-        ways = _chosen("--fault-kinds", self.fault_kinds, list(WAYS))
+        ways = _chosen("--fault-kinds", self.fault_kinds, [*WAYS, RACE])
+        races, is_usual = not ways or RACE in ways, not ways
+        ways = [way for way in ways if way != RACE]
         if self.quick and ways not in ([], ["crash"]):
             raise BadUse("--quick means --fault-kinds crash: give only one of them")
         try:
@@ -84,7 +86,8 @@ class Examination(DiagnosisOptions):
             raise BadUse(f"--time-limit takes a duration such as 90s or 10min, not {self.time_limit!r}")
         return Scope(
             parts=_chosen("--parts", self.parts, running),
-            ways=["crash"] if self.quick else ways or USUAL,
+            ways=(["crash"] if self.quick else USUAL) if is_usual else ways,
+            races=races,
             quick=self.quick,
             call=str(parse_call(self.call)) if self.call else "",
             seconds=limit,

@@ -23,6 +23,8 @@ __all__ = ["expectations", "is_new", "judged", "read_baseline", "unmeasured", "w
 _READS = ("GET ", "HEAD ", "OPTIONS ", "tcp:")
 _BY_CAUSE = ("dropped-on-stop", "dead-connections", "shared-threads")
 """These are new even if requests failed or waited in the same experiment of the baseline."""
+_ACCOUNTED = ("user-retry", "no-answer", "outside-retry", "repeated-mail", "totals")
+"""Only a release that accounts for every write looks for these."""
 _STOPS = ("fails", "hangs")
 _MANY = 10
 """Fewer writes may be in a queue by chance when a store that is known to lose its data is killed."""
@@ -45,6 +47,13 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
     known = [one for one in baseline.findings or () if (one.part, one.fault) == place]
     cards = baseline.events if finding.fault in EVENTS else baseline.failures
     card = next((card for card in cards if (card.role, card.way) == place), None)
+    if finding.cause == "totals":  # under load, chance decides which fault shows it
+        return not any(one.kind == finding.kind for one in baseline.findings or ())
+    if finding.cause in ("race", "user-retry", "repeated-mail"):
+        same = (
+            one for one in baseline.findings or () if (one.kind, one.cause) == (finding.kind, finding.cause)
+        )
+        return not any(_same(one.request, finding.request) for one in same)
     if finding.call and finding.cause != "invariant" and (outcomes := _at_its_call(finding, baseline)):
         return finding.kind not in outcomes
     if finding.call:
@@ -91,6 +100,11 @@ def was_examined(finding: Finding, baseline: Diagnosis, *, prolonged: bool, quic
     ``prolonged``: whether the fault stayed until timeouts fired, which it did not in earlier releases."""
     if finding.cause == "invariant":
         return True
+    if finding.kind == "race":
+        parts = {finding.part, finding.service} & {*baseline.examined.get("race", ())}
+        return bool(parts) and (quick or not baseline.quick)
+    if finding.cause in _ACCOUNTED and not (baseline.calls and baseline.calls.writes):
+        return False
     way = "crash" if finding.fault == "replace" else finding.fault
     if finding.call and baseline.quick:  # it has lost replies besides its kills, and no other fault at a call
         way = "crash" if quick or way == "mute" else ""
@@ -151,6 +165,10 @@ def weaker_than(found: Diagnosis, baseline: Diagnosis) -> list[str]:
     if baseline.writes_checked and not found.writes_checked:
         said.append("writes were checked in the baseline, and none is now")
     if found.calls and baseline.calls:
+        if found.calls.writes and baseline.calls.writes:
+            known = {*map(redacted, baseline.calls.writes.where)}
+            hidden = (name for name in found.calls.writes.where if redacted(name) not in known)
+            said += [f"a write is not visible ({name}), unlike in the baseline" for name in hidden]
         said += [
             f"the faults at the calls of {name} were judged in the baseline, and some are not now"
             for name in found.calls.unjudged
@@ -166,8 +184,9 @@ def _has_lost_verdicts(request: str, now: Calls, before: Calls) -> bool:
         return [s for r in calls.requests if _same(r.request, request) for c in r.calls for s in c.struck]
 
     old, new = faults(before), faults(now)
+    open_ones = ("late", "unclear") if before.writes else ("late",)
     ways = {one.fault for one in old} - {one.fault for one in old if one.outcome in ("late", "unclear")}
-    return any(one.outcome == "late" and one.fault in ways for one in new) if new else bool(ways)
+    return any(one.outcome in open_ones and one.fault in ways for one in new) if new else bool(ways)
 
 
 def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
@@ -181,6 +200,8 @@ def unmeasured(found: Diagnosis) -> set[str]:
     """The kinds of findings that a run could not have noticed."""
     if found.calls and found.calls.judged:
         return set()
+    if found.calls and found.calls.raced and not found.experiments:
+        return {kind for kind in KINDS if kind != "race"}
     if not found.failures and not found.events:
         return {*KINDS, "findings"}
     asked = found.proof.asked if found.proof else ()
@@ -209,7 +230,7 @@ def judged(
         target, unseen = f"{name}{relation}{number}", kind in unknown and not n
         why = "no write was read back" if kind in ("lost", "twice") else "no part was broken"
         why = "no fault at a call was judged" if kind == "partial" else why
-        if calls and calls.unjudged and kind in ("partial", "twice"):
-            unseen, why = not n, f"the work of {calls.unjudged[0]} could not be judged"
+        if gap := (calls or Calls()).unknown(kind):
+            unseen, why = met or not n, why if unseen and kind != "race" else gap
         found.append(Judged(target, None, reason=why) if unseen else Judged(target, met, float(n)))
     return tuple(found)

@@ -16,14 +16,16 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from polyarch.core import Failure, Verdict
+from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.audits import Auditor
 from polyarch.diagnosis.baseline import compared_timeout, is_new, is_new_need, was_examined, weaker_than
 from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.caches import Caches
+from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.caveats import Caveats
-from polyarch.diagnosis.consequences import Answers, Work
+from polyarch.diagnosis.consequences import Answers
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.events import Operator
 from polyarch.diagnosis.findings import Findings, Repeat
@@ -33,12 +35,12 @@ from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
 from polyarch.diagnosis.series import Experiment, Series
-from polyarch.diagnosis.stores import Stores, held
-from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.stores import held
 from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
+from polyarch.diagnosis.under_load import UnderLoad
 from polyarch.diagnosis.users import Scripted, Users
-from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, USUAL, WAYS, kills
+from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, USUAL, WAYS
 from polyarch.diagnosis.workers import needs_no_workers
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
@@ -48,13 +50,11 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.own_systems.description import is_dashboard
 from polyarch.own_systems.invariants import invariants_in
-from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, Audit, is_confirmed
+from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, is_confirmed
 from polyarch.runtimes.base import SessionError
 
 __all__ = ["Costs", "Diagnosis", "Examiner", "Part", "Scope", "SessionError", "diagnose"]
 
-_IN_VAIN, _DRAINING = 4.0, 30.0
-"""Seconds for which missing work is awaited: without any progress, and at most."""
 _REPETITIONS = 2
 """Number of times that a finding must come again before it counts as new, unless it is about data."""
 
@@ -79,6 +79,8 @@ class Scope:
     """The command that sends the requests, in place of the job."""
     baseline: Diagnosis | None = None
     repeat: Repeat = lambda part, way: ""
+    races: bool = False
+    """Whether requests are also made to overlap."""
 
 
 def diagnose(
@@ -103,26 +105,21 @@ def diagnose(
             users.close()
 
 
-class Examiner:
+class Examiner(Auditor):
     """The steps of a diagnosis, and their results."""
 
     def __init__(self, trial: Trial, users: Users, scope: Scope) -> None:
-        self.trial, self.users, self.scope = trial, users, scope
-        self.subject = Subject(trial)
-        self.stores = Stores(self.subject)
+        super().__init__(trial, users)
+        self.scope = scope
         self.prover = Prover(trial, users)
-        self.observed: list[Observed] = []
         self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
+        self.totals: UnderLoad | None = None
         self.final: tuple[dict[int, Counter[str]], int | None] | None = None
         """The result of ``final_work``, if power cuts follow."""
         self.power_cuts: list[tuple[Observed, int, int]] = []
         self.remarks: list[str] = []
-        self.undecided: list[str] = []
-        self.answers, self.work = Answers(), Work()
-        self.audit: Audit | None = None
-        """The latest look at the completed work, as long as that is reliable."""
-        self.audit_failure = ""
+        self.answers = Answers()
         self.workers_unchecked = False
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
@@ -230,20 +227,31 @@ class Examiner:
             scope.call,
             scope.repeat,
             scope.baseline is not None,
+            scope.races and not scope.only,
         )
         calls = CallFaults(self.breaker, invariants, choice, audited=self.audit is not None)
-        return [invariants, calls, Caches(self.stores, self.observed), self.caveats]
+        self.totals = UnderLoad(calls)
+        return [
+            invariants,
+            calls,
+            Races(calls),
+            self.totals,
+            Caches(self.stores, self.observed),
+            self.caveats,
+        ]
 
     def break_all(self) -> None:
         self.series = self.further_series()
         waiting = [experiment for series in self.series for experiment in series.planned()]
         self.caller_was_killed = any(one.way == "crash" for one in waiting)
         waiting += [Experiment(*one, functools.partial(self.break_one, *one)) for one in self.experiments()]
+        if invariants_in(self.subject.description):  # a mere repetition may break them for good
+            waiting.sort(key=lambda one: one.way in ("retry", "race"))
         self.untried = waiting
         if impossible := [way for way in self.scope.ways if way in EVENTS and not self.operator.can(way)]:
             where = "with --traffic" if self.subject.operations else "on a cluster"
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
-        if not waiting and not self.scope.call:
+        if all(one.way == "retry" for one in waiting) and not self.scope.call:
             self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")
         while waiting and self.breaker.usual and time.monotonic() < self.trial.began + self.scope.seconds:
             before, latest = self.breaker.usual, waiting.pop(0)
@@ -266,7 +274,7 @@ class Examiner:
         """If only the read-backs speak for a broken worker, find out whether they depend on it."""
         breaker, users = self.breaker, self.users
         broken = any(seen.part in breaker.reach.indirect for seen in self.observed)
-        wanted = broken and breaker.consumers and not invariants_in(self.subject.description)
+        wanted = broken and breaker.consumers
         if wanted and self.audit is not None and breaker.usual and isinstance(users, Scripted):
             self.trial.phase("reading writes back while the workers are paused")
             self.workers_unchecked = self.trial.perform(lambda x: needs_no_workers(x, breaker, users))
@@ -318,7 +326,8 @@ class Examiner:
     def broken(self, part: str, way: str) -> Observed:
         """One experiment, and the answers that it has changed."""
         first = len(self.users.history)
-        seen = self.breaker.broken(part, way)
+        experiment = functools.partial(self.breaker.broken, part, way)
+        seen = self.totals.around(experiment) if self.totals else experiment()
         self.check_machines()
         seen.changed = self.answers.changed(self.users.history[first:])
         if seen.changed:
@@ -359,85 +368,6 @@ class Examiner:
             )
         return found
 
-    # -- completed work -----------------------------------------------------------------------------------
-
-    async def settled_work(self, x: Experimenter, *, everything: bool) -> tuple[Audit | None, bool]:
-        """The completed work, when no more of it appears; and whether that point was reached."""
-        job, history = self.subject.job, self.users.history
-        audit, state, begin, progress = None, (0, dict[str, int]()), x.now, x.now
-        while x.now < begin + _DRAINING:
-            try:
-                audit = await job.look(x.client, everything=everything and audit is None)
-            except Failure as failure:
-                self.audit_failure = f"{failure.code} {failure.detail}"
-                if x.now > begin + _IN_VAIN and failure.code.startswith("http-4"):
-                    break
-            else:
-                if not (missing := self.work.missing(history, audit)):
-                    return audit, True
-                before, state = state, (missing, await awaited(self.stores.waiting()))
-                progress = progress if state == before else x.now
-                if x.now > progress + _IN_VAIN:
-                    return audit, True
-            await x.sleep(0.25)
-        return audit, False
-
-    async def prove_the_audit(self, x: Experimenter) -> None:
-        """Use the audit and the read-backs only if they find the work while all parts are in order."""
-        if not self.subject.job.is_audited or self.scope.traffic:
-            return
-        self.trial.phase("looking for the confirmed writes")
-        audit, settled = await self.settled_work(x, everything=True)
-        found = [audit.times(done) for done in self.users.history if is_confirmed(done)] if audit else []
-        if audit is None:
-            why = f"the audit fails ({self.audit_failure})"
-        elif 0 in found and (settled or not any(found)):
-            why = f"{found.count(0)} confirmed writes are not found"
-        elif not any(found):
-            why = "no write can be found by its {unique} value, or told from one that was never made"
-        else:
-            self.audit = audit
-            self.work.blame(self.users.history, audit, -1, lost=False)
-            return
-        self.undecided.append(f"lost writes cannot be noticed: even with all parts in order, {why}")
-
-    def look_for_work(self, seen: Observed) -> None:
-        """Attribute lost and repeated work to the latest experiment."""
-        if self.audit is None:
-            return
-        self.trial.phase("looking for the confirmed writes")
-        restarted = kills(seen.way) or seen.way in EVENTS
-        audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=restarted))
-        if audit is not None:
-            self.audit = audit
-            self.work.blame(self.users.history, audit, len(self.observed) - 1, lost=settled)
-
-    def final_work(self) -> tuple[dict[int, Counter[str]], int | None]:
-        """What is wrong with the writes, by experiment; and how many confirmed ones were checked."""
-        if self.audit is None or not self.observed:
-            return {}, None
-        history, audit, settled = self.users.history, None, False
-        if not self.trial.stopped:
-            audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=True))
-        if audit is not None:
-            self.work.blame(history, audit, len(self.observed) - 1, lost=settled)
-        latest = audit or self.audit
-        totals = self.work.totals(history, latest)
-        wanted = [
-            d
-            for d in history
-            if is_confirmed(d) and (d.arguments[4].get("read_back") or latest.times(d) is not None)
-        ]
-        checked = sum(bool(latest.times(done)) for done in wanted) + sum(
-            one["lost"] for one in totals.values()
-        )
-        if (checked < len(wanted) or audit is None) and not self.trial.stopped:
-            unknown = len(wanted) - checked if audit else len(wanted)
-            self.undecided.append(
-                f"{unknown} of {len(wanted)} confirmed writes could not be checked at the end"
-            )
-        return totals, checked
-
     # -- the record ---------------------------------------------------------------------------------------
 
     def record(self) -> Diagnosis:
@@ -448,6 +378,11 @@ class Examiner:
         for at, seen in enumerate(self.observed):
             wrong = work.get(at, Counter())
             findings += self.compared(self.findings.of(seen, wrong, checked or 0), seen, wrong["lost"])
+        for one in (one for seen in self.observed if self.totals for one in self.totals.of(seen)):
+            if not any(
+                other.kind == one.kind and (other.call or other.place == one.place) for other in findings
+            ):
+                findings += self.compared([one], None)  # a fault at one call explains it better
         for name in (seen.part for seen in self.observed if seen.way == self.scope.ways[0]):
             if contents := next((s.before for s in self.observed if s.part == name and s.before), None):
                 findings += self.compared(list(self.findings.of_store(name, contents)), None)
@@ -515,6 +450,7 @@ class Examiner:
         ways = [
             way for way in self.scope.ways if self.observed and (way not in EVENTS or self.operator.can(way))
         ]
+        ways += ["race"] if self.scope.races and not any(way == "race" for _, way in left) else []
         return {way: tuple(part for part in parts if (part, way) not in left) for way in ways}
 
     def steady_load(

@@ -28,14 +28,15 @@ from polyarch.diagnosis.calls.aims import Aim, parse_call
 from polyarch.diagnosis.calls.combining import combined, is_first
 from polyarch.diagnosis.calls.findings import finding_of
 from polyarch.diagnosis.calls.record import UNJUDGED, Calls
+from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.series import CallFaults, Choice
-from polyarch.diagnosis.calls.striking import Result
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.record import Diagnosis, Finding, Proof
 from polyarch.diagnosis.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache
 from polyarch.diagnosis.stores import counted, held
+from polyarch.diagnosis.under_load import UnderLoad
 from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.loop.exit_codes import exit_code
@@ -183,6 +184,7 @@ class _Explorer(Examiner):
 
     breaker: Scheduler
     calls: CallFaults
+    totals: UnderLoad
 
     def __init__(self, trial: Trial, users: Scripted, plan: Plan) -> None:
         super().__init__(trial, users, Scope(ways=plan.ways or ["crash"]))
@@ -234,7 +236,7 @@ class _Explorer(Examiner):
             return
         before, suspect = self.breaker.usual, self.breaker.suspect(faults)
         self.breaker.schedule = faults
-        seen = self.breaker.broken(service_of(suspect.process), suspect.way)
+        seen = self.totals.around(partial(self.breaker.broken, service_of(suspect.process), suspect.way))
         self.check_machines()
         self.schedules[at := len(self.observed)] = faults
         self.observed.append(seen)
@@ -263,7 +265,10 @@ class _Explorer(Examiner):
         wrong = {at: one for at, one in self.aimed.items() if one.outcome == PROMISES[promise]}
         found = {at: finding_of(one, self.scope.repeat) for at, one in wrong.items()}
         for at, seen in enumerate(self.observed):
-            findings = self.findings.of(seen, self.blamed.get(at, Counter()), self.checked)
+            findings = [
+                *self.findings.of(seen, self.blamed.get(at, Counter()), self.checked),
+                *self.totals.of(seen),
+            ]
             for one in (one for one in seen.faults if one.not_back):
                 findings[:0] = (f for f in self.findings.of(one, Counter(), 0) if f.kind == "stuck")
             if finding := next((one for one in findings if one.kind == PROMISES[promise]), None):
@@ -285,13 +290,17 @@ class _Explorer(Examiner):
             return Verdict(promise, worst.holds, worst.detail, worst.undecided)
         if promise == "recovers":
             return Verdict(promise, bool(self.schedules) or None, counted(len(self.schedules), "schedule"))
+        if (calls := self.covered()) and (gap := calls.unknown(PROMISES[promise])):
+            return Verdict(promise, None, gap)
         judged = [one for one in self.aimed.values() if one.outcome not in UNJUDGED]
         audit_sees = promise == "no-lost-writes" or (promise == "no-duplicates" and self.audit_counts)
-        judged = [one for one in judged if one.request.effect.usual or (audit_sees and one.found is not None)]
+        judged = [
+            one
+            for one in judged
+            if one.request.usual.effect.patterns or (audit_sees and one.found is not None)
+        ]
         evidence = [f"{counted(len(judged), 'visit')} with faults at calls"] if judged else []
         if promise == "all-or-nothing":
-            if (calls := self.calls.covered()) and calls.unjudged:
-                return Verdict(promise, None, f"the work of {calls.unjudged[0]} could not be judged")
             return Verdict(
                 promise, bool(judged) or None, "".join(evidence) or "no change in a store was compared"
             )
@@ -308,6 +317,10 @@ class _Explorer(Examiner):
             stores = {one.part: held(one.before) for one in kills if one.before and not is_cache(one)}
             evidence += [f"{contents} in {name}" for name, contents in stores.items()]
         return Verdict(promise, bool(evidence) or None, ", ".join(evidence) or "no write was read back")
+
+    def covered(self) -> Calls | None:
+        calls = self.calls.covered()
+        return calls and calls.with_gaps(self.totals.gaps())
 
     def failure(self) -> _Failure | None:
         saved = [self.plan.saved.promise] if self.plan.saved else []
@@ -376,7 +389,7 @@ class _Explorer(Examiner):
         return SystemCheck(
             system=self.subject.system.file, on=found.runtime, kind="replay" if plan.saved else "check",
             services=tuple(self.subject.parts), proof=found.proof, schedules=len(self.schedules),
-            requests=len(self.users.history), calls=self.calls.covered(),
+            requests=len(self.users.history), calls=self.covered(),
             faults=dict(sorted(Counter([*hits, *(one.way for one in faults)]).items())),
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
             violation=violation, undecided=tuple(dict.fromkeys(undecided)), 
@@ -399,8 +412,10 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
         x.breaker = Scheduler(x.prover, x.stores)
         ways = [fault.way for fault in saved.faults if fault.call] if saved else self.plan.ways
         x.calls = CallFaults(x.breaker, x.invariants, Choice(ways), audited=x.audit is not None)
+        x.totals = UnderLoad(x.calls)
         x.invariants.planned()
-        self.aims = [aim for _, aim in x.calls.aims()] if self.is_ready and not self.plan.given else []
+        aims = x.calls.aims() if self.is_ready else []
+        self.aims = [] if self.plan.given else [aim for _, aim in aims]
 
     def batches(self) -> Iterator[Batch[Sequence[Fault]]]:
         x, plan = self.explorer, self.plan

@@ -19,10 +19,10 @@ from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted, redacted_field
 from polyarch.diagnosis.findings import Repeat
 from polyarch.diagnosis.record import Diagnosis, Finding
-from polyarch.diagnosis.rows import Sql
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Stores, counted
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.feeds.sql import Sql
 from polyarch.own_systems.invariants import URL, Invariant, invariants_in, port_variable
 from polyarch.own_systems.settings import variables_beside
 from polyarch.runtimes.base import SessionError
@@ -57,6 +57,7 @@ class Invariants(Series):
         self.trial, self.stores, self.subject, self.repeat = trial, stores, stores.subject, repeat
         self.states = [_State(one) for one in invariants_in(self.subject.description)]
         self.variables: dict[str, str] = {}
+        self.remarks: list[str] = []
         self.written = {*stores.names}
         """The stores that requests may change."""
         self._looked = False
@@ -68,7 +69,7 @@ class Invariants(Series):
 
     def after(self, experiment: Experiment) -> None:
         """An experiment that can name its fault more exactly has called ``look`` itself."""
-        if not self._looked:
+        if not self._looked and experiment.way not in ("retry", "race"):
             part, way = experiment.part, experiment.way
             self.look(self.blame(part, way, f"After the {way} of {part}"))
         self._looked = False
@@ -94,12 +95,20 @@ class Invariants(Series):
                 advice = "Make the writes that it relates atomic, or let a later step complete or undo them."
                 if experiment < 0:
                     advice = "Look for a race between requests, or for initial data that breaks it."
-                found = replace(blamed, kind="partial", cause=CAUSE, evidence=evidence, advice=advice)
+                found = replace(blamed, cause=CAUSE, evidence=evidence, advice=advice)
                 state.breaches.append((experiment, found))
             elif not state.wrong:  # the work was only late, unless a broken store has lost the evidence
                 if blamed.part in self.stores.names and not blamed.call and was_wrong:
                     state.final = len(state.breaches)
                 del state.breaches[state.final :]
+
+    def excuse(self, when: str) -> None:
+        """Keep what an undisturbed repetition has broken from being blamed on the next experiment."""
+        for state in self.states:
+            if self.subject.session.outside(self._newly_wrong(state)) and not state.breaches:
+                self.remarks.append(
+                    f'the invariant "{state.invariant.name}" is broken if {when}, without any fault'
+                )
 
     async def _newly_wrong(self, state: _State) -> Counter[str]:
         begin = progress = time.monotonic()
@@ -201,7 +210,11 @@ class Invariants(Series):
             f"the {one.name} was not tested: {one.detail}": one for one in verdicts if one.holds is None
         }
         undecided = (*found.undecided, *(text for text, one in untested.items() if one.undecided))
-        remarks = (*found.remarks, *(text for text in untested if text not in undecided))
+        remarks = (
+            *found.remarks,
+            *dict.fromkeys(self.remarks),
+            *(text for text in untested if text not in undecided),
+        )
         run = replace(found.run, verdicts=(*found.run.verdicts, *verdicts))
         return replace(found, run=run, undecided=undecided, remarks=remarks)
 

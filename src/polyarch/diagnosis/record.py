@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Literal, get_args
+from typing import Any, ClassVar, Literal, get_args
 
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.record import Calls
 from polyarch.diagnosis.costs import RequestCost
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, RunRecord, worst
+from polyarch.experiment.results.stored import DIAGNOSIS, Format
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.own_systems.workload.job import CONFIRMED
 
@@ -26,7 +27,7 @@ __all__ = [
     "Proof",
 ]
 
-Kind = Literal["lost", "twice", "partial", "stuck", "down", "slow", "risk"]
+Kind = Literal["lost", "twice", "race", "partial", "stuck", "down", "slow", "risk"]
 KINDS: tuple[Kind, ...] = get_args(Kind)
 """The worst first."""
 
@@ -182,6 +183,8 @@ class Part(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """A user's own system: its requests, its parts, and the effect of each failure on its users."""
+
+    stored_as: ClassVar[Format] = DIAGNOSIS
 
     system: str
     """Its file."""

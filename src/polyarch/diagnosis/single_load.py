@@ -8,18 +8,79 @@ from typing import Any
 
 from polyarch.core import Done, Failure, Verdict
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.calls.coverage import accounted
 from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.rows import WAITING
+from polyarch.diagnosis.loads import Loads
+from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.runner.learning import Learner, names_a_write
+from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.stores import Stores, counted
 from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.users import Scripted
+from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.workload.job import CONFIRMED, is_confirmed, names_of
+from polyarch.own_systems.feeds.feed import WAITING
+from polyarch.own_systems.workload.job import CONFIRMED, ONCE, is_confirmed, names_of
+from polyarch.own_systems.workload.visits import USERS
 
-_DRAINING = 30.0
+_DRAINING, _IDLE = 30.0, 0.8
+_CONTROLS = 60
+"""The most visits of each kind that show whether the totals add up without faults."""
+_VERDICTS = {"lost": CONFIRMED, "twice": ONCE, "partial": "no request is half done"}
 
 
 class OwnTrial(Trial):
     """Work that waits in a queue is late, not lost; and the invariants must hold at the end."""
+
+    loads: Loads | None = None
+
+    def load(self, load: Load, **options: Any) -> LoadResult:
+        """First learn what each write does, and look at the stores."""
+        users, question = Scripted(self), self.question
+        if question.runtime != "cluster" and not question.trace and any(map(names_a_write, users.scripts)):
+            self.phase("learning what each request changes")
+            visitor = Visitor(Stores(Subject(self)), users, question.seed, {})
+            has_workers = any(
+                not visitor.subject.programs[f"{n}-0"].started.ports for n in visitor.subject.parts
+            )
+            loads = Loads(
+                Learner(visitor, audited=False, has_workers=has_workers),
+                lambda x: _one_by_one(x, visitor, _CONTROLS),
+            )
+            self.perform(lambda x: _learn(x, loads))
+            self.loads = loads
+        return super().load(load, **options)
+
+    def _with_totals(
+        self, loads: Loads, history: Sequence[Done], verdicts: Sequence[Verdict]
+    ) -> list[Verdict]:
+        """Broken outranks unknown, which outranks holds."""
+        self.phase("comparing the stores")
+        self.perform(lambda x: loads.end(x, history))
+        breaches, (writes, gaps), found = (
+            loads.breaches(0),
+            accounted(loads.learner),
+            {v.name: v for v in verdicts},
+        )
+        doubts = [loads.observed[0].gap, *(one.evidence for one in breaches if one.kind == "unclear")]
+        doubts += [
+            f"some work of {one.name} does not add up to a total"
+            for route in loads.learner.routes
+            for one in route.requests
+            if not loads.covers(one)
+        ]
+        for kind, name in _VERDICTS.items():
+            known = found.get(name)
+            doubt = next(filter(None, [*(one.reason for one in gaps if kind in one.kinds), *doubts]), "")
+            if known and (known.broken or known.undecided):
+                continue
+            if breach := next((one for one in breaches if one.kind == kind), None):
+                found[name] = Verdict(name, False, breach.evidence)
+            elif not (known and known.holds and kind == "lost"):
+                found[name] = (
+                    Verdict(name, None, doubt.rstrip(".")) if doubt else Verdict(name, True, writes.words)
+                )
+        return [*found.values()]
 
     def verdicts(self, history: Sequence[Done]) -> tuple[list[Verdict], dict[str, Any]]:
         verdicts, metrics = super().verdicts(history)
@@ -33,9 +94,29 @@ class OwnTrial(Trial):
             said = f"the work of {counted(left, 'write')} still waits in a queue after {_DRAINING:g} s"
             late = Verdict(CONFIRMED, None, said, undecided=True)
             verdicts = [late if left and one.name == CONFIRMED and one.broken else one for one in verdicts]
+        if self.loads is not None:
+            verdicts = self._with_totals(self.loads, history, verdicts)
         invariants = Invariants(self, stores)
         invariants.look(invariants.blame("", "", "After the load"))
         return [*verdicts, *invariants.verdicts()], metrics
+
+
+async def _learn(x: Experimenter, loads: Loads) -> None:
+    try:
+        await _one_by_one(x, loads.visitor, USERS)  # each user's first visit may create rows of their own
+        await loads.learner.run(x, loads.visitor.users.scripts, _IDLE)
+    except Unreadable as error:
+        loads.learner.failed["the load"] = str(error)
+    await awaited(loads.visitor.rest())
+    await loads.begin(x)
+
+
+async def _one_by_one(x: Experimenter, visitor: Visitor, turns: int) -> list[Done]:
+    made, until = list[Done](), x.now + 5.0
+    for turn in range(turns):
+        for script in visitor.users.scripts if x.now < until or turn < USERS else ():
+            made += await visitor.users.follow(x, visitor.visit(script, str(turn % USERS)), waits=False)
+    return made
 
 
 async def _queued(stores: Stores, names: Sequence[str]) -> int:
@@ -48,8 +129,8 @@ async def _queued(stores: Stores, names: Sequence[str]) -> int:
             count += sum(contents.sizes[queue] for queue in contents.queues)
             continue
         with contextlib.suppress(Exception):  # each library has its own
-            rows = [row for row in await reader.rows() if f"{row.database} {row.name}" in contents.queues]
-            entries = " ".join(row.field for row in rows)
+            rows = [row for row in await reader.changes() if f"{row.database} {row.table}" in contents.queues]
+            entries = " ".join(row.key for row in rows)
             count += sum(name in entries for name in names) + sum(row.unit == WAITING for row in rows)
             count += entries.count('"body_encoding": "base64"')  # Celery hides the arguments
         await reader.close()

@@ -10,11 +10,13 @@ from collections import defaultdict
 from collections.abc import Collection
 from pathlib import Path
 
-from polyarch.diagnosis.calls.figures import Figure
 from polyarch.diagnosis.key_names import key_prefix, queue_name
-from polyarch.diagnosis.rows import READERS, Reader
 from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.usual.facts import Place
 from polyarch.own_systems.description import Inspection, Service
+from polyarch.own_systems.feeds.feed import Feed
+from polyarch.own_systems.feeds.known import FEEDS
+from polyarch.own_systems.feeds.triggers import LOG
 from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.products.configuration import Login, logins
 from polyarch.own_systems.products.known import STORES
@@ -51,6 +53,8 @@ class Stores:
         self.volatile: dict[str, set[str]] = defaultdict(set)
         """By store: the families of names that shrink without any failure."""
         self.ignored = ignored_in(subject.description)
+        self.names_seen: dict[str, set[str]] = defaultdict(set)
+        """By store: the tables and keys that were left out."""
         self._logins: dict[str, list[Login]] = {}
         self._sockets: dict[str, str] = {}
 
@@ -98,19 +102,28 @@ class Stores:
                 contents.queues.add(queue)
 
     def _without_ignored(self, name: str, contents: Contents) -> Contents:
-        for key in [*contents.sizes] if self.ignored else ():
-            if any(map(Figure(name, key.partition(" ")[2], "count").matches, self.ignored)):
+        for key in [*contents.sizes]:
+            if key.endswith(LOG) or any(map(Place(name, key.partition(" ")[2]).matches, self.ignored)):
+                self.names_seen[name].add(key.partition(" ")[2])
                 del contents.sizes[key]
                 contents.queues.discard(key)
                 contents.forgets = contents.forgets if contents.sizes else {}
         return contents
 
-    async def reader(self, name: str) -> Reader | None:
+    async def reader(self, name: str) -> Feed | None:
         """New connections for reading its rows; None if it has no such reader, or accepts no login."""
-        make = READERS.get(self.subject.services[name].what)
+        make = FEEDS.get(self.subject.services[name].what)
         if make is None or (name not in self.latest and await self.look(name, patience=1.0) is None):
             return None
-        return make(await self._socket(name), self._logins[name][0])
+        feed, description = (
+            make(name, await self._socket(name), self._logins[name][0]),
+            self.subject.description,
+        )
+        if description.project is not None:
+            feed.may_instrument = not description.project.allow
+        else:  # without namespaces, a server may have been given a folder of the machine
+            feed.may_instrument = getattr(self.subject.sandbox, "mode", "") == "namespaces"
+        return feed
 
     async def watch(self) -> None:
         """Look at all stores while no fault lies between this look and the last."""

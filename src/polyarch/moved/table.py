@@ -165,6 +165,18 @@ experiment.check.history -> experiment.verify.history
 experiment.check.escapes -> experiment.check.diagnostics.shared_state.escapes
 experiment.check.records -> experiment.check.loop.records
 own_systems.products:product_of -> own_systems.products.known
+diagnosis.rows:Sql -> own_systems.feeds.sql
+diagnosis.rows:Redis -> own_systems.feeds.redis
+diagnosis.rows:READERS,Reader,Row -> gone: the feeds of polyarch.own_systems.feeds
+diagnosis.rows -> own_systems.feeds.feed
+diagnosis.calls.figures:Figure,change_between -> gone: polyarch.diagnosis.usual.facts
+diagnosis.calls.figures -> diagnosis.usual.facts
+diagnosis.calls.outcomes -> diagnosis.usual.effects
+diagnosis.calls.publishing -> diagnosis.usual.sent
+diagnosis.calls.learning -> diagnosis.runner.learning
+diagnosis.calls.striking:Result -> diagnosis.calls.results
+diagnosis.calls.striking -> diagnosis.runner.perform
+diagnosis.calls.visits -> diagnosis.runner.visits
 diagnosis.contents -> moved.adapters.contents
 architectures.hybrid.swarm:Neighbour -> architectures.hybrid.swarm.neighbour
 """

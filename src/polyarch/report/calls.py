@@ -2,14 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from polyarch.diagnosis.calls.aims import AT_A_CALL
-from polyarch.diagnosis.calls.record import UNJUDGED, WRONG, CallResult, Calls, Difference, RequestCalls
+from polyarch.diagnosis.calls.record import (
+    UNJUDGED,
+    WRONG,
+    CallResult,
+    Calls,
+    Difference,
+    Race,
+    RequestCalls,
+    Writes,
+)
 from polyarch.report.document import Cell, Grid, Row
-from polyarch.report.figures import counted
+from polyarch.report.figures import counted, several
 
+_WORK = {"lost": "undone", "twice": "done twice", "partial": "half done"}
 _BAR, _NAME, _CHANGES = 10, 34, 3
+
+
+def account_sentences(calls: Calls | None) -> Iterator[str]:
+    """The sum of all writes, and the requests whose verdict is open."""
+    if calls and calls.writes and calls.writes != Writes(0, 0, 0):
+        yield f"{calls.writes.words}."
+    if calls and calls.unjudged:
+        kinds = [words for kind, words in _WORK.items() if calls.unknown(kind)]
+        names = [*calls.unjudged[:3], *["other requests"] * bool(calls.unjudged[3:])]
+        work = f"the work of {several(names, 'or')}"
+        yield f"It is unknown whether a fault leaves {work} {several(kinds, 'or')}."
 
 
 def coverage_sentences(calls: Calls | None) -> Iterator[str]:
@@ -22,16 +43,43 @@ def coverage_sentences(calls: Calls | None) -> Iterator[str]:
             f"Requests that write make {counted(len(every), 'call')}, of which {calls.hit} "
             f"{'was' if calls.hit == 1 else 'were'} hit, with {counted(faults, 'fault')}."
         )
+    if calls.raced:
+        yield f"Requests were made to overlap in {counted(calls.raced, 'race')}."
     yield from calls.limits
 
 
 def call_grids(calls: Calls | None, *, wrong: bool) -> Iterator[Grid]:
     """The waterfalls of the requests that went ``wrong``, or those of the others."""
+    yield from map(race_grid, calls.races if calls and wrong else ())
     for request in calls.requests if calls else ():
         outcomes = {one.outcome for call in request.calls for one in call.struck}
         if outcomes and bool(outcomes & {*WRONG}) == wrong:
             yield _waterfall(request)
             yield from _changes(request)
+
+
+def race_grid(race: Race) -> Grid:
+    """Both requests side by side, with time running downwards."""
+    held, *rest = race.after
+    rows: list[Row] = [[name, ""] for name in _around(race.before, 0, 3)]
+    rows += [
+        [Cell("│ held" if at == 0 else "│", "quiet"), name]
+        for at, name in enumerate(_around(race.during, 2, 3))
+    ]
+    rows += [[Cell(held, "bad"), ""], *([name, ""] for name in _around(rest, 1, 0))]
+    changes = (
+        f"{one.figure}: {_signed(one.observed)} instead of {_signed(one.usual)}"
+        for one in race.changes[:_CHANGES]
+    )
+    return Grid(
+        f"A race in {race.first}", [race.first, race.second], rows, words=True, note="\n".join(changes)
+    )
+
+
+def _around(names: Sequence[str], first: int, last: int) -> Sequence[str]:
+    if (hidden := len(names) - first - last) <= 1:
+        return names
+    return [*names[:first], f"… {hidden} calls", *names[len(names) - last :]]
 
 
 def _waterfall(request: RequestCalls) -> Grid:

@@ -10,7 +10,7 @@ from polyarch.diagnosis.findings import PHRASES
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
 from polyarch.diagnosis.ways import LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.report.calls import call_grids, coverage_sentences
+from polyarch.report.calls import account_sentences, call_grids, coverage_sentences
 from polyarch.report.dependencies import needs_grid, timeouts_grid
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
@@ -90,8 +90,7 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
             "Writes are read back even while the workers are paused, so a lost job may go unnoticed: let a "
             "read-back expect its result, or add an invariant."
         )
-    if found.calls and found.calls.unjudged:
-        yield f"It is unknown whether a failed call leaves {several(found.calls.unjudged, 'or')} half done."
+    yield from account_sentences(found.calls)
     yield from (f"Undecided: {reason.rstrip('.')}." for reason in found.undecided)
     if found.undecided and found.proof and all(one.no_verdict for one in found.proof.asked):
         yield "Say what users do with --ask, or show it with polyarch init --browse."

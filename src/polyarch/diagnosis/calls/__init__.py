@@ -1,7 +1,5 @@
-"""A fault at each call of a request.
+"""Experiments at the calls of a request: faults, the user's retry, and a second request.
 
-``learning`` finds the calls of each request and its usual effect, from the ``visits`` of one user.
-``striking`` repeats a visit with faults at some calls (``aims``).  ``figures`` sums up the change in the
-stores, and ``outcomes`` judges it.  ``series`` chooses and repeats the experiments, and ``combining`` draws
-pairs of them for ``check``.  ``findings`` and ``coverage`` put them into words.
-The wires' part is ``components/call_faults.py``."""
+``series`` chooses and repeats the faults (``aims``), ``combining`` draws pairs of them for ``check``, and
+``racing`` adds retries and races between the ``pairs`` of requests.  ``findings`` and ``coverage`` put the
+``results`` into words.  The wires' part is ``components/call_faults.py``."""

@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from polyarch.components.call_faults import Action, Point
 from polyarch.core.records import Record
-from polyarch.faults.kinds import FAULTS
 
 
 class Way(NamedTuple):
@@ -19,6 +18,8 @@ class Way(NamedTuple):
 
 
 LOST_REPLY, LOST_REQUEST, HELD, KILLED = "mute", "partition", "pause", "crash"
+RACE = "race"
+"""In place of a fault: a request is held before a call, while another runs."""
 AT_A_CALL = {
     LOST_REPLY: Way("drop", "reply lost", "the reply to {call} is lost"),
     LOST_REQUEST: Way("drop", "request lost", "{call} is lost"),
@@ -66,4 +67,4 @@ class Aim(NamedTuple):
     @property
     def part(self) -> str:
         """The service that seems broken to the others."""
-        return self.call.caller if FAULTS[self.way].process == "kill" else self.call.callee
+        return self.call.caller if self.way == KILLED else self.call.callee

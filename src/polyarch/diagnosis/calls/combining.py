@@ -7,7 +7,7 @@ from random import Random
 
 from polyarch.components.call_names import may_write
 from polyarch.diagnosis.calls.aims import HELD, LOST_REPLY, Aim
-from polyarch.diagnosis.calls.striking import Result
+from polyarch.diagnosis.calls.results import Result
 
 
 def is_first(aim: Aim) -> bool:

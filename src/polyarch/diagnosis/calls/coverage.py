@@ -1,55 +1,91 @@
-"""Says which calls were hit, and what the experiments could not see."""
+"""Says which calls were hit, which writes were compared, and what the experiments could not see."""
 
 from __future__ import annotations
 
+import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from polyarch.components.call_names import OPAQUE, may_write
-from polyarch.diagnosis.calls.figures import Figure
-from polyarch.diagnosis.calls.findings import clause, differences
-from polyarch.diagnosis.calls.learning import Request
-from polyarch.diagnosis.calls.record import UNJUDGED, CallResult, Calls, RequestCalls, Struck
-from polyarch.diagnosis.calls.striking import Result
-from polyarch.diagnosis.calls.visits import Visitor
-from polyarch.diagnosis.key_names import key_prefix
+from polyarch.diagnosis.calls.findings import clause
+from polyarch.diagnosis.calls.record import PROMISED, CallResult, Calls, Gap, RequestCalls, Struck, Writes
+from polyarch.diagnosis.calls.results import Result
+from polyarch.diagnosis.checkers.accounting import Write, account
+from polyarch.diagnosis.checkers.work import differences
+from polyarch.diagnosis.observation import Observation
+from polyarch.diagnosis.runner.learning import Learner, Request
 from polyarch.diagnosis.stores import counted
+from polyarch.diagnosis.usual.facts import Place, facts_of
 
-_WHY = {
-    "late": "its work still waited in a queue",
-    "unclear": "the system compensated for it, which only an invariant can judge",
-    "missed": "the call could not be found again",
-}
-
-
-def unseen_updates(request: Request, ignored: Sequence[str]) -> list[str]:
-    """The tables that a request updates without a change that could be compared."""
-    seen = {f.group.lower() for f in request.effect.usual}
-    ignored = [*ignored, *map(str.lower, ignored)]
-    seen |= {part for pattern in ignored for part in pattern.split(".")[:-1]}
-    verbs: dict[Figure, set[str]] = {}
-    for call in request.calls:
-        words = call.name.lower().split()
-        verbs.setdefault(Figure(call.callee, words[-1].rpartition(".")[2], "count"), set()).add(words[0])
-    updated = (f for f, done in verbs.items() if done & {"update", "findandmodify"} and "delete" not in done)
-    return [
-        f"{f.group} in {f.store}" for f in updated if f.group not in seen and not any(map(f.matches, ignored))
-    ]
+_WHY = {"late": "its work still waited in a queue", "missed": "the call could not be found again"}
 
 
 def coverage(
-    visitor: Visitor, requests: Sequence[Request], results: Sequence[Result], unjudged: Iterable[Request] = ()
+    learner: Learner, requests: Sequence[Request], results: Sequence[Result], limits: Sequence[str]
 ) -> Calls:
     """The record of these experiments."""
-    single = [one for one in results if len(one.aims) == 1]
-    limits = *visitor.limits, *_unjudged(single), *_indistinct(requests), *_uncompared(visitor, requests)
-    return Calls(
+    single = [one for one in results if len(one.aims) == 1 and not one.is_retry]
+    writes, gaps = accounted(learner)
+    found = Calls(
         requests=tuple(_of_request(one, [r for r in single if r.request is one]) for one in requests),
         hit=len({(one.request, one.aims[0].call) for one in single if one.outcome != "missed"}),
-        judged=sum(one.outcome not in UNJUDGED and bool(one.request.effect.usual) for one in results),
-        limits=tuple(dict.fromkeys(limits)),
-        unjudged=tuple(dict.fromkeys(request.name for request in unjudged)),
+        judged=sum(one.judgement.unknown != {*PROMISED} for one in results),
+        limits=tuple(dict.fromkeys((*limits, *_notes(learner, single), *_indistinct(requests)))),
+        writes=writes,
     )
+    return found.with_gaps([*gaps, *_doubts([one for one in results if len(one.aims) == 1])])
+
+
+def accounted(learner: Learner) -> tuple[Writes, list[Gap]]:
+    """The sum of all writes, and a gap for each that is not visible."""
+    ignored, writes = learner.visitor.context.ignored, list[tuple[str, Write]]()
+    distinct = {(one.label, *one.calls): one for route in learner.routes for one in route.requests}
+    for request in (one for one in distinct.values() if one.name not in learner.failed):
+        for one in account(request.usual):
+            kinds = tuple(kind for kind in one.unknown if kind != "lost" or not request.usual.is_read_back)
+            writes.append((request.name, one._replace(unknown=kinds)))
+    for name, why in learner.failed.items():
+        writes.append((name, Write("ignored" if name in ignored else "hidden", name, why, name)))
+    states, hidden = (
+        Counter(one.state for _, one in writes),
+        [one for one in writes if one[1].state == "hidden"],
+    )
+    gaps = [
+        Gap(
+            name,
+            one.unknown,
+            f"A write of {name} is not visible: {one.why.rstrip('.')}.",
+            (one.ignore,),
+        )
+        for name, one in hidden
+    ]
+    where = tuple(dict.fromkeys(one.service for _, one in hidden))
+    return Writes(states["compared"], states["ignored"], states["hidden"], where), gaps
+
+
+def unmatched(learner: Learner, results: Sequence[Result]) -> Iterator[str]:
+    """A warning for each entry of ``ignore`` that names nothing that was seen."""
+    visitor, requests = learner.visitor, [one for route in learner.routes for one in route.requests]
+    if not visitor.context.ignored or not requests:
+        return
+    every = [*(one for request in requests for one in request.samples), *(one.seen for one in results)]
+    every.append(Observation(changes=(*visitor.context.background, *visitor.context.of_reads)))
+    names = {(Place(name, name), "") for name in (*visitor.subject.services, *learner.failed)}
+    names |= {(Place("", one.name), "") for one in requests}
+    for store, feed in visitor.changes.feeds.items():
+        names |= {(Place(store, name), "") for name in (*feed.hidden, *(key for _, key in feed.copies))}
+    for store, contents in visitor.stores.names_seen.items():
+        names |= {(Place(store, name), "") for name in contents}
+    for seen in every:
+        for call in (timed.call for timed in seen.calls):
+            names |= {(Place(call.callee, name), "") for name in (call.name, call.name.split()[-1])}
+        for fact in facts_of(seen.changes, (), ()):
+            names |= {(fact.kind.place, name) for name in (fact.kind.column, *(c for c, _ in fact.cells))}
+        for row in (one for one in seen.changes if one.unit == "row" and one.after):
+            names |= {(Place(row.store, row.table), name) for name in json.loads(row.after or "{}")}
+    for entry in visitor.context.ignored:
+        if not any(p.matches(entry, c) or p.matches(entry.partition("=")[0].strip(), c) for p, c in names):
+            yield f"the entry {entry!r} of ignore matches nothing that this run has seen"
 
 
 def _of_request(request: Request, results: Sequence[Result]) -> RequestCalls:
@@ -60,28 +96,52 @@ def _of_request(request: Request, results: Sequence[Result]) -> RequestCalls:
         )
         for call, timed in request.calls.items()
     )  # fmt: skip
-    effect = {str(figure): usual for figure, (usual, _) in request.effect.differences({}).items()}
+    effect = {one.figure: one.usual for one in differences(request.usual, Observation())}
     return RequestCalls(request=request.name, calls=tuple(calls), effect=effect)
 
 
 def _struck(one: Result) -> Struck:
-    changes = () if one.outcome in ("nothing", "once", "missed") or one.crashed else differences(one)
     return Struck(
-        fault=one.aims[0].way, outcome=one.outcome, confirmed=one.confirmed, changes=changes, note=one.note
-    )
+        fault=one.aims[0].way, outcome=one.outcome, confirmed=one.confirmed,
+        changes=differences(one.request.usual, one.seen) if one.judgement.wrong else (),
+        note=one.judgement.note or one.seen.note,
+    )  # fmt: skip
 
 
-def _unjudged(results: Sequence[Result]) -> Iterator[str]:
-    reasons: dict[str, list[Result]] = {}
-    for one in (one for one in results if one.outcome in UNJUDGED):
-        reasons.setdefault(one.note or _WHY[one.outcome], []).append(one)
-    for why, (first, *others) in reasons.items():
+def _doubts(results: Sequence[Result]) -> Iterator[Gap]:
+    """One for each request and reason."""
+    reasons: dict[object, list[Result]] = {}
+    for one in results:
+        found = one.judgement
+        if found.unknown and (found.outcome != "missed" or may_write(one.aims[0].call.name)):
+            entries = frozenset(item.ignore for item in found.doubts[:1])
+            reasons.setdefault(
+                (one.request.name, found.note or _WHY.get(found.outcome) or entries), []
+            ).append(one)
+    for first, *others in reasons.values():
+        found, every = first.judgement, (first, *others)
+        shown = " and ".join(item.clause for item in found.doubts[:2])
+        why = (
+            found.note
+            or _WHY.get(found.outcome)
+            or f"{shown or 'its work is incomplete'}, which may be intended"
+        )
         more = f" The same goes for {counted(len(others), 'other fault')}." if others else ""
-        yield f"It is unknown what happens if {clause(first.request, first.aims[0])}: {why}.{more}"
-    if patient := list(
-        dict.fromkeys(one.note for one in results if one.note and one.outcome not in UNJUDGED)
-    ):
+        when = clause(first.request, first.aims[0]) + (" and the user tries again" if first.is_retry else "")
+        kinds = {kind for one in every for kind in one.judgement.unknown if kind != "lost" or not one.found}
+        entries_ = dict.fromkeys(item.ignore for one in every for item in one.judgement.doubts if item.ignore)
+        yield Gap(
+            first.request.name, tuple(kind for kind in PROMISED if kind in kinds),
+            f"It is unknown what happens if {when}: {why}.{more}", tuple(entries_),
+        )  # fmt: skip
+
+
+def _notes(learner: Learner, results: Sequence[Result]) -> Iterator[str]:
+    if patient := list(dict.fromkeys(one.seen.note for one in results if one.seen.note)):
         yield f"Held replies were delivered in the end: {'; '.join(patient)}."
+    services = learner.visitor.subject.services
+    for name in (name for name in learner.visitor.ended if not services[name].restarts):
+        yield f"{name} exited after a failed call, and Polyarch started it again before comparing the data."
 
 
 def _indistinct(requests: Sequence[Request]) -> Iterator[str]:
@@ -89,30 +149,3 @@ def _indistinct(requests: Sequence[Request]) -> Iterator[str]:
         opaque = Counter(f"{one.caller} to {one.callee}" for one in request.calls if one.name in OPAQUE)
         for link in (link for link, n in opaque.items() if n > 1):
             yield f"The calls of {request.name} from {link} could be told apart only by their order."
-        rare = [{c for c in one if c not in request.calls and may_write(c.name)} for one in request.samples]
-        if sum(map(bool, rare)) > 1:
-            one = min((call for calls in rare for call in calls), key=str)
-            yield f"Some calls differ from visit to visit and could not be told apart, such as {one}."
-
-
-def _uncompared(visitor: Visitor, requests: Sequence[Request]) -> Iterator[str]:
-    if restless := sorted(
-        {f"{key_prefix(f.place)} in {f.store}" for f in visitor.restless if f.measure != "set"}
-    ):
-        yield f"Not compared, because it changes without any request: {', '.join(restless[:5])}."
-    if expiring := sorted({name for request in requests for name in request.expiring}):
-        yield (
-            f"Not compared, because it expires: {', '.join(expiring[:5])}. If that is more than a cache, "
-            "only a read-back or an invariant can show that it is missing."
-        )
-    if moving := sorted({str(f) for request in requests for f in request.effect.moving}):
-        yield f"Repeated work would not show in what changes by varying amounts: {', '.join(moving[:5])}."
-    if edits := sorted(
-        {f.place for request in requests for f in request.effect.usual if f.measure == "edit"}
-    ):
-        yield f"Repeated work would not show in texts and dates: {', '.join(edits[:5])}."
-    if unseen := sorted({name for one in requests for name in unseen_updates(one, visitor.ignored)}):
-        yield f"Not compared, because its updates change nothing that can be seen: {', '.join(unseen[:5])}."
-    services = visitor.subject.services
-    for name in (name for name in visitor.ended if not services[name].restarts):
-        yield f"{name} exited after a failed call, and Polyarch started it again before comparing the data."

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 from typing import cast
 
 from msgspec.structs import replace
 
 from polyarch.components.call_faults import DELIVERY
-from polyarch.components.call_names import without_values
-from polyarch.diagnosis.calls.aims import AT_A_CALL, Aim
-from polyarch.diagnosis.calls.learning import Request
-from polyarch.diagnosis.calls.record import Difference
-from polyarch.diagnosis.calls.striking import Result
+from polyarch.components.call_names import MAIL
+from polyarch.diagnosis.calls.aims import AT_A_CALL, RACE, Aim, Call
+from polyarch.diagnosis.calls.pairs import Pair
+from polyarch.diagnosis.calls.record import Race, ignoring
+from polyarch.diagnosis.calls.results import Result
+from polyarch.diagnosis.checkers.races import Overlap, accepted_in
+from polyarch.diagnosis.checkers.work import Item, differences
 from polyarch.diagnosis.findings import NOT_TRIED, Repeat
+from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Finding, Kind
-from polyarch.diagnosis.rows import EXPIRING
+from polyarch.diagnosis.runner.learning import Request
+from polyarch.diagnosis.usual.facts import place_of
 
 _ADVICE = {
     "retry": "The work is repeated: give each write a key, and ignore a key that was seen before.",
@@ -23,18 +28,29 @@ _ADVICE = {
     "swallowed-error": "The failed call is reported as a success: pass the error on, or use an outbox.",
     "not-atomic": (
         "Make these writes one transaction, or record the intent first and let a later step complete or undo "
-        "them. If some of this data may be wrong, list it under ignore."
+        "them."
     ),
     "lock-without-expiry": "Give the lock a short expiry, in case {caller} never releases it.",
     "no-reconnect": "Let {caller} reconnect after a failed call, or exit under a restart policy.",
     "no-restart-policy": "Let {caller} handle the error of a failed call, or set restart: unless-stopped.",
     "erased-at-start": "Let {caller} keep the existing data when it starts.",
     "unsent-message": (
-        "Store the message in the same transaction as the data, and publish it from there (an outbox). If it "
-        "may be lost, list its channel or its broker under ignore."
+        "Store the message in the same transaction as the data, and publish it from there (an outbox)."
     ),
     "left-behind": "Look for data that the interrupted request has left behind, such as a lock.",
+    "outside-retry": "Let {caller} send the same Idempotency-Key header with each attempt.",
+    "repeated-mail": "If a second mail does harm, let {caller} note that it was sent before it tries again.",
+    "user-retry": "Store the key by which {caller} recognises a repeat in the same transaction as the work.",
+    "no-answer": "Let {caller} answer with an error when this call fails.",
 }
+_RACE = (
+    "Check and write in one step: with a unique constraint, a conditional update, or a lock on what was read "
+    "(SELECT … FOR UPDATE, WATCH)."
+)
+_EARLY_JOB = "Send the job after the commit, or store it in the same transaction (an outbox)."
+_STALE = "A cache is filled with an old value: put a version into its key, or let it expire soon."
+_MOST_ENTRIES = 4
+"""A finding about more tables than this is hardly one to ignore."""
 
 
 def clause(request: Request, aim: Aim) -> str:
@@ -46,74 +62,154 @@ def clause(request: Request, aim: Aim) -> str:
     return text.removeprefix("the reply to ") if call.name == DELIVERY else text
 
 
-def premise(result: Result, repeat: Repeat) -> Finding:
-    """A finding whose evidence has only the faults so far."""
-    aim = result.aims[0]
+def _begun(aim: Aim, evidence: str, repeat: Repeat) -> Finding:
     head, option, rest = repeat(aim.part, aim.way).partition(" --parts ")
     return Finding(
-        kind="partial", part=aim.part, fault=aim.way, service=aim.call.caller, request=aim.call.request,
-        call=str(aim.call), advice="",
-        evidence="If " + " and ".join(clause(result.request, one) for one in result.aims),
+        kind="race" if aim.way == RACE else "partial", part=aim.part, fault=aim.way, service=aim.call.caller,
+        request=aim.call.request, call=str(aim.call), advice="", evidence=evidence,
         repeat=f"{head} --call {shlex.quote(str(aim.call))}{option}{rest}" if head else "",
     )  # fmt: skip
 
 
+def premise(result: Result, repeat: Repeat) -> Finding:
+    """A finding whose evidence has only the faults so far."""
+    faults = " and ".join(clause(result.request, one) for one in result.aims)
+    return _begun(
+        result.aims[0], f"If {faults}{' and the user tries again' if result.is_retry else ''}", repeat
+    )
+
+
 def finding_of(result: Result, repeat: Repeat) -> Finding:
     """The finding of a wrong outcome."""
-    begun, cause = premise(result, repeat), _cause(result)
-    service = result.crashed[0] if result.crashed else begun.service
+    begun, cause, crashed = premise(result, repeat), _cause(result), result.seen.recovery.crashed
+    service = crashed[0] if crashed and cause == "no-restart-policy" else begun.service
+    advice = _ADVICE[cause].format(caller=service)
+    if result.outcome != "stuck" and cause != "erased-at-start":
+        advice += _silenced_by(
+            result.judgement.wrong,
+            result.judgement.right if not result.confirmed and result.outcome == "partial" else (),
+        )
     return replace(
-        begun, kind=cast("Kind", result.outcome), evidence=f"{begun.evidence}, {_consequence(result)}.",
-        cause=cause, service=service, advice=_ADVICE[cause].format(caller=service) + NOT_TRIED,
+        begun, kind=cast("Kind", result.outcome),
+        evidence=f"{begun.evidence}, {_consequence(result, cause)}.",
+        cause=cause, service=service, advice=advice + NOT_TRIED,
     )  # fmt: skip
 
 
-def differences(result: Result) -> tuple[Difference, ...]:
-    """What the request has changed, beside what it usually changes."""
-    read = [] if result.found is None else [Difference("results of the read-back", 1, result.found)]
-    changes = result.request.effect.differences(result.change).items()
-    unsent = (Difference(f"messages to {call.callee} ({call.name})", 1, 0) for call in result.unsent)
-    return *(Difference(str(figure), *pair) for figure, pair in changes), *unsent, *read
+def mail_risk(result: Result, repeat: Repeat) -> Finding | None:
+    """A mail that was sent twice is only a risk."""
+    sent = [one.call for one in result.seen.calls if one.call.name == MAIL and one.arrived]
+    if not 0 < sum(call.name == MAIL for call in result.request.calls) < len(sent):
+        return None
+    begun = premise(result, repeat)
+    return replace(
+        begun, kind="risk", evidence=f"{begun.evidence}, {sent[0].callee} gets the mail again.",
+        cause="repeated-mail", advice=_ADVICE["repeated-mail"].format(caller=sent[0].caller) + NOT_TRIED,
+    )  # fmt: skip
+
+
+def _silenced_by(wrong: Sequence[Item], done: Sequence[Item] = ()) -> str:
+    """Half-done work is silenced by either half."""
+    halves = [wrong, [*done, *(one for one in wrong if one.state != "missing")]] if done else [wrong]
+    entries = min(
+        ({one.ignore: None for one in half} for half in halves), key=lambda one: ("" in one, len(one))
+    )
+    return ignoring([*entries]) if len(entries) <= _MOST_ENTRIES and "" not in entries else ""
 
 
 def _cause(result: Result) -> str:
-    if result.crashed:
-        return "no-restart-policy"
+    recovery, wrong = result.seen.recovery, result.judgement.wrong
     if result.outcome == "stuck":
-        return {"unlock": "lock-without-expiry", "restart": "no-reconnect"}.get(result.cure, "left-behind")
-    if result.erased(result.change):
+        cures = {"unlock": "lock-without-expiry", "restart": "no-reconnect", "none": "left-behind"}
+        return cures.get(recovery.cure, "no-restart-policy" if recovery.crashed else "no-answer")
+    if any(one.state == "erased" for one in wrong):
         return "erased-at-start"
+    if result.is_retry:
+        return "user-retry"
     if result.outcome == "twice":
-        return "retry"
-    if result.unsent:
+        return "outside-retry" if all(one.kind.unit == "call" for one in wrong) else "retry"
+    if all(one.kind.unit == "message" for one in wrong):
         return "unsent-message"
-    if not result.request.is_awaited(result.aims[0].call):
+    if not result.request.usual.is_awaited(result.aims[0].call):
         return "job-taken"
     return "swallowed-error" if result.confirmed else "not-atomic"
 
 
-def _consequence(result: Result) -> str:
-    if result.crashed:
-        return f"{result.crashed[0]} crashes, and nothing starts it again: {result.crashed[1].rstrip('.')}"
+def _consequence(result: Result, cause: str) -> str:
+    recovery, found = result.seen.recovery, result.judgement
+    if recovery.crashed and cause == "no-restart-policy":
+        return (
+            f"{recovery.crashed[0]} crashes, and nothing starts it again: {recovery.crashed[1].rstrip('.')}"
+        )
     if result.outcome == "stuck":
-        locks = " and ".join(f"{without_values(row.name)} in {store}" for store, row in result.locks[:2])
-        expires = all(row.unit == EXPIRING for _, row in result.locks)
-        stays = "for more than a minute" if expires else "without an expiry"
+        locks = " and ".join(str(place_of(one)) for one in recovery.locks[:2])
+        stays = (
+            "for more than a minute" if all(one.expires for one in recovery.locks) else "without an expiry"
+        )
         return {
             "unlock": f"the key {locks} stays {stays}, and later visits fail until it is deleted",
             "restart": "later visits fail or stay undone until the programs are restarted",
-        }.get(result.cure, "later visits fail or stay undone, even after the programs are restarted")
-    if gone := result.erased(result.change):
-        return f"earlier data is gone when it has started again: {gone[0].told(0, result.change[gone[0]])}"
+            "none": "later visits fail or stay undone, even after the programs are restarted",
+            "": f"the user gets no answer within {result.seen.answers[0].seconds:.0f} s",
+        }[recovery.cure]
+    if cause == "erased-at-start":
+        return f"earlier data is gone when it has started again: {found.wrong[0].clause}"
     told = "the user sees a success" if result.confirmed else "the user sees an error"
+    if result.confirmed and (status := result.seen.answers[-1].status) >= "400":
+        told = f"the user gets the usual {status}"
     work = {"twice": "is done twice", "lost": "is lost"}.get(result.outcome, "is only partly done")
-    every = sorted(result.request.effect.differences(result.change).items(), key=lambda one: -one[1][0])
-    changes = [  # one clause says enough about a column's labels
-        one for at, one in enumerate(every) if all(one[0][:4] != other[:4] for other, _ in every[:at])
-    ]
-    right = [f.told(*pair) for f, pair in changes if pair[0] == pair[1] and result.outcome == "partial"]
-    wrong = [f.told(*pair) for f, pair in changes if pair[0] != pair[1]]
-    wrong += [f"{call.callee} never gets the message ({call.name})" for call in result.unsent[:1]]
-    wrong = wrong or [f"the read-back {'finds it twice' if result.found else 'does not find it'}"]
-    said = ", while ".join(" and ".join(clauses[:2]) for clauses in (right, wrong) if clauses)
-    return f"{told}, but the work {work}: {said}"
+    halves = found.right if result.outcome == "partial" else (), found.wrong
+    said = ", while ".join(_clauses(items) for items in halves if items)
+    key = ", without a common idempotency key" if cause == "outside-retry" else ""
+    return f"{told}, but the work {work}: {said}{key}"
+
+
+def _clauses(items: Sequence[Item]) -> str:
+    return " and ".join([*dict.fromkeys(one.clause for one in items)][:2])
+
+
+def race_premise(pair: Pair, call: Call, repeat: Repeat) -> Finding:
+    """``If a second POST /redeem runs between calls 2 and 3 of the first``"""
+    number = [*pair.first.calls].index(call)
+    whose = "the first" if pair.other.startswith("a second") else pair.first.name
+    when = f"between calls {number} and {number + 1}" if number else "just before call 1"
+    edge = f", after {pair.repeats} others" if pair.repeats else ""
+    return _begun(
+        Aim(call, RACE),
+        f"If {pair.other} runs {when} of {whose}{edge}",
+        repeat,
+    )
+
+
+def race_finding(pair: Pair, seen: Observation, found: Overlap, repeat: Repeat) -> Finding:
+    """The finding of a race."""
+    begun, accepted = race_premise(pair, seen.aims[0].call, repeat), accepted_in(seen).total()
+    said = [("both fail", "one fails", "both succeed")[accepted]] if pair.second else []
+    said += (
+        [_clauses(found.wrong)]
+        if found.wrong
+        else [f"{read} then gives another answer" for read in found.reads[:1]]
+    )
+    serial = "That happens in neither order if they run one after the other."
+    if accepted_in(found.nearest.samples[0]).total() < accepted:
+        which = "the second" if found.nearest.samples[0].answers[0].accepted else "one"
+        serial = f"One after the other, {which} is refused."
+    advice = _STALE if found.reads and not found.wrong else _RACE
+    if pair.second is None:
+        serial, advice = "It gets its job before the request has stored its work.", _EARLY_JOB
+    return replace(
+        begun, evidence=f"{begun.evidence}, {' and '.join(said)}. {serial}", cause="race",
+        advice=advice + _silenced_by(found.wrong) + NOT_TRIED,
+    )  # fmt: skip
+
+
+def race_record(pair: Pair, seen: Observation, found: Overlap) -> Race:
+    """The order of both requests' calls, and the rows that differ."""
+    held = next(at for at, one in enumerate(seen.calls) if one.struck)
+    names = [f"{one.call.callee}: {one.call.name}" for one in seen.calls]
+    changes = tuple(one for one in differences(found.nearest, seen) if one.usual != one.observed)
+    released = held + 1 + seen.overlapped
+    return Race(
+        first=pair.first.name, second=pair.other, before=tuple(names[:held]),
+        during=tuple(names[held + 1 : released]), after=(names[held], *names[released:]), changes=changes,
+    )  # fmt: skip

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Iterable, Sequence
 from typing import Literal
+
+from msgspec.structs import replace
 
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.aims import Call
 
 Outcome = Literal["nothing", "once", "twice", "lost", "partial", "stuck", "late", "unclear", "missed"]
 WRONG = ("lost", "twice", "partial", "stuck")
+PROMISED: tuple[str, ...] = ("lost", "twice", "partial")
+"""The kinds of finding that only a look at the work can rule out."""
 UNJUDGED = ("late", "unclear", "missed")
 
 
@@ -51,6 +57,59 @@ class RequestCalls(Record, frozen=True, kw_only=True):
     """The change in the stores without any fault."""
 
 
+class Writes(Record, frozen=True):
+    """The writes of all requests."""
+
+    compared: int
+    ignored: int
+    hidden: int
+    where: tuple[str, ...] = ()
+    """The services or requests of the hidden ones."""
+
+    @property
+    def words(self) -> str:
+        """``14 writes: 12 compared, 1 ignored, 1 not visible (payments)``"""
+        total, names = (
+            self.compared + self.ignored + self.hidden,
+            [*self.where[:3], *["…"] * bool(self.where[3:])],
+        )
+        where = f" ({', '.join(names)})" if names else ""
+        noun = "write" if total == 1 else "writes"
+        parts = f"{self.compared} compared, {self.ignored} ignored, {self.hidden} not visible"
+        return f"{total} {noun}: {parts}{where}"
+
+
+class Gap(Record, frozen=True, omit_defaults=True):
+    """Something that keeps targets from being met."""
+
+    request: str
+    kinds: tuple[str, ...]
+    """The kinds of finding that may have gone unnoticed."""
+    reason: str
+    ignore: tuple[str, ...] = ()
+    """The entries of ``ignore`` that would close it."""
+
+
+def ignoring(entries: Sequence[str]) -> str:
+    """The sentence that says how to leave some data out, with a space before it."""
+    listed = ", ".join(json.dumps(one, ensure_ascii=False) for one in dict.fromkeys(entries) if one)
+    return f" If that does not matter, set ignore: [{listed}]." if listed else ""
+
+
+class Race(Record, frozen=True, kw_only=True):
+    """Two requests that end differently if they overlap."""
+
+    first: str
+    second: str
+    before: tuple[str, ...]
+    """The calls of the first until it is held."""
+    during: tuple[str, ...]
+    after: tuple[str, ...]
+    """From the held call on.  The rest of the second request is among them if that had to wait."""
+    changes: tuple[Difference, ...]
+    """Beside those of the nearest serial order."""
+
+
 class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
     """What the faults at single calls have covered."""
 
@@ -63,3 +122,29 @@ class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Sentences about calls that could not be told apart or judged, and about data that was not compared."""
     unjudged: tuple[str, ...] = ()
     """The requests whose work may be repeated or half done without a finding.  ``limits`` says why."""
+    writes: Writes | None = None
+    """None in records of earlier releases, which had neither retries nor races."""
+    gaps: tuple[Gap, ...] = ()
+    raced: int | None = None
+    """The number of races that were run; None if none was wanted."""
+    races: tuple[Race, ...] = ()
+
+    def with_gaps(self, gaps: Iterable[Gap]) -> Calls:
+        """The record with further gaps, which are also among its limits."""
+        new = [one for one in dict.fromkeys(gaps) if one.kinds]
+        unjudged = (one.request for one in new if {*one.kinds} & {*PROMISED})
+        return replace(
+            self, gaps=(*self.gaps, *new), unjudged=tuple(dict.fromkeys((*self.unjudged, *unjudged))),
+            limits=tuple(dict.fromkeys((*self.limits, *(one.reason + ignoring(one.ignore) for one in new)))),
+        )  # fmt: skip
+
+    def unknown(self, kind: str) -> str:
+        """Why a finding of this kind may have gone unnoticed; empty if it would have shown."""
+        if kind == "race" and not self.raced:
+            return "no two requests were made to overlap"
+        if self.writes is None:
+            open_ones = self.unjudged if kind in ("partial", "twice") else ()
+        else:
+            wanted = {*PROMISED} if kind == "findings" else {kind}
+            open_ones = tuple(one.request for one in self.gaps if wanted & {*one.kinds})
+        return f"the work of {open_ones[0]} could not be judged" if open_ones else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple, cast
 
@@ -14,22 +15,28 @@ from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.breaking import Breaker
 from polyarch.diagnosis.calls.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, Aim, parse_call
-from polyarch.diagnosis.calls.coverage import coverage, unseen_updates
-from polyarch.diagnosis.calls.findings import differences, finding_of, premise
-from polyarch.diagnosis.calls.learning import VISITS, Learner, Request
+from polyarch.diagnosis.calls.coverage import coverage, unmatched
+from polyarch.diagnosis.calls.findings import finding_of, mail_risk, premise
 from polyarch.diagnosis.calls.record import WRONG, Calls
-from polyarch.diagnosis.calls.striking import Result, Striker
-from polyarch.diagnosis.calls.visits import Unreadable, Visitor
+from polyarch.diagnosis.calls.results import Result
+from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.findings import Repeat
 from polyarch.diagnosis.invariants import Invariants
+from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import CONFIRMED, Diagnosis, Finding
+from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.runner.learning import Learner, Request, name_of, names_a_write
+from polyarch.diagnosis.runner.perform import Plan, Runner, plan_of
+from polyarch.diagnosis.runner.recovery import link_of
+from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.users import Scripted
+from polyarch.diagnosis.usual.requests import SAMPLES
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.workload.job import ONCE
-from polyarch.own_systems.workload.visits import label
+from polyarch.own_systems.workload.visits import Script, label
 
 _ATTEMPTS = 4
 """Visits in which a fault must strike.  A new connection of a pool may speak differently at first."""
@@ -50,6 +57,7 @@ class Choice(NamedTuple):
     call: str = ""
     repeat: Repeat = lambda part, way: ""
     has_baseline: bool = False
+    races: bool = False
 
 
 class CallFaults(Series):
@@ -57,12 +65,17 @@ class CallFaults(Series):
 
     def __init__(self, breaker: Breaker, invariants: Invariants, choice: Choice, *, audited: bool) -> None:
         self.breaker, self.trial, self.invariants, self.choice = breaker, breaker.trial, invariants, choice
-        self.visitor = Visitor(breaker, cast("Scripted", breaker.users))
+        own = (name for name in breaker.subject.parts if not breaker.subject.services[name].what)
+        replicas = {name: min([name, *breaker.peers(name)]) for name in own}
+        self.visitor = Visitor(
+            breaker.stores, cast("Scripted", breaker.users), self.trial.question.seed, replicas
+        )
         self.learner = Learner(self.visitor, audited=audited, has_workers=bool(breaker.reach.indirect))
-        self.striker, self.limits = Striker(self.visitor), self.visitor.limits
+        self.runner, self.limits = Runner(self.visitor), list[str]()
         self.requests: list[Request] = []
-        self.left_out: list[Request] = []
-        """The requests without any effect that can be seen."""
+        self.is_disturbed = False
+        """Whether experiments of another kind have run since the latest visit."""
+        self._has_rested = False
         self.results: list[Result] = []
         self.undecided: list[str] = []
         self.is_learned = False
@@ -84,12 +97,16 @@ class CallFaults(Series):
         """Learn the calls.  Returns the wanted faults, in the order in which they are tried."""
         choice = self.choice
         ways = (
-            [LOST_REPLY, LOST_REQUEST] if choice.quick else [way for way in AT_A_CALL if way in choice.ways]
+            [LOST_REPLY, LOST_REQUEST]
+            if choice.quick and choice.ways
+            else [way for way in AT_A_CALL if way in choice.ways]
         )
-        if not ways or all(caller == CLIENT for caller, _ in self.breaker.prover.links):
-            return []
+        strikes = (ways or choice.races) and any(caller != CLIENT for caller, _ in self.breaker.prover.links)
         if not isinstance(self.breaker.users, Scripted) or self.trial.question.runtime == "cluster":
-            self.limits.append("Faults at single calls work neither with --traffic nor on a cluster.")
+            if strikes:
+                self.limits.append("Faults at single calls work neither with --traffic nor on a cluster.")
+            return []
+        if not strikes and not any(map(names_a_write, self.breaker.users.scripts)):
             return []
         self.trial.phase("learning the calls of each request")
         self._perform(self._learn)
@@ -113,43 +130,41 @@ class CallFaults(Series):
         return in_scope and (not looping or call.name in (*OPAQUE, "EXECUTE"))
 
     async def _learn(self, x: Experimenter) -> None:
-        visitor, learner, self.is_learned = self.visitor, self.learner, True
-        usual = self.breaker.usual
-        scripts = [one for one in visitor.users.scripts if any(label(s.request) in usual for s in one.steps)]
-        if not (scripts := [one for one in scripts if not await learner.only_reads(x, one)]):
+        learner, prover, scripts, self.is_learned = self.learner, self.breaker.prover, list[Script](), True
+        for script in self.visitor.users.scripts:
+            steps = tuple(itertools.takewhile(lambda s: label(s.request) not in prover.never, script.steps))
+            if any(label(step.request) in self.breaker.usual for step in steps):
+                scripts.append(replace(script, steps=steps))
+            for step in script.steps:
+                if (
+                    names_a_write(replace(script, steps=(step,)))
+                    and label(step.request) not in self.breaker.usual
+                ):
+                    learner.failed[name_of(step.request)] = "it never succeeds"
+        try:
+            await learner.run(x, scripts)
+        except Unreadable as error:
+            learner.failed |= {name_of(one.steps[-1].request): str(error) for one in scripts}
+        if not learner.routes:
             self.invariants.written.clear()
-            return
-        await awaited(visitor.find_stores())
-        if not visitor.readers and not learner.audited and not self.invariants.states:
-            self.limits.append(
-                "No single call was broken, because no store can be read and no write is read back."
-            )
-            return
-        if not await learner.idle(x):
-            self.limits.append("No single call was broken, because the stores never came to rest.")
-            return
-        for script in scripts:
-            if await learner.only_reads(x, script):
-                continue
-            if (route := await learner.route(x, script)) is None:
-                self.limits.append(
-                    f"The visit with {label(script.steps[-1].request)} fails when it is repeated."
-                )
-            for request in (one for one in (route.requests if route else ()) if one.writes and one.calls):
-                if not self._is_visible(request):
-                    self.left_out.append(request)
-                    self.limits.append(
-                        f"{request.name} changes no lasting data that can be seen, so it was left out."
-                    )
-                elif not any(one.calls.keys() == request.calls.keys() for one in self.requests):
-                    self.requests.append(request)
-
-    def _is_visible(self, request: Request) -> bool:
-        return bool(request.effect.usual or request.is_read_back or self.invariants.states)
+        for request in (
+            one for route in learner.routes for one in route.requests if one.writes and one.calls
+        ):
+            is_known = any(one.calls.keys() == request.calls.keys() for one in self.requests)
+            is_cached = request.usual.is_read and not request.usual.effect.patterns
+            if (
+                not is_known
+                and not is_cached
+                and request.name not in (*learner.failed, *self.visitor.context.ignored)
+            ):
+                self.requests.append(request)
 
     def planned(self) -> list[Experiment]:
         aims = self.aims()
-        if self.choice.call and not aims:
+        is_raced = self.choice.races and any(
+            str(c) == self.choice.call for r in self.requests for c in r.calls
+        )
+        if self.choice.call and not aims and not is_raced:
             known = ", ".join(repr(str(call)) for request in self.requests for call in request.calls)
             self.undecided.append(
                 f"no chosen fault applies to {self.choice.call!r}; the calls are {known or 'unknown'}"
@@ -157,16 +172,15 @@ class CallFaults(Series):
         return [Experiment(aim.part, aim.way, functools.partial(self._run, r, aim)) for r, aim in aims]
 
     def _run(self, request: Request, aim: Aim) -> None:
-        wedged = {one.aims[0].call.caller for one in self.results if one.cure == "restart"}
+        wedged = {one.aims[0].call.caller for one in self.results if one.seen.recovery.cure == "restart"}
         if self.choice.quick and aim.call.caller in wedged:  # each further call would cost another long wait
-            self.limits.append(
-                f"{aim.call.caller} stops working after a failed call, so --quick left out its others."
-            )
+            why = f"{aim.call.caller} stops working after a failed call, so --quick left out its others"
+            self.results.append(Result(request, Observation(aims=(aim,), hit=False, gap=why)))
             return
         earlier = [one for one in self.results if one.request is request and one.aims[0].way == LOST_REPLY]
         result, call = self.examine(request, [aim]), aim.call
         # The request went on after the fault at its previous write, so it has not yet ended between the two.
-        went_on = bool(earlier) and earlier[-1].confirmed and request.is_awaited(call)
+        went_on = bool(earlier) and earlier[-1].confirmed and request.usual.is_awaited(call)
         # The caller has neither retried nor complained, so it may not notice a lost request either.
         unnoticed = result.confirmed and replace(call, occurrence=call.occurrence + 1) not in result.calls
         if (
@@ -179,75 +193,116 @@ class CallFaults(Series):
 
     # -- experiments --------------------------------------------------------------------------------------
 
-    def examine(self, request: Request, aims: Sequence[Aim], number: int = 0) -> Result:
-        """Strike, and again if the outcome is wrong.  ``number``: that of the experiment, for invariants."""
+    def perform(self, plan: Plan, patience: Callable[[Observation], float]) -> Observation:
+        """See ``Runner.perform``."""
+        return self.trial.perform(lambda x: self.runner.perform(x, plan, patience))
+
+    def examine(self, request: Request, aims: Sequence[Aim], number: int = 0, times: int = 1) -> Result:
+        """Strike, and again if the outcome is wrong.  ``number``: that of the experiment, for invariants.
+        ``times``: how often the user sends the request."""
         self.trial.phase(f"{AT_A_CALL[aims[0].way].label} at {aims[0].call}")
-        result = self._struck(request, aims, _BRIEF)
-        known = {one.crashed[0] for one in self.results if one.crashed and one.outcome in WRONG}
-        crashes_again = result.crashed and result.crashed[0] in known  # which is a repetition already
-        if result.outcome in WRONG and request.route.works and not crashes_again:
-            result = self._repeated(result)
-        elif result.cure == "none" and not result.change:  # perhaps the visits have used up a stock
-            result.outcome, result.note = "unclear", "no later visit worked"
+        plan = plan_of(request, aims, times)
+        result = self._struck(plan, _BRIEF)
+        if result.first_sight.wrong and request.route.works:
+            self._learn_more(result)
+        outcome, recovery = result.first_sight.outcome, result.seen.recovery
+        known = {one.seen.recovery.crashed[0] for one in self.results if one.seen.recovery.crashed}
+        if recovery.cure == "none" and not request.usual.facts(result.seen):  # a stock may be used up
+            result.doubt = "no later visit worked"
             self.undecided.append(f"{request.name} stopped working, so some of its calls were not broken")
+        elif not request.route.works or (
+            outcome == "stuck" and recovery.crashed and recovery.crashed[0] in known
+        ):
+            result.repeated = outcome
+        elif outcome in WRONG:
+            result = self._repeated(plan, result)
         self.results.append(result)
         self.invariants.look(premise(result, self.choice.repeat), number)
         return result
 
-    def _struck(self, request: Request, aims: Sequence[Aim], patience: float) -> Result:
-        for _ in range(1 if aims[1:] else _ATTEMPTS):
-            result = Result(request, aims)
-            if request.route.works:
-                self._perform(functools.partial(self.striker.strike, result=result, patience=patience))
-            if result.outcome != "missed":
-                break
+    def _learn_more(self, odd: Result) -> None:
+        """A value may have been steady by chance, and a rare timer may have been missed."""
+        request = odd.request
+        if len(request.samples) == SAMPLES:
+            self._perform(lambda x: self.learner.visits(x, request.route))
+        callers = {call.caller for call in request.calls}
+        if not self._has_rested and any(c.caller not in callers and may_write(c.name) for c in odd.calls):
+            self._has_rested = True
+            self._perform(lambda x: self.learner.idle(x, _PATIENT))
+
+    def _struck(self, plan: Plan, seconds: float) -> Result:
+        request, recoverer = plan.sent[0].request, self.runner.recoverer
+
+        def patience(seen: Observation) -> float:
+            found = judge(request.usual, seen)
+            if found.outcome == "late":
+                return recoverer.patience(link_of(seen))
+            is_short = found.outcome in ("lost", "partial") or (
+                found.outcome == "unclear" and request.usual.later
+            )
+            return request.usual.gap + seconds if is_short else 0.0
+
+        result = Result(request, Observation(aims=plan.aims, hit=False, gap="its visit no longer works"))
+        for _ in range(1 if plan.aims[1:] else _ATTEMPTS):
+            if request.route.works and result.first_sight.outcome == "missed":
+                result = Result(request, self.perform(plan, patience), self.runner.latest)
+        if result.first_sight.outcome == "late":
+            recoverer.in_vain.add(link_of(result.seen))
         return result
 
-    def _repeated(self, first: Result) -> Result:
-        request, patience = first.request, _PATIENT
-        if len(request.route.changes) == VISITS:  # a figure may have been steady by chance
-            self._perform(lambda x: self.learner.visits(x, request.route))
-        changes = differences(first)
-        if any(
-            r.request is request and r.outcome in WRONG and differences(r) == changes for r in self.results
-        ):
+    def _repeated(self, plan: Plan, first: Result) -> Result:
+        request, outcome, patience = first.request, first.first_sight.outcome, _PATIENT
+        earlier = [one.judgement for one in self.results if one.request is request and one.outcome == outcome]
+        is_idle = not request.usual.later and not self.visitor.idle  # nothing could finish the work later
+        if any(is_idle or one.wrong == first.first_sight.wrong for one in earlier):
             patience = _BRIEF
         elif any(
-            c.name in (DELIVERY, *OPAQUE) and c.callee not in self.visitor.readers for c in request.calls
+            c.name in (DELIVERY, *OPAQUE) and c.callee not in self.visitor.context.feeds
+            for c in request.calls
         ):
             patience = _REDELIVERY
         for _ in range(2):
-            again = self._struck(request, first.aims, patience)
-            if again.outcome == first.outcome:
+            again = self._struck(plan, patience)
+            if again.first_sight.outcome == outcome:
+                again.repeated = outcome
                 return again
-        if first.outcome in ("twice", "stuck") or again.outcome in WRONG:  # otherwise the work was slow
-            again.outcome, again.note = (
-                "unclear",
-                f"the outcome was {first.outcome} once, but not when repeated",
-            )
+        if outcome in ("twice", "stuck") or again.first_sight.outcome in WRONG:  # otherwise the work was slow
+            again.doubt = f"the outcome was {outcome} once, but not when repeated"
         return again
+
+    def is_ready(self, request: Request) -> bool:
+        """Whether its visit works."""
+        if self.is_disturbed:
+            self.resume()
+        return request.route.works
 
     def resume(self) -> None:
         """Wait until visits work, after experiments of another kind."""
 
         async def wait(x: Experimenter) -> None:
             await awaited(self.visitor.find_stores())
-            for route in dict.fromkeys(request.route for request in self.requests):
-                route.works = route.works and await self.striker.works(x, route)
+            for route, request in {request.route: request for request in self.requests}.items():
+                route.works = route.works and await self.runner.recoverer.works(x, request)
 
+        self.is_disturbed = False
         self._perform(wait)
 
     def review(self) -> None:
         """Withdraw the findings whose missing work has arrived since."""
-        doubted = [one for one in self.results if one.outcome in ("lost", "partial")]
-        doubted = [one for one in doubted if not one.erased(one.change)]
+        doubted, later = (
+            [one for one in self.results if one.outcome in ("lost", "partial")],
+            self.visitor.changes.later,
+        )
 
         async def look(x: Experimenter) -> None:
-            data = await self.visitor.snapshot()
+            await awaited(self.visitor.changes.read())
+            await awaited(self.visitor.changes.close())
             for one in doubted:
-                found = one.found == 0 and one.done is not None and await self.visitor.read_back(x, one.done)
-                if found or one.has_gone_on(data):
-                    one.outcome, one.note = "late", "its work went on much later"
+                one.seen = replace(
+                    one.seen, later=tuple(c for mark in one.seen.marks for c in later.get(mark, ()))
+                )
+                if one.found == 0 and one.done is not None and await self.visitor.read_back(x, one.done):
+                    one.doubt = "its work went on much later"
 
         if doubted and not self.trial.stopped:
             self._perform(look)
@@ -255,23 +310,26 @@ class CallFaults(Series):
     # -- results ------------------------------------------------------------------------------------------
 
     def findings(self) -> list[Finding]:
-        """The first for each place, request and cause.  The record's ``calls`` have all outcomes.  A baseline
-        is compared with each call."""
+        """The first for each place, request and cause, beginning with those about a visit's own rows.  The
+        record's ``calls`` have all outcomes.  A baseline is compared with each call."""
         self.review()
+        plain = {(one.aims, one.outcome) for one in self.results if not one.is_retry}
+        wrong = [
+            r
+            for r in self.results
+            if r.outcome in WRONG and not (r.is_retry and (r.aims, r.outcome) in plain)
+        ]
+        every = [finding_of(one, self.choice.repeat) for one in sorted(wrong, key=_is_minor)]
         found: dict[object, Finding] = {}
-        for one in (finding_of(r, self.choice.repeat) for r in self.results if r.outcome in WRONG):
+        for one in (*every, *filter(None, (mail_risk(r, self.choice.repeat) for r in self.results))):
             found.setdefault((*one.place, one.request, one.cause, one.call * self.choice.has_baseline), one)
         return list(found.values())
 
     def covered(self) -> Calls | None:
-        """None if no fault at a call was wanted."""
+        """None if no fault at a call was wanted, and no request writes."""
         if not (self.is_learned or self.limits):
             return None
-        unknown = ("late",) if self.invariants.states else ("late", "unclear")
-        unjudged = [one.request for one in self.results if one.outcome in unknown]
-        invisible = (one for one in (*self.left_out, *self.requests) if not self._is_visible(one))
-        unjudged += [one for one in invisible if unseen_updates(one, self.visitor.ignored)]
-        return coverage(self.visitor, self.requests, self.results, unjudged)
+        return coverage(self.learner, self.requests, self.results, self.limits)
 
     def recorded(self, found: Diagnosis) -> Diagnosis:
         """A confirmed write that its read-back misses fails the run, as it does after any other fault."""
@@ -286,8 +344,24 @@ class CallFaults(Series):
             )
             if not any(one.name == CONFIRMED and one.broken for one in verdicts):
                 verdicts = [*(one for one in verdicts if one.name != CONFIRMED), verdict]
-        if twice := next((one for one in found.findings or () if one.kind == "twice" and one.call), None):
+        if twice := next((one for one in found.findings or () if one.kind == "twice"), None):
             repeated = Verdict(ONCE, False, twice.evidence, promised=False)
             verdicts = [repeated if one.name == ONCE and one.holds else one for one in verdicts]
+        if (calls := self.covered()) and (gap := calls.unknown("twice")):
+            verdicts = [
+                Verdict(ONCE, None, gap) if one.name == ONCE and one.holds else one for one in verdicts
+            ]
         run = replace(found.run, verdicts=tuple(verdicts))
-        return replace(found, run=run, calls=self.covered(), undecided=(*found.undecided, *self.undecided))
+        remarks = *found.remarks, *unmatched(self.learner, self.results)
+        return replace(
+            found, run=run, calls=calls, remarks=remarks, undecided=(*found.undecided, *self.undecided)
+        )
+
+
+def _is_minor(result: Result) -> bool:
+    """Whether all that is wrong has neither the visit's own value nor an amount, as is usual for logs."""
+    marked = {one.kind.place for one in result.request.usual.effect.patterns if one.is_marked}
+    kinds = [one.kind for one in result.judgement.wrong]
+    return bool(kinds) and all(
+        k.unit == "row" and k.place not in marked and k.verb in ("insert", "set") for k in kinds
+    )

@@ -104,7 +104,7 @@ class Files:
                 if added.startswith(old.tail) and added.endswith(b"\n") and b"\0" not in added:
                     known[name] = new._replace(value=old.value)
                     lines = added[len(old.tail) :].decode(errors="replace").splitlines()
-                    return [(shown, "line", "", None, json.dumps(line)) for line in lines] * counts
+                    return [(shown, "line", "", None, json.dumps(line)) for line in lines if counts]
         return [(shown, "file", "", old.value or "{}" if old else None, new.value)] * counts
 
     def _of_database(self, path: str, *, is_first: bool) -> list[Row]:

@@ -156,8 +156,9 @@ class PostgreSql(Sql):
         return [row["data"] for row in await self.query(table.database, text)]
 
     async def _key(self, table: Table) -> list[str]:
-        text = f"""SELECT attname FROM pg_index JOIN pg_attribute ON attrelid = indrelid
-        AND attnum = ANY(indkey) WHERE indisprimary AND indrelid = {table.identity.split()[0]} ORDER BY attnum"""
+        text = f"""SELECT attname FROM pg_index
+        JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY(indkey)
+        WHERE indisprimary AND indrelid = {table.identity.split()[0]} ORDER BY attnum"""
         return [row["attname"] for row in await self.query(table.database, text)]
 
     async def _triggers(self, table: Table) -> tuple[list[str], list[str]]:
@@ -201,7 +202,7 @@ class MySql(Sql):
 
     async def _checksums(self, database: str, tables: Sequence[Table]) -> list[object]:
         """``CHECKSUM TABLE`` adds up CRCs, in which two changes can cancel each other out."""
-        sums = []
+        sums: list[str] = []
         for table in tables:
             columns = ", ".join(f"ifnull(hex(concat({name})), 'none')" for name in await self._columns(table))
             digest = f"cast(conv(left(md5(concat_ws(',', {columns})), 12), 16, 10) AS unsigned)"

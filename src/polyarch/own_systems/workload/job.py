@@ -110,6 +110,13 @@ def is_confirmed(done: Done) -> bool:
     )
 
 
+def is_expected(done: Done) -> bool:
+    """Whether the user got a success, a usual redirection, or a status that the visit names."""
+    if done.outcome != "ok" or done.value.get("error"):
+        return False
+    return bool(done.value["status"] < 400 or _manner(done).status)
+
+
 class Audit(Record, frozen=True, kw_only=True):
     """The work that the system has."""
 

@@ -1,0 +1,74 @@
+"""An observation of a request with faults.  It is judged anew whenever more is known about the request."""
+
+from __future__ import annotations
+
+import dataclasses
+
+from polyarch.core import Done
+from polyarch.diagnosis.calls.aims import Aim, Call
+from polyarch.diagnosis.calls.record import PROMISED, WRONG, Outcome
+from polyarch.diagnosis.checkers.work import Judgement, judge
+from polyarch.diagnosis.observation import Observation, Timed
+from polyarch.diagnosis.runner.learning import Request
+from polyarch.diagnosis.usual.requests import Usual
+
+
+@dataclasses.dataclass
+class Result:
+    """What a visit with faults has done."""
+
+    request: Request
+    seen: Observation
+    done: Done | None = None
+    doubt: str = ""
+    """Why other experiments leave its outcome open."""
+    repeated: Outcome | None = None
+    """The wrong outcome that a repetition has confirmed."""
+    _judged: tuple[Usual, Observation, Judgement] | None = None
+
+    @property
+    def first_sight(self) -> Judgement:
+        """The judgement of this observation alone."""
+        usual, known = self.request.usual, self._judged
+        if known is None or known[0] is not usual or known[1] is not self.seen:
+            known = self._judged = usual, self.seen, judge(usual, self.seen)
+        return known[2]
+
+    @property
+    def judgement(self) -> Judgement:
+        """A wrong outcome counts only if it was repeated."""
+        found = self.first_sight
+        if self.doubt or (found.outcome in WRONG and found.outcome != self.repeated):
+            note = self.doubt or f"the outcome was {found.outcome} once, and was not repeated"
+            return Judgement("unclear", unknown=frozenset(PROMISED), note=note)
+        return found
+
+    @property
+    def outcome(self) -> Outcome:
+        """That of its judgement."""
+        return self.judgement.outcome
+
+    @property
+    def aims(self) -> tuple[Aim, ...]:
+        """The faults."""
+        return self.seen.aims
+
+    @property
+    def calls(self) -> dict[Call, Timed]:
+        """Including retries, and calls that only handle errors."""
+        return {timed.call: timed for timed in self.seen.calls}
+
+    @property
+    def confirmed(self) -> bool:
+        """Whether the user was told of a success in the end."""
+        return any(answer.accepted for answer in self.seen.answers[-1:])
+
+    @property
+    def found(self) -> int | None:
+        """How often the read-back finds its work."""
+        return self.seen.answers[0].found if self.seen.answers else None
+
+    @property
+    def is_retry(self) -> bool:
+        """Whether the user has sent the request again."""
+        return len(self.seen.answers) > 1

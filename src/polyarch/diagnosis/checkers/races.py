@@ -1,0 +1,85 @@
+"""Judges two requests that overlap: they must end as they do in one of their two orders."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Literal, NamedTuple
+
+from polyarch.diagnosis.checkers.wording import described, name_of, told
+from polyarch.diagnosis.checkers.work import Item
+from polyarch.diagnosis.observation import Observation
+from polyarch.diagnosis.usual.effects import Pattern
+from polyarch.diagnosis.usual.facts import KEY, Fact
+from polyarch.diagnosis.usual.requests import Usual
+
+
+class Overlap(NamedTuple):
+    """The outcome of a race, and its differences from the nearest order."""
+
+    outcome: Literal["serial", "race", "unclear", "missed"]
+    nearest: Usual
+    wrong: Sequence[Item] = ()
+    reads: Sequence[str] = ()
+    """The reads that get another answer afterwards."""
+
+
+def judge_race(orders: Sequence[Usual], alone: Sequence[Usual], seen: Observation) -> Overlap:
+    """A refused request may have done all of its work, or none.  ``alone``: each request by itself."""
+    if seen.gap or not seen.hit:
+        return Overlap("missed", orders[0])
+    if not accepted_in(seen) and not orders[0].facts(seen):
+        return Overlap("serial", orders[0])
+    every = [_beside(usual, seen) for usual in orders]
+    every += [_beside(usual, seen) for usual in alone if accepted_in(seen) <= accepted_in(usual.samples[0])]
+    return min(every, key=lambda one: (("serial", "unclear", "race").index(one.outcome), len(one.wrong)))
+
+
+def accepted_in(seen: Observation) -> Counter[str]:
+    """The requests that have succeeded."""
+    return Counter(answer.request for answer in seen.answers if answer.accepted)
+
+
+def _beside(usual: Usual, seen: Observation) -> Overlap:
+    compared, wrong, varied = usual.compare(seen), list[Item](), set()
+    for fact in (one for one in compared.strays if not usual.is_optional(one) and one.kind.unit != "line"):
+        kind, work = fact.kind, usual.effect.nearest(fact, compared.times)
+        clause, doubtful = told(kind, fact.cells, 0, fact.amount), usual.is_doubtful(fact)
+        if work and compared.times[work] < 1:
+            column, old = min(work.cells - fact.cells, key=lambda cell: (cell[0] == KEY, str(cell)))
+            new = dict(sorted(fact.cells, key=str)).get(column)
+            clause = (
+                f"{name_of(kind, column)} is {described(column, new)} instead of {described(column, old)}"
+            )
+            doubtful = doubtful and not isinstance(old, float)
+            varied.add(work)
+        is_foreign = kind.place not in usual.effect.places and not any(
+            map(kind.place.is_named_by, usual.writes)
+        )
+        is_queued = usual.is_queued(fact)
+        wrong.append(
+            Item("queued" if is_queued else "left", kind, clause, doubtful or is_queued or is_foreign)
+        )
+    for work, times in compared.times.items():
+        if times != 1 and work not in varied and not usual.is_optional(work):
+            clause = told(work.kind, work.cells, work.least, compared.amounts[work])
+            doubtful = usual.is_doubtful(work) and work.kind.verb not in ("rise", "fall")
+            wrong.append(Item("repeated" if times > 1 else "missing", work.kind, clause, doubtful))
+    steady = [same[0] for same in zip(*(one.probes for one in usual.samples)) if len({*same}) == 1]
+    reads = [probe.request for probe in steady if probe not in seen.probes]
+    if any(one.state == "queued" for one in wrong):
+        return Overlap("unclear", usual, wrong)
+    is_generous = not any(accepted_in(seen) <= accepted_in(one) for one in usual.samples)
+    if (firm := [one for one in wrong if not one.doubtful]) or reads or is_generous:
+        return Overlap("race", usual, sorted(firm, key=lambda one: one.state != "repeated"), reads)
+    return Overlap("unclear" if wrong else "serial", usual, wrong)
+
+
+def repeats_its_work(once: Usual, twice: Usual) -> bool:
+    """Whether the same request does something new when it is sent again without any fault."""
+    for compared in map(once.compare, twice.samples):
+        more: list[Pattern | Fact] = [work for work, times in compared.times.items() if times != 1]
+        more += compared.strays
+        if any(not once.is_optional(one) and not one.expires for one in more):
+            return True
+    return False

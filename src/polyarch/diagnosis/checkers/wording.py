@@ -1,0 +1,83 @@
+"""Describes changes.  Of users' data, only numbers and short words are quoted."""
+
+from __future__ import annotations
+
+import re
+
+from polyarch.core.redaction import redacted_field
+from polyarch.diagnosis.key_names import queue_name
+from polyarch.diagnosis.usual.facts import Cells, Kind, Value
+
+_WORD = re.compile(r"[^\W\d](?:[^\W\d]|[ -]){0,23}")
+
+
+def name_of(kind: Kind, column: str = "") -> str:
+    """``orders.status``"""
+    table = queue_name(kind.place.table) if kind.unit in ("key", "entry") else kind.place.table
+    return ".".join(filter(None, (table, column or kind.column)))
+
+
+def ignore_entry(kind: Kind) -> str:
+    """The entry of ``ignore`` that leaves it out."""
+    name = name_of(kind)
+    return f"{kind.place.store}:{name}" if name.startswith("*") else name
+
+
+def shown(column: str, value: Value) -> str:
+    """A value, or nothing if it may be private."""
+    text = f"{value:g}" if isinstance(value, float) else value if value and _WORD.fullmatch(value) else ""
+    return text if redacted_field(column, text) == text else ""
+
+
+def described(column: str, value: Value) -> str:
+    """``"paid"``, ``5``, ``empty``, or ``another value``"""
+    if value in (None, ""):
+        return "empty"
+    text = shown(column, value)
+    return f'"{text}"' if text and isinstance(value, str) else text or "another value"
+
+
+def figure(kind: Kind, cells: Cells) -> str:
+    """A line of a table: ``rows of orders in db``."""
+    name, store = name_of(kind), kind.place.store
+    if kind.unit in ("call", "message"):
+        return f"{kind.unit}s to {store} ({name})"
+    if kind.verb in ("insert", "delete"):
+        units = f"{_plural(kind.unit)} {'named' if kind.unit in ('key', 'file') else 'of'}"
+        return f"{'removed ' if kind.verb == 'delete' else ''}{units} {name} in {store}"
+    if kind.verb == "set":
+        word = shown(kind.column, dict(cells).get(kind.column))
+        return f"{name} = {word} in {store}" if word else f"changes of {name} in {store}"
+    return f"{name}, where it falls, in {store}" if kind.verb == "fall" else f"{name} in {store}"
+
+
+def signed(kind: Kind, amount: float) -> float:
+    """Negative for what goes or falls."""
+    return -amount if kind.verb in ("delete", "fall") and amount else amount
+
+
+def told(kind: Kind, cells: Cells, usual: float, observed: float) -> str:
+    """A clause: ``credit rises by 10 instead of 5``."""
+    name, store = name_of(kind), kind.place.store
+    instead = f" instead of {usual:g}" if usual and usual != observed else ""
+    often = f" {observed:g} times{instead}" if observed > 1 else ""
+    if kind.unit == "message":
+        return f"{store} {'gets' if observed else 'never gets'} the message ({name}){often}"
+    if kind.unit == "call":
+        return f"{store} accepts {name}{often}" if observed else f"{store} never accepts {name}"
+    if kind.verb in ("insert", "delete"):
+        unit = _plural(kind.unit) if observed > 1 else kind.unit
+        owner, what = (store, f"{unit} {name}") if kind.unit in ("key", "file") else (name, unit)
+        what = f"{observed:g} {what}{instead}" if observed else f"no {what}"
+        return f"{owner} {'gains' if kind.verb == 'insert' else 'loses'} {what}"
+    if kind.place.table == "*":
+        name = f"{kind.column or 'a key'} in {store}"
+    if kind.verb != "set":
+        return f"{name} {kind.verb}s by {observed:g}{instead}" if observed else f"{name} does not {kind.verb}"
+    if word := shown(kind.column, dict(cells).get(kind.column)):
+        return f'{name} {"becomes" if observed else "does not become"} "{word}"{often}'
+    return f"{name} changes{often}" if observed else f"{name} does not change"
+
+
+def _plural(unit: str) -> str:
+    return "entries" if unit == "entry" else f"{unit}s"

@@ -1,0 +1,115 @@
+"""What an experiment has seen, as plain data.  ``runner`` makes observations, and ``checkers`` judge them."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from polyarch.core.records import Record
+from polyarch.diagnosis.calls.aims import HELD, KILLED, LOST_REPLY, LOST_REQUEST, Aim, Call
+from polyarch.own_systems.feeds.feed import Change
+
+
+class Http(Record, frozen=True, omit_defaults=True):
+    """A write over HTTP.  Its texts are digests."""
+
+    request: str
+    key: str = ""
+    """Its idempotency key."""
+    may_have_key: bool = False
+    """Whether its body has a field that looks like such a key."""
+    status: int = 0
+    reply: str = ""
+    """Empty unless the body has a number, such as an id."""
+
+
+class Timed(Record, frozen=True, omit_defaults=True):
+    """A call on the wires, in seconds since the first."""
+
+    call: Call
+    begin: float
+    end: float
+    asked: bool = True
+    """False for a delivery, or for the reply to a poll."""
+    answered: bool = True
+    arrived: bool = True
+    struck: bool = False
+    http: Http | None = None
+
+    @property
+    def ways(self) -> set[str]:
+        """The faults that it can have."""
+        return {KILLED, *[LOST_REQUEST] * self.asked, *[LOST_REPLY, HELD] * self.answered}
+
+
+class Answer(Record, frozen=True, omit_defaults=True):
+    """What a user has received."""
+
+    request: str
+    outcome: Literal["accepted", "error", "none"]
+    """An error status that the visit expects counts as accepted."""
+    status: str = ""
+    seconds: float = 0.0
+    found: int | None = None
+    """How often its read-back finds the work."""
+    body: str = ""
+    """For a probe: a digest of the body without the visit's own value."""
+
+    @property
+    def accepted(self) -> bool:
+        """Whether the user was told of a success."""
+        return self.outcome == "accepted"
+
+
+class Recovery(Record, frozen=True, omit_defaults=True):
+    """What it took for later visits to work."""
+
+    cure: Literal["", "unlock", "restart", "none"] = ""
+    locks: tuple[Change, ...] = ()
+    """The keys that were deleted."""
+    crashed: tuple[str, str] | None = None
+    """A service that has exited without a restart policy, and its error."""
+    control: tuple[Change, ...] | None = None
+    """The changes during the same request of the next visit, if that worked at once."""
+
+
+class Observation(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """Some requests, the faults that they met, and all that followed."""
+
+    aims: tuple[Aim, ...] = ()
+    hit: bool = True
+    """Whether all requests were sent, and all faults struck."""
+    marks: tuple[str, ...] = ()
+    """The values of ``{unique}``."""
+    answers: tuple[Answer, ...] = ()
+    probes: tuple[Answer, ...] = ()
+    """The answers to reads that were sent afterwards."""
+    calls: tuple[Timed, ...] = ()
+    changes: tuple[Change, ...] = ()
+    later: tuple[Change, ...] = ()
+    """Changes with its marks during later experiments."""
+    recovery: Recovery = Recovery()
+    overlapped: int = 0
+    """In a race: the number of calls that began while the first request was held."""
+    gap: str = ""
+    """Why ``changes`` is incomplete."""
+    note: str = ""
+
+
+class Context(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """What is known about the whole system."""
+
+    products: dict[str, str] = {}
+    """By service; empty for the user's own programs."""
+    feeds: tuple[str, ...] = ()
+    """The stores whose changes are seen."""
+    hidden: dict[str, str] = {}
+    """Why a store, or a table (``db orders``), is not."""
+    caches: tuple[str, ...] = ()
+    """The stores that are called so.  A difference in their keys is never more than a doubt."""
+    ignored: tuple[str, ...] = ()
+    idle: tuple[tuple[str, str, str], ...] = ()
+    """The caller, callee and name of the calls that are made without any request."""
+    background: tuple[Change, ...] = ()
+    """What changes without any request."""
+    of_reads: tuple[Change, ...] = ()
+    """What requests change that only read: caches and access logs."""

@@ -1,0 +1,227 @@
+"""Observes the idle system, and then each request without any fault."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import re
+from collections import Counter
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from polyarch.components.call_faults import ANY_REPLY
+from polyarch.components.call_names import may_write
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.calls.aims import Call
+from polyarch.diagnosis.observation import Observation, Timed
+from polyarch.diagnosis.runner.visits import QUIET, Visitor, begun, mark_of
+from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.facts import UNIQUE
+from polyarch.diagnosis.usual.requests import SAMPLES, Usual
+from polyarch.own_systems.feeds.feed import WAITING, net
+from polyarch.own_systems.workload.job import is_confirmed
+from polyarch.own_systems.workload.templates import Template
+from polyarch.own_systems.workload.visits import Script, label
+
+IDLE, _DRAINING = 2.2, 60.0
+"""Seconds for which the idle system is watched, and in which it must work off the load before."""
+_FIRST, _WORKERS, _QUEUED = 0.5, 2.2, 6.0
+"""Seconds of silence that end the first request of a kind: as a rule, if there are workers, and while a
+queue has grown."""
+_RANDOM = re.compile(r"\{(?:\d+-\d+|[\w.@+-]+(?:,[\w.@+-]+)+)\}")
+
+
+class Request:
+    """A step of a visit, with its undisturbed observations."""
+
+    def __init__(self, route: Route, at: int) -> None:
+        self.route, self.at, self.step = route, at, route.script.steps[at]
+        self.name, self.label = name_of(self.step.request), label(self.step.request)
+        self.samples: list[Observation] = []
+        self._usual: Usual | None = None
+
+    @property
+    def usual(self) -> Usual:
+        """What follows from all that is known by now."""
+        context, known = self.route.visitor.context, self._usual
+        if known is None or known.context is not context or len(known.samples) != len(self.samples):
+            known = self._usual = Usual(context, [*self.samples])
+        return known
+
+    @property
+    def calls(self) -> dict[Call, Timed]:
+        """The usual ones, in order."""
+        return self.usual.calls
+
+    @property
+    def writes(self) -> bool:
+        """Whether it may change anything."""
+        return bool(self.usual.effect.patterns or self.usual.is_read_back or self.usual.writes)
+
+
+class Route:
+    """A kind of visit."""
+
+    def __init__(self, visitor: Visitor, script: Script) -> None:
+        self.visitor, self.script = visitor, script
+        self.requests = [Request(self, at) for at in range(len(script.steps))]
+        self.varies = any(_RANDOM.search(label(step.request)) for step in script.steps)
+        self.works = True
+
+
+def name_of(request: Template) -> str:
+    """Its method and target."""
+    return f"{request.method} {request.target}".strip()
+
+
+def names_a_write(script: Script) -> bool:
+    """Whether a visit has more than GET requests."""
+    return any(
+        step.request.method in ("POST", "PUT", "PATCH", "DELETE") or step.read_back for step in script.steps
+    )
+
+
+class Learner:
+    """Makes undisturbed visits."""
+
+    def __init__(self, visitor: Visitor, *, audited: bool, has_workers: bool) -> None:
+        self.visitor, self.audited, self.has_workers = visitor, audited, has_workers
+        self.routes: list[Route] = []
+        self.failed: dict[str, str] = {}
+        """The requests that could not be learned, with the reasons."""
+
+    async def run(self, x: Experimenter, scripts: Sequence[Script], idle: float = IDLE) -> None:
+        """Learn the visits that write."""
+        visitor = self.visitor
+        if not (scripts := [one for one in scripts if not await self._only_reads(x, one)]):
+            return
+        await awaited(visitor.find_stores())
+        has_rested = await self.idle(x, idle)
+        for script in scripts:
+            if await self._only_reads(x, script):
+                continue
+            if has_rested and (route := await self._route(x, script)):
+                self.routes.append(route)
+            else:
+                why = "its visit fails when it is repeated" if has_rested else "the stores never came to rest"
+                writes = [step for step in script.steps if step.request.method != "GET"] or script.steps
+                self.failed |= {name_of(step.request): why for step in writes}
+        await self._learn_reads(x)
+
+    async def _learn_reads(self, x: Experimenter) -> None:
+        """If lines are appended to a file, ask for what a browser asks for: an access log then grows too."""
+        visitor, requests = self.visitor, [one for route in self.routes for one in route.requests]
+        reads = [c for one in requests if one.usual.is_read for seen in one.samples for c in seen.changes]
+        if any(c.unit == "line" for one in requests for c in one.samples[0].changes):
+            await x.client.probe("GET", "/favicon.ico", {}, "", {})
+            await x.sleep(QUIET)
+            reads += await awaited(visitor.changes.read())
+        shared = (
+            one
+            for one in reads
+            if one.unit in ("line", "key") and (one.expires or not UNIQUE.search(one.table))
+        )
+        visitor.context = replace(visitor.context, of_reads=tuple(shared))
+
+    async def _only_reads(self, x: Experimenter, script: Script) -> bool:
+        if names_a_write(script):
+            return False
+        await self.visitor.watch(x)
+        for operation in self.visitor.visit(script):
+            await self.visitor.send(x, operation)
+        await self.visitor.look(x)
+        return not any(may_write(one.point.name) for one in self.visitor.messages)
+
+    async def idle(self, x: Experimenter, seconds: float) -> bool:
+        """Add to the messages and changes that come without any request.  False if queues do not drain."""
+        visitor, begin = self.visitor, x.now
+        await awaited(visitor.changes.read())
+        for turn in itertools.count():
+            await visitor.watch(x)
+            await x.sleep(seconds)
+            changes = net(await awaited(visitor.changes.read()))
+            draining = any(one.after is None and one.unit in ("entry", WAITING, "row") for one in changes)
+            is_late = any(UNIQUE.search(f"{one.table} {one.after}") for one in changes)
+            if not changes or (not draining and turn >= (3 if is_late else 1)):
+                break
+            if x.now > begin + _DRAINING:
+                return False
+        await visitor.look(x)
+        seen = {(m.point.caller, m.point.callee, m.point.name, m.size) for m in visitor.messages}
+        varying = [kind for kind, sizes in Counter(one[:3] for one in seen).items() if sizes > 3]
+        visitor.idle |= {*seen, *((*kind, ANY_REPLY) for kind in varying)}
+        visitor.context = replace(
+            visitor.context, idle=tuple(sorted({one[:3] for one in visitor.idle})),
+            background=(*visitor.context.background, *changes),
+        )  # fmt: skip
+        return True
+
+    async def _route(self, x: Experimenter, script: Script) -> Route | None:
+        """Its random values are fixed, so that it has the same effect each time, unless it then fails or does
+        nothing, as when a seat is booked again."""
+        route = Route(self.visitor, script)
+        if route.varies:
+            route.script = replace(
+                script, steps=tuple(replace(s, request=self._fixed(s.request)) for s in script.steps)
+            )
+            if await self.visits(x, route) and any(one.usual.effect.patterns for one in route.requests):
+                return route
+        route = Route(self.visitor, script)
+        return route if await self.visits(x, route) else None
+
+    def _fixed(self, request: Template) -> Template:
+        def value(found: re.Match[str]) -> str:
+            return Template(target=found[0]).concrete(self.visitor.random, "calls").target
+
+        if request.is_literal:
+            return request
+        return replace(
+            request, target=_RANDOM.sub(value, request.target), body=_RANDOM.sub(value, request.body)
+        )
+
+    async def visits(self, x: Experimenter, route: Route) -> bool:
+        """Add samples.  Returns whether enough visits succeeded.  The first of all is left out, because it
+        may create what the others find."""
+        last = route.requests[-1].samples
+        is_new = not last
+        wanted = len(last) + SAMPLES + is_new
+        for _ in range(2 * SAMPLES):
+            if len(last) < wanted:
+                await self._visit(x, route)
+        is_enough = len(last) == wanted
+        for request in route.requests if is_new else ():
+            request.samples, request._usual = request.samples[1:], None
+        return is_enough
+
+    async def _visit(self, x: Experimenter, route: Route) -> None:
+        visitor, made = self.visitor, []
+        await awaited(visitor.changes.read())
+        for request, operation in zip(route.requests, visitor.visit(route.script)):
+            await visitor.watch(x, mark_of(operation))
+            seen = begun(request.name, done := await visitor.send(x, operation))
+            if done.outcome != "ok" or not (seen.answers[0].accepted or route.requests[1:]):
+                return
+            made.append(
+                (done, await visitor.settled(x, seen, QUIET, functools.partial(self._patience, request)))
+            )
+        for request, (done, seen) in zip(route.requests, made):
+            found = await visitor.read_back(x, done) if self.audited and is_confirmed(done) else None
+            request.samples.append(replace(seen, answers=(replace(seen.answers[0], found=found),)))
+
+    def _patience(self, request: Request, seen: Observation) -> float:
+        is_read = request.step.request.method == "GET"
+        works_later = (self.has_workers or self.visitor.idle) and not is_read
+        if not request.samples:
+            has_queued = any(one.unit in ("entry", WAITING) and one.after for one in seen.changes)
+            return (_QUEUED if has_queued else _WORKERS) if works_later else 0.0 if is_read else _FIRST
+        usual = request.usual
+        compared = usual.compare(seen)
+        if works_later and any(map(usual.is_queued, compared.strays)):
+            return _QUEUED
+        lacks_files = any(
+            not n and one.kind.place.store not in usual.context.feeds for one, n in compared.times.items()
+        )
+        if len(seen.calls) >= len(usual.calls) and not lacks_files:
+            return 0.0
+        return _WORKERS if works_later else _FIRST

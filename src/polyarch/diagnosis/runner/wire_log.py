@@ -1,0 +1,56 @@
+"""Joins the messages on the wires into calls."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from polyarch.components.call_faults import Message, Point
+from polyarch.diagnosis.calls.aims import Call
+from polyarch.diagnosis.observation import Http, Timed
+
+_KEY = re.compile(rb"(?im)^(?:[\w-]*idempotenc[\w-]*|paypal-request-id|repeatability-request-id): *(\S+)")
+_KEY_FIELD = re.compile(rb"(?i)idempot|dedup|request.?id|client.?token")
+
+
+def calls_in(
+    request: str, messages: Sequence[Message], struck: Mapping[Point, str], texts: Mapping[Point, bytes]
+) -> tuple[Timed, ...]:
+    """``struck``: the faults that have hit, with their actions."""
+    found: dict[Call, Timed] = {}
+    for message in messages:
+        point, at = message.point, round(message.time - messages[0].time, 6)
+        call = Call(request, point.caller, point.callee, point.name, point.occurrence)
+        if message.answers and call in found:
+            found[call] = replace(
+                found[call], end=at, answered=True, struck=found[call].struck or point in struck
+            )
+        elif (
+            call not in found
+        ):  # the blocking read that follows a job has the name of the one that brought it
+            found[call] = Timed(
+                call, at, at, asked=not point.reply, answered=point.reply, struck=point in struck,
+                arrived=point.reply or struck.get(point) != "drop",
+                http=_http(texts[point], texts.get(call.point(reply=True), b"")) if point in texts else None,
+            )  # fmt: skip
+    return tuple(found.values())
+
+
+def _http(request: bytes, reply: bytes) -> Http:
+    head, _, body = request.partition(b"\r\n\r\n")
+    content, key = head.partition(b"\r\n")[0] + body, _KEY.search(head)
+    answer = re.sub(rb"(?:^|\r\n)[0-9a-f]+\r\n", b"", reply.partition(b"\r\n\r\n")[2])  # sizes of chunks
+    return Http(
+        request=digest(content), key=digest(key[1]) if key else "",
+        may_have_key=bool(_KEY_FIELD.search(content)),
+        status=int(reply[9:12]) if reply[9:12].isdigit() else 0,
+        reply=digest(answer) if re.search(rb"\d", answer) else "",
+    )  # fmt: skip
+
+
+def digest(data: bytes) -> str:
+    """What stands for a text in an observation."""
+    return hashlib.blake2b(data, digest_size=6).hexdigest()

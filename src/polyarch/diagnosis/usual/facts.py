@@ -1,0 +1,214 @@
+"""Turns changed rows into facts that two visits can have in common."""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import fnmatch
+import itertools
+import json
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Literal, NamedTuple
+
+from polyarch.components.call_names import without_values
+from polyarch.diagnosis.calls.aims import Call
+from polyarch.own_systems.feeds.feed import Change, net
+
+MARK, TIME, KEY = "{unique}", "a time", "(key)"
+UNIQUE = re.compile(r"(?<!\d)[1-9]\d{15}(?!\d)")
+"""The form of ``{unique}``."""
+_DATE = re.compile(r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::[\d.]+)?(?:Z|[+-][\d:]{2,5})?)?")
+_CLOCK = re.compile(
+    rf"{_DATE.pattern}|\d\d:\d\d(?::[\d.]+)?|(?<!\d)(?:1[5-9]|2[0-4])\d{{8}}(?:\d{{3}})?(?!\d)"
+)
+_NUMBER = re.compile(r"-?\$?\d[\d,]{0,12}(\.\d+)?")
+_HOUR, _DEEPEST = 3600.0, 6
+
+Value = str | float | None
+Cells = frozenset[tuple[str, Value]]
+
+
+class Place(NamedTuple):
+    """A table, or a family of keys or files."""
+
+    store: str
+    table: str
+
+    def __str__(self) -> str:
+        return f"{self.table} in {self.store}"
+
+    def is_named_by(self, call: Call) -> bool:
+        """Whether a call says that it reads or writes here."""
+        name, table = call.name.lower(), without_values(self.table).lower()
+        return call.callee == self.store and (name == table or name.endswith((f" {table}", f".{table}")))
+
+    def matches(self, pattern: str, column: str = "") -> bool:
+        """Whether an entry of ``ignore`` names its store, itself, or this column of it."""
+        inner = itertools.accumulate([self.table, *filter(None, column.split("."))], "{}.{}".format)
+        stores = self.store.split("+")
+        prefixes = "", *(store + sign for store in stores for sign in ".:")
+        names = [prefix + name for name in inner for prefix in prefixes]
+        is_member = "*" in self.table and without_values(pattern) in names
+        return is_member or any(fnmatch.fnmatchcase(name, pattern) for name in (*stores, *names))
+
+
+class Kind(NamedTuple):
+    """What facts must have in common to be compared."""
+
+    place: Place
+    verb: Literal["insert", "delete", "rise", "fall", "set"]
+    column: str = ""
+    unit: str = ""
+
+
+class Fact(NamedTuple):
+    """A row that came or went, or one changed cell."""
+
+    kind: Kind
+    cells: Cells
+    """The row's values; for a changed cell, the row's key and any new text."""
+    amount: float = 1.0
+    """By how much a number has changed."""
+    expires: bool = False
+    is_id: bool = False
+    """Whether the new number is the key of a new row."""
+
+    @property
+    def is_marked(self) -> bool:
+        """Whether it has the visit's own value."""
+        return any(MARK in str(value) for _, value in self.cells)
+
+
+def place_of(change: Change) -> Place:
+    """Ids in the names of keys and files are masked."""
+    if change.unit in ("row", "document", "call", "message"):
+        return Place(change.store, change.table)
+    if change.unit not in ("file", "line"):
+        return Place(change.store, without_values(change.table))
+    *folders, name = (
+        "*" if re.fullmatch("[0-9a-f]{1,2}", p) else without_values(p) for p in change.table.split("/")
+    )
+    if change.unit == "file" and None in (change.before, change.after):  # new names are often random
+        name = "*" + "".join(re.findall(r"\.[a-z]{1,5}$", name))
+    return Place(change.store, "/".join([*folders, name]))
+
+
+def facts_of(changes: Iterable[Change], marks: Sequence[str], ignored: Sequence[str]) -> list[Fact]:
+    """The facts that the user has not ignored.  A time that moves by less than an hour is none."""
+    rows, found = net(changes), []
+    ids = {
+        word
+        for row in rows
+        if row.before is None
+        for word in (re.findall(r"\d+", row.table) if row.unit == "key" else [row.key])
+    }
+    for row in rows:
+        place, reader = place_of(row), _Reader(marks, is_table=row.unit == "row")
+        own = [*reader.facts(row, place, ids)]
+        if not any(is_row_ignored(fact, entry) for fact in own for entry in ignored):
+            for fact in own:
+                if not any(place.matches(entry, fact.kind.column) for entry in ignored):
+                    kept = (c for c in fact.cells if not any(place.matches(entry, c[0]) for entry in ignored))
+                    found.append(fact._replace(cells=frozenset(kept)))
+    return found
+
+
+def is_row_ignored(fact: Fact, entry: str) -> bool:
+    """Whether an entry such as ``orders.status=cancelled`` names a value of this row."""
+    name, _, wanted = map(str.strip, entry.partition("="))
+    return bool(wanted) and any(
+        value == _number_or(wanted) and fact.kind.place.matches(name, column) for column, value in fact.cells
+    )
+
+
+class _Reader:
+    """Reads the values of a row, also inside JSON."""
+
+    def __init__(self, marks: Sequence[str], *, is_table: bool) -> None:
+        self.marks, self.is_table = marks, is_table
+
+    def facts(self, row: Change, place: Place, ids: set[str]) -> Iterator[Fact]:
+        key = KEY, self.plain(row.key if place.table == row.table else f"{row.table} {row.key}".strip())
+        old, new = (json.loads(text) if text else None for text in (row.before, row.after))
+        if row.unit == "line":
+            new = re.sub(r"[\w.-]*\d[\w.-]*", "*", str(self.plain(new)))
+        if row.before is None or row.after is None:
+            kind = Kind(place, "insert" if row.before is None else "delete", "", row.unit)
+            leaves = self.pairs("", None, new if row.before is None else old, 0)
+            cells = {(column, self.plain(value)) for column, _, value in leaves}
+            yield Fact(kind, frozenset({*cells, *[key] * (row.unit in ("key", "file"))}), 1.0, row.expires)
+            return
+        for column, before, after in self.pairs("", old, new, 0):
+            step, value = self.step(before, after), self.plain(after)
+            if step:
+                kind = Kind(place, "rise" if step > 0 else "fall", column, row.unit)
+                yield Fact(kind, frozenset([key]), abs(step), row.expires, str(after) in ids)
+            elif step is None and self.plain(before) != value:
+                yield Fact(
+                    Kind(place, "set", column, row.unit), frozenset([key, (column, value)]), 1.0, row.expires
+                )
+
+    def pairs(self, column: str, old: Any, new: Any, depth: int) -> Iterator[tuple[str, Any, Any]]:
+        """The old and the new value of each cell."""
+        old, new = _parsed(old), _parsed(new)
+        kinds = {type(one) for one in (old, new) if one is not None}
+        if old == new and old is not None:
+            return
+        if kinds == {dict} and depth < _DEEPEST:
+            old, new = old or {}, new or {}
+            for name in {**old, **new}:
+                family = name if self.is_table and not depth else without_values(name)
+                yield from self.pairs(
+                    f"{column}.{family}".lstrip("."), old.get(name), new.get(name), depth + 1
+                )
+        elif kinds == {list} and depth < _DEEPEST:
+            yield f"{column}.length".lstrip("."), len(old or ()), len(new or ())
+            had, has = (Counter(map(json.dumps, one or ())) for one in (old, new))
+            for a, b in itertools.zip_longest(
+                (had - has).elements(), (has - had).elements(), fillvalue="null"
+            ):
+                yield from self.pairs(column, json.loads(a), json.loads(b), depth + 1)
+        else:
+            yield column, old, new
+
+    def plain(self, value: Any) -> Value:
+        """A value without what is new in each visit."""
+        if value is None:
+            return None
+        text = value if isinstance(value, str) else json.dumps(value)
+        for mark in self.marks:
+            text = text.replace(mark, MARK)
+        if MARK not in text and _seconds(value) is not None:
+            return TIME
+        return _number_or(_CLOCK.sub(TIME, text))
+
+    def step(self, before: Any, after: Any) -> float | None:
+        """The difference of two numbers or times."""
+        old, new = self.plain(before), self.plain(after)
+        if old == new == TIME:
+            seconds = (_seconds(after) or 0.0) - (_seconds(before) or 0.0)
+            return round(seconds / _HOUR) / 24 if abs(seconds) >= _HOUR else 0.0
+        return round(new - old, 6) if isinstance(old, float) and isinstance(new, float) else None
+
+
+def _parsed(value: Any) -> Any:
+    if isinstance(value, str) and value.startswith(("{", "[")):
+        with contextlib.suppress(ValueError, RecursionError):
+            return json.loads(value)
+    return value
+
+
+def _number_or(text: str) -> Value:
+    return float(re.sub("[$,]", "", text)) if _NUMBER.fullmatch(text) else text
+
+
+def _seconds(value: Any) -> float | None:
+    """A date, or a time since 1970 in seconds or milliseconds."""
+    with contextlib.suppress(ValueError, TypeError, OverflowError):
+        if isinstance(value, str) and _DATE.fullmatch(value):
+            moment = datetime.datetime.fromisoformat(value)
+            return moment.replace(tzinfo=moment.tzinfo or datetime.UTC).timestamp()
+        return next((float(value) / unit for unit in (1, 1e3) if 1.5e9 < float(value) / unit < 2.5e9), None)
+    return None

@@ -1,0 +1,152 @@
+"""What a request usually does: its calls and its effect, learned from observations without faults."""
+
+from __future__ import annotations
+
+import itertools
+import re
+import statistics
+from collections import Counter
+from collections.abc import Sequence
+
+from polyarch.components.call_names import MAIL
+from polyarch.diagnosis.calls.aims import Call
+from polyarch.diagnosis.observation import Context, Observation, Timed
+from polyarch.diagnosis.usual.effects import Comparison, Effect, Pattern
+from polyarch.diagnosis.usual.facts import Fact, Kind, Place, facts_of, place_of
+from polyarch.diagnosis.usual.sent import APPENDS, PUBLISHES, as_changes, is_write, verb_of
+from polyarch.own_systems.feeds.feed import WAITING
+
+SAMPLES = 3
+
+
+class Usual:
+    """One request, or several in a row.  The calls are those of the first samples."""
+
+    def __init__(self, context: Context, samples: Sequence[Observation]) -> None:
+        self.context, self.samples = context, samples
+        self.name = samples[0].answers[0].request
+        self.is_read = self.name.startswith(("GET ", "HEAD ")) and len(samples[0].answers) == 1
+        self.is_read_back = any(one.answers[0].found == 1 for one in samples)
+        self.seconds = max(sum(answer.seconds for answer in one.answers) for one in samples)
+        self.calls = _common_calls(samples[:SAMPLES])
+        self.writes = [call for call, timed in self.calls.items() if is_write(timed)]
+        self.workers = {call.caller for call, timed in self.calls.items() if not timed.asked}
+        self.later = [call for call in self.calls if not self.is_awaited(call)]
+        moments = sorted(at for one in self.calls.values() for at in (one.begin, one.end))
+        self.gap = max((b - a for a, b in itertools.pairwise(moments)), default=0.0)
+        """The longest silence between its messages."""
+        self.refilled = {place_of(one) for one in context.of_reads if one.unit == "key" and not one.before}
+        """The families of keys that reads add, as they do to a cache."""
+        self.logs = {place_of(one) for one in (*context.of_reads, *context.background) if one.unit == "line"}
+        background = facts_of(context.background, (), context.ignored)
+        self.stored = Effect([self._stored(one) for one in samples], background)
+        """Its effect without what only the wires show."""
+        self.blind = {(call.callee, call.name): self._is_blind(call) for call in self.writes}
+        self.effect = Effect([self.facts(one) for one in samples], background)
+
+    def is_awaited(self, call: Call) -> bool:
+        """Whether the user waits for this call, unlike those of a worker."""
+        timed = self.calls.get(call)
+        return timed is not None and call.caller not in self.workers and timed.end <= self.seconds
+
+    def is_ignored(self, call: Call) -> bool:
+        """Whether the user has ignored what a call writes."""
+        table = call.name.split()[-1]
+        places = [Place(call.callee, name) for name in (call.name, table, table.rpartition(".")[2])]
+        return any(place.matches(entry) for place in places for entry in self.context.ignored)
+
+    def shows_work(self, service: str) -> bool:
+        """Whether a service does lasting work that can be seen, or writes to more than its broker."""
+        brokers = self.brokers
+        return any(service == place.store for place in self.stored.places) or any(
+            call.callee not in brokers or any(self.may_touch(call, place) for place in self.stored.places)
+            for call in self.writes
+            if call.caller == service
+        )
+
+    @property
+    def brokers(self) -> set[str]:
+        """The services from which workers get their jobs."""
+        return {call.callee for call, timed in self.calls.items() if not timed.asked}
+
+    def may_touch(self, call: Call, place: Place) -> bool:
+        """Whether a call names this place, or goes to its store without naming any."""
+        is_vague = " " not in call.name or call.name.endswith(" message")
+        return place.is_named_by(call) or (call.callee == place.store and is_vague)
+
+    def _is_blind(self, call: Call) -> bool:
+        """Whether only the wires show this write."""
+        verb, timed = verb_of(call), self.calls[call]
+        if verb in PUBLISHES or (verb in APPENDS and call.callee in self.brokers and self.is_awaited(call)):
+            return not any(self.shows_work(one.caller) for one in self.later)
+        if call.callee in self.context.feeds or call.callee in self.brokers:
+            return False
+        onward = (one for one in self.writes if one.caller == call.callee)
+        goes_on = any(
+            one in self.later or timed.begin <= self.calls[one].begin <= timed.end for one in onward
+        )
+        lasting = (one.kind for one in self.stored.patterns if not self._is_log(one.kind))
+        return not goes_on and not any(kind.place.store == call.callee for kind in lasting)
+
+    def _stored(self, seen: Observation) -> list[Fact]:
+        facts = facts_of(seen.changes, seen.marks, self.context.ignored)
+        return [fact for fact in facts if fact.kind.place not in self.logs]
+
+    def facts(self, seen: Observation) -> list[Fact]:
+        """All that has changed: in the stores, and at services that cannot be read."""
+        writes = [one for one in seen.calls if is_write(one) and not self.is_ignored(one.call)]
+        visible = {*self.context.feeds, *self.brokers, *(one.call.caller for one in writes)}
+        sent = (
+            w for w in writes if self.blind.get((w.call.callee, w.call.name), w.call.callee not in visible)
+        )
+        return [*self._stored(seen), *facts_of(as_changes(sent), (), ())]
+
+    def compare(self, seen: Observation) -> Comparison:
+        """How an observation differs from the usual effect."""
+        return self.effect.compare(self.facts(seen))
+
+    def is_optional(self, work: Pattern | Fact) -> bool:
+        """Whether it is a key that reads bring back, or a counter that hands out ids."""
+        kind = work.kind
+        return kind.unit == "key" and (work.is_id or (kind.verb == "insert" and kind.place in self.refilled))
+
+    def is_doubtful(self, work: Pattern | Fact) -> bool:
+        """Whether it may be something other than work, so that a difference in it is never a finding."""
+        kind = work.kind
+        if kind.unit == "call":
+            is_outside = kind.place.store not in self.context.products
+            own = [one.http for one in self.calls.values() if kind.place.is_named_by(one.call)]
+            creates = any(http and (http.key or http.status in (201, 202)) for http in own)
+            return not (creates or is_outside) or kind.place.table == MAIL
+        is_cached = work.expires or (kind.unit == "key" and kind.place.store in self.context.caches)
+        return (
+            is_cached
+            or self._is_log(kind)
+            or (kind.unit == "file" and kind.verb == "set" and not kind.column)
+        )
+
+    def _is_log(self, kind: Kind) -> bool:
+        return kind.unit in ("line", "file") and bool(re.search(r"\blogs?\b", kind.place.table))
+
+    def is_queued(self, fact: Fact) -> bool:
+        """Whether somebody may still take it up: it is where a worker looks for jobs, or takes them from."""
+        kind, idle = fact.kind, [Call("", *call) for call in self.context.idle]
+        if kind.unit == WAITING or kind.unit in ("call", "message"):
+            return kind.unit == WAITING
+        if kind.place in self.effect.places:  # as an outbox, whose rows stay
+            polls = [*idle, *(call for call, timed in self.calls.items() if not timed.asked)]
+            is_polled = any(kind.place.is_named_by(call) for call in polls)
+            return is_polled and any(kind.place.is_named_by(one) for one in self.later if one in self.writes)
+        others = [*idle, *self.later]
+        if kind.unit == "entry":
+            return any(call.callee == kind.place.store for call in others)
+        return any(self.may_touch(call, kind.place) for call in others)
+
+
+def _common_calls(samples: Sequence[Observation]) -> dict[Call, Timed]:
+    every = [timed for one in samples for timed in one.calls]
+    times, begins = Counter(timed.call for timed in every), dict[Call, list[float]]()
+    for timed in every:
+        begins.setdefault(timed.call, []).append(timed.begin)
+    common = {timed.call: timed for timed in every if 2 * times[timed.call] > len(samples)}
+    return {call: common[call] for call in sorted(common, key=lambda call: statistics.median(begins[call]))}

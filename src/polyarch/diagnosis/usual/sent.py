@@ -1,0 +1,40 @@
+"""Work that only the wires show: writes to a service whose store cannot be read, and messages whose consumer
+leaves no trace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from polyarch.components.call_names import may_write
+from polyarch.diagnosis.calls.aims import Call
+from polyarch.diagnosis.observation import Timed
+from polyarch.own_systems.feeds.feed import Change
+
+PUBLISHES = ("basic.publish", "PUBLISH", "SPUBLISH", "PUB", "HPUB", "Produce")
+APPENDS = ("LPUSH", "RPUSH", "XADD")
+"""These send a message only if somebody waits for it."""
+
+
+def verb_of(call: Call) -> str:
+    """The first word of its name."""
+    return call.name.partition(" ")[0]
+
+
+def is_write(timed: Timed) -> bool:
+    """Whether it may change anything.  The end of a transaction is not counted a second time."""
+    return timed.asked and may_write(timed.call.name) and verb_of(timed.call) not in ("COMMIT", "EXEC")
+
+
+def as_changes(writes: Iterable[Timed]) -> Iterator[Change]:
+    """A row for each write that was accepted.  HTTP makes a repeated key, PUT or DELETE harmless."""
+    seen = set()
+    for number, one in enumerate(writes):
+        call, http, key = one.call, one.http, str(number)
+        if not one.arrived or (http and http.status >= 400):
+            continue
+        if http:
+            key = http.key or (http.request if verb_of(call) in ("PUT", "DELETE") else key)
+        if (call.callee, call.name, key) not in seen:
+            seen.add((call.callee, call.name, key))
+            unit = "message" if verb_of(call) in (*PUBLISHES, *APPENDS) else "call"
+            yield Change(call.callee, call.name, unit, f"call {key}", None, "{}")

@@ -1,0 +1,10 @@
+"""The feed of each product that has one."""
+
+from __future__ import annotations
+
+from polyarch.own_systems.feeds.feed import Feed
+from polyarch.own_systems.feeds.mongodb import MongoDb
+from polyarch.own_systems.feeds.redis import Redis
+from polyarch.own_systems.feeds.sql import MySql, PostgreSql
+
+FEEDS: dict[str, type[Feed]] = {"PostgreSQL": PostgreSql, "MySQL": MySql, "MongoDB": MongoDb, "Redis": Redis}

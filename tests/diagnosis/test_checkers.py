@@ -1,0 +1,179 @@
+"""The checkers, on observations that are written out here."""
+
+import json
+
+import pytest
+
+from polyarch.diagnosis.calls.aims import Aim, Call
+from polyarch.diagnosis.checkers.accounting import account
+from polyarch.diagnosis.checkers.totals import Rates, Step
+from polyarch.diagnosis.checkers.work import judge
+from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Timed
+from polyarch.diagnosis.usual.facts import Place, facts_of
+from polyarch.diagnosis.usual.requests import Usual
+from polyarch.own_systems.feeds.feed import WAITING, Change
+
+CALLS = ["INSERT INTO orders", "UPDATE users", "UPDATE orders"]
+
+
+def new(table, **row):
+    return Change("db", table, "row", str(row["id"]), None, json.dumps(row))
+
+
+def update(table, key=1, **pairs):
+    before, after = (json.dumps({name: pair[at] for name, pair in pairs.items()}) for at in (0, 1))
+    return Change("db", table, "row", str(key), before, after)
+
+
+def order(status, number=9):
+    return new("orders", id=number, status=status, at=1_800_000_000 + number // 5)
+
+
+def debit(amount=5, column="credit"):
+    return update("users", **{column: (100, 100 - amount)})
+
+
+def seen(*changes, told="accepted", calls=CALLS, struck=1, callee="db", http=None):
+    made = [Call("POST /", "web", callee, name, calls[: at + 1].count(name)) for at, name in enumerate(calls)]
+    return Observation(
+        aims=tuple(Aim(call, "mute") for call in made[struck : struck + 1]), changes=changes,
+        answers=(Answer("POST /", told, seconds=1.0),),
+        calls=tuple(Timed(c, at / 9, at / 9, struck=at == struck, http=http) for at, c in enumerate(made)),
+    )  # fmt: skip
+
+
+def usual(sample=lambda n: seen(order("paid", n), debit()), **context):
+    known = Context(products={"web": "", "bank": "", "db": "PostgreSQL"}, feeds=("db",), **context)
+    return Usual(known, [sample(n) for n in (2, 3, 4)])
+
+
+@pytest.mark.parametrize(
+    ("observed", "outcome", "unknown"),
+    [
+        (seen(order("paid"), debit(), told="error"), "once", ""),
+        (seen(order("paid"), debit(), told="none"), "stuck", ""),
+        (seen(told="error"), "nothing", ""),
+        (seen(), "lost", ""),
+        (seen(order("paid"), debit(10)), "twice", ""),
+        (seen(order("pending"), told="error", calls=CALLS[:2]), "partial", ""),
+        (seen(order("failed"), debit(), told="error"), "partial", ""),
+        (seen(new("errors", id=1), debit(), told="error"), "partial", ""),
+        (seen(order("cancelled"), told="error"), "unclear", "partial"),
+        (seen(order("failed", 8), order("paid"), debit()), "unclear", "twice"),
+        (seen(new("avoirs", id=1, amount=5), debit(), told="error"), "unclear", "lost partial twice"),
+        (seen(order("new"), Change("db", "jobs", WAITING, after="{}")), "late", "lost partial twice"),
+    ],
+)
+def test_the_outcome_follows_from_the_rows_and_the_answer(observed, outcome, unknown):
+    found = judge(usual(), observed)
+    assert (found.outcome, sorted(found.unknown)) == (outcome, unknown.split())
+
+
+@pytest.mark.parametrize("column", ["tokens", "attempts", "duration", "version", "user_id", "secret"])
+def test_a_double_debit_is_found_under_any_name(column):
+    assert judge(usual(lambda _: seen(debit(5, column))), seen(debit(10, column))).outcome == "twice"
+
+
+def test_the_printed_entry_of_ignore_settles_a_doubt_but_hides_no_debit():
+    observed = seen(order("cancelled"), told="error")
+    (doubt,) = judge(usual(), observed).doubts
+    settled = usual(ignored=(doubt.ignore,))
+    assert (doubt.ignore, judge(settled, observed).outcome) == ("orders.status=cancelled", "nothing")
+    assert judge(settled, seen(order("cancelled"), debit(), told="error")).outcome == "partial"
+
+
+def test_rows_are_compared_and_not_sums():
+    def transfer(to):
+        return seen(update("accounts", 1, balance=(50, 45)), update("accounts", to, balance=(50, 55)))
+
+    assert judge(usual(lambda _: transfer(2)), transfer(3)).outcome == "partial"
+
+
+def test_a_replaced_text_or_date_is_work_but_a_timestamp_is_not():
+    def renewal(until, mail="c@d.org"):
+        touched = update("log", at=("2027-01-01 10:00:00", "2027-01-01 10:00:01"))
+        return seen(
+            update("users", email=("a@b.org", mail)), update("plans", until=("2027-01-01", until)), touched
+        )
+
+    learned = usual(lambda n: renewal("2027-01-31", f"{n}@d.org"))
+    assert {place.table for place in learned.effect.places} == {"users", "plans"}
+    outcomes = [judge(learned, renewal(day)).outcome for day in ("2027-01-01", "2027-01-31", "2027-03-02")]
+    assert outcomes == ["partial", "once", "twice"]
+
+
+def test_a_random_value_is_not_compared():
+    learned = usual(lambda n: seen(new("posts", id=n, tag="abcde"[n])))
+    assert judge(learned, seen(new("posts", id=9, tag="pink"))).outcome == "once"
+
+
+def test_work_that_was_undone_and_leaves_a_new_tag_is_not_blamed():
+    learned = usual(lambda n: seen(update("orders", left=(5, 4), etag=("a", f"b{n}"))))
+    assert judge(learned, seen(update("orders", etag=("a", "c")), told="error")).outcome == "unclear"
+
+
+@pytest.mark.parametrize("pair", [("$1,002.50", "$997.50"), ("$2.00", "-$3.00"), ("7.25", "2.25")])
+def test_money_in_a_text_is_a_number(pair):
+    (fact,) = facts_of([update("t", cash=pair)], (), ())
+    assert (fact.kind.verb, fact.amount) == ("fall", 5)
+
+
+@pytest.mark.parametrize(
+    ("name", "http", "outcome"),
+    [
+        ("POST /pay", Http("a", status=201), "twice"),
+        ("POST /pay", Http("a", key="k", status=201), "once"),
+        ("PUT /pay", Http("a", status=200), "once"),
+        ("POST /pay", Http("a", may_have_key=True, status=201), "unclear"),
+        ("POST /quote", Http("a", status=200, reply="the same"), "unclear"),
+        ("TLS message", None, "unclear"),
+    ],
+)
+def test_a_write_to_a_service_without_a_readable_store_is_work(name, http, outcome):
+    learned = usual(lambda _: seen(calls=[name], callee="bank", http=http))
+    assert judge(learned, seen(calls=[name, name], struck=0, callee="bank", http=http)).outcome == outcome
+
+
+@pytest.mark.parametrize(
+    ("calls", "context", "states"),
+    [
+        (["UPDATE public.plans", "UPDATE users"], {}, "hidden compared"),
+        (["UPDATE Plan"], {"ignored": ("Plan",)}, "ignored"),
+        (["UPDATE plans"], {"ignored": ("plans.seen_at",)}, "ignored"),
+        (["INSERT INTO jobs", "DELETE FROM jobs", "COMMIT of DELETE FROM jobs"], {}, "compared compared"),
+        (["UPDATE users"], {"background": (debit(),)}, "hidden"),
+        (["UPDATE users"], {"hidden": {"db users": "it is large"}}, "hidden"),
+        ([], {"idle": (("web", "db", "UPDATE users"),)}, "hidden"),
+    ],
+)
+def test_every_write_is_accounted_for(calls, context, states):
+    assert [
+        one.state for one in account(usual(lambda _: seen(debit(), calls=calls), **context))
+    ] == states.split()
+
+
+def test_a_write_that_changes_nothing_readable_is_a_gap():
+    assert [one.state for one in account(usual(lambda _: seen(calls=[])))] == ["hidden"]
+
+
+@pytest.mark.parametrize(
+    ("failed", "orders", "cost", "kinds"),
+    [
+        (0, 22, 110, []),
+        (0, 22, 115, ["twice"]),
+        (0, 21, 110, ["lost"]),
+        (1, 23, 115, []),
+        (1, 22, 115, ["partial"]),
+    ],
+)
+def test_totals_lie_between_the_confirmed_and_the_attempted_requests(failed, orders, cost, kinds):
+    answers = [Answer("POST /", "accepted")] * 22 + [Answer("POST /", "error")] * failed
+    load = Observation(answers=(*answers,), changes=(*(order("paid", n) for n in range(orders)), debit(cost)))
+    assert sorted({one.kind for one in Rates({"POST /": Step(usual(), False)}).breaches(load)}) == kinds
+
+
+def test_ignore_names_stores_tables_columns_and_keys():
+    table, key = Place("db", "users"), Place("redis", "stats:*")
+    assert all(table.matches(one, "views") for one in ["db", "users", "users.views", "db.users", "*.views"])
+    assert all(map(key.matches, ["stats:*", "stats:7", "stat*"]))
+    assert not any(table.matches(one, "views") for one in ["users.credit", "user", "redis"])

@@ -1,0 +1,23 @@
+x-app: &app
+  image: python:3-slim
+  working_dir: /app
+  volumes: [".:/app:ro"]
+  environment: {SOUND: "${SOUND:-}"}
+  depends_on: {db: {condition: service_healthy}, redis: {condition: service_started}}
+services:
+  web:
+    <<: *app
+    command: python3 app.py web
+    ports: ["127.0.0.1:8000:8000"]
+    volumes: [".:/app:ro", "uploads:/data"]
+  loyalty: {<<: *app, command: python3 app.py loyalty, expose: ["8000"], volumes: [".:/app:ro", "points:/data"]}
+  provider: {<<: *app, command: python3 app.py provider, expose: ["8000"]}
+  worker: {<<: *app, command: python3 app.py worker}
+  meter: {<<: *app, command: python3 app.py meter}
+  redis: {image: "redis:7", command: redis-server --appendonly yes, volumes: ["keys:/data"]}
+  db:
+    image: postgres:17
+    environment: {POSTGRES_HOST_AUTH_METHOD: trust}
+    volumes: ["./tables.sql:/docker-entrypoint-initdb.d/tables.sql:ro", "rows:/var/lib/postgresql/data"]
+    healthcheck: {test: pg_isready -h 127.0.0.1 -U postgres, interval: 1s, retries: 60}
+volumes: {uploads: {}, points: {}, keys: {}, rows: {}}

@@ -1,0 +1,12 @@
+CREATE TABLE bills (name text PRIMARY KEY, state text);
+CREATE TABLE receipts (id serial PRIMARY KEY, name text UNIQUE, cents int, made timestamptz DEFAULT now());
+CREATE TABLE journal (LIKE receipts INCLUDING ALL);
+CREATE TABLE bookings (name text PRIMARY KEY, state text);
+CREATE TABLE parcels (name text PRIMARY KEY, state text);
+CREATE TABLE rooms (name text PRIMARY KEY);
+CREATE TABLE photos (name text PRIMARY KEY);
+CREATE TABLE articles (name text PRIMARY KEY, stock int, cents int);
+CREATE TABLE vouchers (name text);
+CREATE TABLE quotas (id int PRIMARY KEY, tokens int);
+INSERT INTO quotas VALUES (1, 5000000);
+INSERT INTO bills SELECT n, 'settled' FROM generate_series(1, 20000) AS n;
