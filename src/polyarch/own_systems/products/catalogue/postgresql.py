@@ -110,7 +110,7 @@ def _on_local(container: Container) -> Program:
         "POSTGRES_DB": container.setting("POSTGRES_DB", "POSTGRESQL_DATABASE") or user,
         "POSTGRES_HOST_AUTH_METHOD": access,
         "LANG": _locale(container),
-        "LC_ALL": "C",
+        "LC_MESSAGES": "C",
     }
     kind = container.image.rpartition("/")[2].partition(":")[0]
     if kind not in ("postgres", "postgresql", "pgvector"):
