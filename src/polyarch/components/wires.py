@@ -145,8 +145,9 @@ class Wire:
         self.connect = connect
         self.patience = patience
 
-    def of(self, accepted: socket.socket) -> Wire:
-        """The wire of a new connection: this one, unless its listener serves several."""
+    def of(self, accepted: socket.socket) -> Wire | None:
+        """The wire of a new connection: this one, unless its listener serves several.  None: somebody
+        else has taken the connection over."""
         return self
 
 
@@ -309,15 +310,19 @@ class Wires(Pairs[Side]):
             name = source(address)
             if name is None:
                 sock.close()
-                continue
-            sock.setblocking(False)
-            client = Side(sock, True, self.now)
-            client.wire = wire.of(sock)
-            client.port = client.wire.port
-            client.number = self.connections = self.connections + 1
-            client.link = self.link(name, "")  # its server is chosen when the link works
-            self.add(client, 0)
-            self.connect(client)
+            elif (chosen := wire.of(sock)) is not None:
+                self.admit(sock, chosen, name)
+
+    def admit(self, sock: socket.socket, wire: Wire, source: str) -> None:
+        """Forward a connection of a process."""
+        sock.setblocking(False)
+        self.now = time.monotonic()
+        client = Side(sock, True, self.now)
+        client.wire, client.port = wire, wire.port
+        client.number = self.connections = self.connections + 1
+        client.link = self.link(source, "")  # its server is chosen when the link works
+        self.add(client, 0)
+        self.connect(client)
 
     def connect(self, client: Side) -> None:
         """Open the other side, as soon as both directions of the link work."""

@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from polyarch.core.records import Record
 from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.stand_ins.records import StandInSettings
 
 __all__ = [
     "WEB_SERVERS",
@@ -222,6 +223,7 @@ class Description(Record, frozen=True, kw_only=True):
     """The folder in which its services' logs are kept after a run."""
     allow: tuple[str, ...] = ()
     """What the user consents to if it runs without an engine."""
+    stand_ins: StandInSettings = StandInSettings()
 
 
 def omissions(description: Description) -> str:

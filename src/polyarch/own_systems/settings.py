@@ -17,6 +17,7 @@ KEYS = {
     "ask",
     "audit",
     "outside",
+    "stand_ins",
     "allow",
     "visits",
     "setup",

@@ -42,6 +42,7 @@ from polyarch.own_systems.readers.dockerfile import Image, ignored, read_dockerf
 from polyarch.own_systems.readers.image_defaults import Defaults, defaults_of
 from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
+from polyarch.own_systems.readers.stand_ins import read_stand_ins
 from polyarch.own_systems.readers.variables import read_variables
 from polyarch.own_systems.settings import KEYS
 
@@ -147,6 +148,7 @@ class _Project:
             ask=as_texts(whole.get("ask")),
             audit=as_text(whole.get("audit")),
             outside=as_texts(whole.get("outside")),
+            stand_ins=read_stand_ins(whole),
             allow=as_texts(whole.get("allow")),
         )
 

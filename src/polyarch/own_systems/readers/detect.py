@@ -93,6 +93,7 @@ def read(
 
 def _with_requests(found: Description, path: Path, environment: Mapping[str, str]) -> Description:
     """A Procfile's system with what the settings beside it say about its users."""
+    from polyarch.own_systems.readers.stand_ins import read_stand_ins
     from polyarch.own_systems.settings import read_settings, texts
 
     settings, names = read_settings(path, environment), [service.name for service in found.services]
@@ -104,6 +105,7 @@ def _with_requests(found: Description, path: Path, environment: Mapping[str, str
         front=front or found.front,
         ask=texts(settings.get("ask")),
         audit=audit,
+        stand_ins=read_stand_ins(settings),
         allow=texts(settings.get("allow")),
     )
 

@@ -14,6 +14,7 @@ from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange, told
 from polyarch.own_systems.amqp import names_in
 from polyarch.own_systems.sandbox.messages import Rule
+from polyarch.own_systems.stand_ins.records import OutsideHost
 
 __all__ = ["Commander", "obey", "receive", "send"]
 
@@ -82,6 +83,14 @@ class Commander:
                 exchange = msgspec.structs.replace(exchange, what=f"{speaks} message", protocol=shared)
             found.append(exchange)
         return found
+
+    async def outside_hosts(self) -> list[OutsideHost]:
+        """The hosts outside the run that its processes have asked for."""
+        return msgspec.convert(await self.ask("outside_hosts"), list[OutsideHost])
+
+    async def disturb_host(self, host: str, fault: str) -> None:
+        """Set the ``StandIn.fault`` of an outside host; an empty one repairs it."""
+        await self.ask("disturb_host", host=host, fault=fault)
 
     async def spent(self) -> float:
         """Core seconds used for forwarding so far."""

@@ -4,18 +4,22 @@ libraries query Docker's at 127.0.0.11."""
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 __all__ = ["SERVER", "answer"]
 
 SERVER = "127.0.0.11"
 _TTL = (1).to_bytes(4)
 _ADDRESS, _INTERNET = b"\0\1", b"\0\1"
+_ADDRESS_6 = b"\0\x1c"
 _NO_SUCH_NAME = 3
 
 
-def answer(query: bytes, addresses: Mapping[str, str]) -> bytes:
-    """The reply to a DNS query; ``addresses``: by name.  ValueError if the query is not understood."""
+def answer(
+    query: bytes, addresses: Mapping[str, str], otherwise: Callable[[str], str | None] | None = None
+) -> bytes:
+    """The reply to a DNS query; ``addresses``: by name.  ``otherwise`` is asked for the addresses of all
+    other names.  ValueError if the query is not understood."""
     if len(query) < 17 or query[2] & 0x80 or query[4:6] != b"\0\1":
         raise ValueError("a query must contain exactly one question")
     labels, at = [], 12
@@ -25,7 +29,10 @@ def answer(query: bytes, addresses: Mapping[str, str]) -> bytes:
         if size > 63 or at + 4 >= len(query):
             raise ValueError("the name does not end")
     question = query[12 : at + 5]
-    address = addresses.get(b".".join(labels).decode("ascii", "replace").lower())
+    name = b".".join(labels).decode("ascii", "replace").lower()
+    address = addresses.get(name)
+    if address is None and otherwise is not None and question[-4:-2] in (_ADDRESS, _ADDRESS_6):
+        address = otherwise(name)
     found = b""
     if address is not None and question[-4:] == _ADDRESS + _INTERNET:
         found = b"\xc0\x0c" + _ADDRESS + _INTERNET + _TTL + b"\0\4" + socket.inet_aton(address)

@@ -13,7 +13,7 @@ import socket
 import stat
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from polyarch.components.base import ComponentError
@@ -148,9 +148,15 @@ class View(Copies):
         """Where it is built."""
         return self.folder / "root"
 
-    def enter(self, files: dict[str, str], volumes: Sequence[tuple[str, str, bool]]) -> None:
+    def enter(
+        self,
+        files: dict[str, str],
+        volumes: Sequence[tuple[str, str, bool]],
+        covers: Sequence[tuple[str, str]] = (),
+    ) -> None:
         """Make it the root of this mount namespace.  ``files``: texts by path; ``volumes``: source (a folder
-        or file of the machine), target, and whether it is read-only."""
+        or file of the machine), target, and whether it is read-only.  ``covers``: sources and targets of
+        files that hide those of the view, or are added to its root."""
         self.root.mkdir()
         kernel.mount("root", str(self.root), "tmpfs", options="mode=755")
         for name in _listed("/"):
@@ -169,6 +175,11 @@ class View(Copies):
             kernel.mount(source, str(place), flags=kernel.BIND | kernel.RECURSIVE)
             if read_only:
                 _make_read_only(str(place))
+        for source, target in covers:
+            if os.path.dirname(target) == "/" or os.path.isfile(f"{self.root}{target}"):
+                place = self._place(target)
+                if f"/{place.relative_to(self.root).parts[0]}" not in _AS_THEY_ARE:
+                    _cover(place, source)
         kernel.swap_root(str(self.root))
 
     def _place(self, path: str) -> Path:
@@ -188,6 +199,14 @@ class View(Copies):
             kernel.mount("new", str(nearest), "tmpfs", options="mode=755")
         inside.parent.mkdir(parents=True, exist_ok=True)
         return inside
+
+
+def _cover(place: Path, source: str) -> None:
+    """A copy is preferred to a mount, which a package manager could not replace."""
+    try:
+        shutil.copyfile(source, place)
+    except OSError:
+        kernel.mount(source, str(place), flags=kernel.BIND)
 
 
 def _listed(folder: str) -> list[str]:
@@ -239,16 +258,26 @@ def tmpfs_of(service: Service, folder: Path) -> dict[str, Path]:
 
 
 def make_view(
-    folder: Path, description: Description, service: Service, volumes: Volumes, hosts: str
+    folder: Path,
+    description: Description,
+    service: Service,
+    volumes: Volumes,
+    hosts: str,
+    replaced: Mapping[str, bytes] = {},
 ) -> tuple[int, list[Path]]:
     """A file descriptor of the mount namespace for a process of a service, and the folders that store its
-    writes.  ComponentError if it cannot be created."""
+    writes.  ``replaced``: other contents of files, by path.  ComponentError if it cannot be created."""
     files = {"/etc/hosts": hosts, "/etc/resolv.conf": f"nameserver {SERVER}\n"}
     own = tmpfs_of(service, folder)
     mounted = [
         (str(own.get(volume.target) or volumes[_key(service, volume)]), volume.target, volume.read_only)
         for volume in service.volumes
     ]
+    covers = []
+    for number, (path, content) in enumerate(replaced.items()):
+        (file := folder / f"replaced{number}").write_bytes(content)
+        file.chmod(0o644)
+        covers.append((str(file), path))
     needed = [description.root, sys.prefix, sys.base_prefix]
     for each in description.services:
         needed += [each.folder, *each.command, *each.environment.get("PATH", "").split(os.pathsep)]
@@ -260,7 +289,7 @@ def make_view(
             ours.close()
             kernel.unshare(kernel.NEW_FILES)
             View(folder, [description.root], [path for path in needed if path.startswith("/")]).enter(
-                files, mounted
+                files, mounted, covers
             )
         except BaseException as error:
             answer = (str(error) if isinstance(error, ComponentError) else repr(error)).encode()

@@ -11,6 +11,7 @@ from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
+from polyarch.own_systems.stand_ins.records import OutsideHost
 from polyarch.runtimes.base import SessionError
 
 if TYPE_CHECKING:
@@ -73,6 +74,9 @@ class Sandbox(Protocol):
 
     async def used(self) -> dict[str, Usage]:
         """The resources that each running process has used since its start."""
+
+    async def outside_hosts(self) -> list[OutsideHost]:
+        """The hosts outside the run that its processes have asked for."""
 
     async def spent(self) -> float:
         """Core seconds used for forwarding so far."""

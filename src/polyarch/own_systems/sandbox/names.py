@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from polyarch.own_systems.description import Service
@@ -37,11 +37,11 @@ class Names:
         lines += [f"{there} {name}" for name, there in self.known().items() if name != own]
         return "\n".join([*lines, ""])
 
-    def resolve(self, server: socket.socket) -> None:
+    def resolve(self, server: socket.socket, otherwise: Callable[[str], str | None] | None = None) -> None:
         """Answer a DNS query for a service."""
         with contextlib.suppress(OSError, ValueError):
             query, client = server.recvfrom(512)
-            server.sendto(answer(query, self.known()), client)
+            server.sendto(answer(query, self.known(), otherwise), client)
 
     def withdraw(self, service: Service, withdrawn: bool) -> bool:
         """Remove the names of a service, or bring them back.  Returns whether that changes anything: replicas

@@ -15,6 +15,7 @@ from polyarch.components.base import ComponentError
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Description, omissions
 from polyarch.own_systems.logs import with_logs
+from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
 
 __all__ = ["Blocked", "Obstacles", "keep_log_files"]
 
@@ -29,8 +30,9 @@ class Blocked(ComponentError):
 class Obstacles:
     """Holds back the failure of a start until the other starts have ended too."""
 
-    def __init__(self, description: Description, logs: Path) -> None:
-        self.description, self.logs = description, logs
+    def __init__(self, description: Description, logs: Path, hosts: Iterable[OutsideHost] = ()) -> None:
+        """``hosts``: a view of the outside hosts that have been asked for."""
+        self.description, self.logs, self.hosts = description, logs, hosts
         self.under_way = 0
         self.found: dict[str, ComponentError] = {}
         """By service."""
@@ -55,8 +57,8 @@ class Obstacles:
         causes = [error for error in errors if not isinstance(error, Blocked)] or errors
         heading = f"{self.description.file} does not start"
         items = list(map(str, causes))
-        if left_out := omissions(self.description):
-            items[-1] += f"; {left_out}"
+        asked = sentences([host for host in self.hosts if host.service in found])
+        items[-1] = "; ".join(filter(None, [items[-1], *asked, omissions(self.description)]))
         raise ComponentError(with_logs(listed(heading, items), self.logs))
 
 

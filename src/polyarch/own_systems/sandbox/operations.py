@@ -52,6 +52,9 @@ class Operations(Protocol):
     async def written(self, services: Sequence[str]) -> Any:
         """What has changed in the files of these services since the last call (``Files.changes``)."""
 
+    async def disturb_host(self, host: str, fault: str) -> None:
+        """Set the ``StandIn.fault`` of an outside host; an empty one repairs it."""
+
     async def connections(self) -> list[Connection]:
         """The open connections."""
 

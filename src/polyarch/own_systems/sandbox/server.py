@@ -17,10 +17,11 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.components.base import ComponentError
-from polyarch.components.wires import RELAYED, REMEMBERED, Wire, Wires
+from polyarch.components.wires import REMEMBERED, Wire, Wires
 from polyarch.own_systems.description import Description, unpublished
 from polyarch.own_systems.feeds.files import Files
 from polyarch.own_systems.logs import with_logs
+from polyarch.own_systems.sandbox.boundary import Boundary
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes, tmpfs_of
@@ -34,6 +35,8 @@ from polyarch.own_systems.sandbox.operations import Connection, connections_of
 from polyarch.own_systems.sandbox.power.disks import Disks
 from polyarch.own_systems.sandbox.processes import BINDS, Instance
 from polyarch.own_systems.sandbox.written import written_folders
+from polyarch.own_systems.stand_ins.hosts import StandIns
+from polyarch.own_systems.stand_ins.trust import VARIABLES, local_bundles
 from polyarch.supervise import kernel
 from polyarch.supervise.guardian import Janitor
 
@@ -53,7 +56,7 @@ def _address(network: str, number: int) -> str:
     return f"{network}.{number // 250}.{number % 250 + 1}"
 
 
-class Laboratory:
+class Laboratory(Boundary):
     """All instances, and the wires between them."""
 
     mode = "namespaces"
@@ -82,10 +85,13 @@ class Laboratory:
         for instance in self.instances.values():
             instance.others = self.addresses
         self.names = Names(self.addresses, self.services)
+        self.stand_ins = StandIns(description.stand_ins, f"{NAMES}.255", list(self.names.known()))
         self.by_address: dict[str, str] = {}
         self.open: dict[tuple[str, int, str], socket.socket] = {}
         """By service, port and address of the service: the listener."""
-        self.obstacles = Obstacles(description, Path(description.logs or folder))
+        self.obstacles = Obstacles(
+            description, Path(description.logs or folder), self.stand_ins.asked.values()
+        )
         self.on_localhost: dict[tuple[str, int], tuple[str, socket.socket]] = {}
         """By instance and port: the service that is reachable there on the instance's localhost."""
         self.turns: Counter[str] = Counter()
@@ -128,9 +134,17 @@ class Laboratory:
             server = self.name_servers[instance.name] = network.socket(kind=socket.SOCK_DGRAM)
             server.bind((SERVER, 53))
             service = instance.service
+            trusts = self.description.stand_ins.enabled and not service.what
+            if trusts:
+                instance.told |= {
+                    name: path for name, path in VARIABLES.items() if name not in service.environment
+                }
             if files < 0 or not together:
-                hosts = self.names.hosts("" if together else service.name, address)
-                files, writes = make_view(instance.folder, self.description, service, volumes, hosts)
+                hosts = self.hosts("" if together else service.name, address)
+                bundles = (
+                    local_bundles(self.stand_ins.authority.certificate, service) if trusts or together else {}
+                )
+                files, writes = make_view(instance.folder, self.description, service, volumes, hosts, bundles)
             if not together:
                 self.names.files.append((writes[-1] / "etc/hosts", service.name, address))
             instance.writes, instance.tmpfs = writes, list(tmpfs_of(service, instance.folder).values())
@@ -142,6 +156,14 @@ class Laboratory:
                 "user": 0 if service.root else USER,
                 "own": [volume.target for volume in service.volumes if not volume.source],
             }
+
+    def hosts(self, own: str, address: str) -> str:
+        """``/etc/hosts`` of a service."""
+        return self.names.hosts(own, address)
+
+    def hear(self, reports: socket.socket) -> None:
+        """Accept the report of a new process."""
+        hear(reports, self.disks, self.give_up)
 
     # -- processes ----------------------------------------------------------------------------------------
 
@@ -163,6 +185,7 @@ class Laboratory:
     async def run(self, instance: Instance) -> Started:
         """Start a process."""
         instance.starting = True
+        self.stand_ins.starting(instance.name, True)
         try:
             return await self.until_started(instance)
         except ComponentError:
@@ -170,6 +193,7 @@ class Laboratory:
             raise
         finally:
             instance.starting = False
+            self.stand_ins.starting(instance.name, False)
 
     async def until_started(self, instance: Instance) -> Started:
         """Start a process after its dependencies; again, if it fails while others become ready."""
@@ -396,23 +420,6 @@ class Laboratory:
         instance = able[self.turns[service] % len(able)]
         return instance.name, *instance.reach(port)
 
-    def source(self, address: Any) -> str:
-        """The client that connects from an address."""
-        return self.by_address.get(address[0], CLIENT)
-
-    def lead_out(self, address: str, number: int) -> None:
-        """Make an external service reachable at its usual name."""
-        host, _, port = address.rpartition(":")
-
-        def connect(_: str) -> tuple[str, socket.socket, str]:
-            sock = socket.socket(socket.AF_UNIX)
-            sock.setblocking(False)
-            return host, sock, str(self.folder / f"out{number}")
-
-        listener = listen(socket.socket(), self.addresses[host], int(port))
-        if listener is not None:
-            self.wires.listen(listener, Wire(int(port), connect), self.source)
-
     def ports_of(self, service: str) -> list[int]:
         """The ports on which its processes listen."""
         those = [i for i in self.instances.values() if i.service.name == service]
@@ -455,55 +462,20 @@ class Laboratory:
             raise ComponentError(f"port {tcp}: {answer['error']}")
         return int(answer["port"])
 
-    def listen_at(self, path: Path, wire: Wire, source: str) -> None:
-        """Accept a wire's connections at a Unix socket, unless that exists."""
-        if not path.exists():
-            listener = socket.socket(socket.AF_UNIX)
-            listener.bind(str(path))
-            listener.listen(1024)
-            self.wires.listen(listener, wire, _always(source))
-
-    # -- other machines (``runtimes/cluster/labs.py``) ----------------------------------------------------
-
-    def states(self) -> dict[str, State]:
-        """The states of the processes that were started here."""
-        return {
-            name: State(
-                running=i.running, ready=i.ready, failed=i.failed, status=i.status,
-                sockets={port: f"p{number}.{port}" for port in i.ports},
-            )
-            for number, (name, i) in enumerate(self.instances.items())
-            if i.process is not None
-        }  # fmt: skip
-
-    async def do_changed(self) -> None:
-        while self.states() == self.published:
-            await asyncio.sleep(0.02)
-
-    async def do_states(self) -> dict[str, State]:
-        self.published = self.states()
-        for name, state in self.published.items():
-            for port, at in state.sockets.items():
-                self.listen_at(self.folder / at, _straight_to(self.instances[name], port), RELAYED)
-        return self.published
-
-    async def do_mirror(self, states: dict[str, Any]) -> None:
-        for name, state in states.items():
-            self.instances[name].mirror(msgspec.convert(state, State, str_keys=True))
-
     # -- commands ----------------------------------------------------------------------------
 
     async def serve(self, outside: socket.socket) -> None:
         """Execute commands of the rest of Polyarch until it disconnects."""
-        self.wires = Wires()
+        self.wires = self.stand_ins.wires = Wires()
+        self.stand_ins.on_new_address = self.open_stand_in
         self.outside = await asyncio.open_connection(sock=outside)
         for number, address in enumerate(self.description.outside):
             self.lead_out(address, number)
         reports = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         reports.bind(str(self.folder / BINDS))
-        asyncio.get_running_loop().add_reader(reports.fileno(), hear, reports, self.disks, self.give_up)
-        for server in self.name_servers.values():
-            asyncio.get_running_loop().add_reader(server.fileno(), self.names.resolve, server)
+        asyncio.get_running_loop().add_reader(reports.fileno(), self.hear, reports)
+        for process, server in self.name_servers.items():
+            asyncio.get_running_loop().add_reader(server.fileno(), self.resolve, server, process)
         async with await Janitor.start() as janitor:
             for instance in self.instances.values():
                 instance.janitor, instance.changed, instance.on_end = janitor, self.rewire, self.on_end
@@ -593,10 +565,6 @@ class Laboratory:
         return {
             name: i.process.pid for name, i in self.instances.items() if i.process is not None and i.running
         }
-
-
-def _straight_to(instance: Instance, port: int) -> Wire:
-    return Wire(port, lambda _: (instance.name, *instance.reach(port)) if port in instance.ports else None)
 
 
 def _always(name: str) -> Callable[[Any], str]:

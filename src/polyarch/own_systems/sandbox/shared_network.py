@@ -19,7 +19,6 @@ import psutil
 from polyarch.components.base import ComponentError
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
-from polyarch.own_systems.sandbox.interception import hear
 from polyarch.own_systems.sandbox.named_addresses import USUAL, named_outside
 from polyarch.own_systems.sandbox.networks import Ports, Sockets, listen
 from polyarch.own_systems.sandbox.plain_copies import copy_folder
@@ -236,18 +235,6 @@ class PortsLaboratory(Laboratory):
                 if (made := listen(listener, "127.0.0.1", port)) is not None:
                     self.at[key] = made
                     self.wires.listen(made, self.wire(*key[1:]), _unless_stranger(key[0], port))
-
-    def hosts(self, own: str, address: str) -> str:
-        """``/etc/hosts`` of a service."""
-        return self.names.hosts(own, address)
-
-    def resolve(self, server: socket.socket) -> None:
-        """Answer a DNS query for a service."""
-        self.names.resolve(server)
-
-    def hear(self, reports: socket.socket) -> None:
-        """Accept the report of a new process."""
-        hear(reports, self.disks, self.give_up)
 
 
 def _unless_stranger(name: str, port: int) -> Callable[[Any], str | None]:

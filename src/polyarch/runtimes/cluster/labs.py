@@ -22,6 +22,7 @@ from polyarch.components.ledger import Exchange
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.client import Lab
 from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, State, Usage
+from polyarch.own_systems.stand_ins.records import OutsideHost
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import fingerprints
 from polyarch.runtimes.cluster.machines import RemoteMachine, Station
@@ -182,6 +183,9 @@ class Labs(Lab):
 
     async def used(self) -> dict[str, Usage]:
         return dict(ChainMap(*(await self._each(lambda lab: lab.used())).values()))
+
+    async def outside_hosts(self) -> list[OutsideHost]:
+        return [one for those in (await self._each(Lab.outside_hosts)).values() for one in those]
 
     async def ended(self) -> list[Ended]:
         return [one for those in (await self._each(Lab.ended)).values() for one in those]

@@ -94,7 +94,7 @@ class Container:
         tried: list[str] = []
         while len(tried) < _MOST_FILES and (new := [p for p in files_named_by(service) if p not in tried]):
             tried.append(new[0])
-            if content := await asyncio.to_thread(self._read, str(Path(service.folder, new[0]))):
+            if content := await asyncio.to_thread(self.read, str(Path(service.folder, new[0]))):
                 file = Volume(source="", target=new[0], content=content.decode("utf-8-sig", errors="replace"))
                 service = msgspec.structs.replace(service, volumes=(*service.volumes, file))
         return service
@@ -203,11 +203,12 @@ class Container:
                 self._keep_file(path, folder / f"{self.process}-files")
 
     def _keep_file(self, path: str, folder: Path) -> None:
-        if (content := self._read(path)) is not None:
+        if (content := self.read(path)) is not None:
             folder.mkdir(exist_ok=True)
             (folder / path.strip("/").replace("/", "_")).write_bytes(content)
 
-    def _read(self, path: str) -> bytes | None:
+    def read(self, path: str) -> bytes | None:
+        """A small file in it; None for anything else."""
         with contextlib.suppress(OSError, tarfile.TarError):
             chunks, found = self.client.get_archive(self.id, path)
             with contextlib.closing(chunks):  # the engine locks the container while it sends

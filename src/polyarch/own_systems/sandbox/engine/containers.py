@@ -36,10 +36,12 @@ from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
 from polyarch.own_systems.sandbox.engine.libraries import Libraries
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, make_image
 from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
+from polyarch.own_systems.sandbox.engine.trust import add_bundles, add_variables, can_trust
 from polyarch.own_systems.sandbox.engine.volumes import Volumes
 from polyarch.own_systems.sandbox.engine.written import Written
 from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
 from polyarch.own_systems.sandbox.operations import Connection
+from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
 from polyarch.runtimes.hints import say
 from polyarch.supervise.guardian import Janitor
 
@@ -52,6 +54,7 @@ _PATIENCE = 30.0
 _THREADS = 32
 _UDP = "UDP between services can be cut and lost, but it is neither delayed nor counted."
 _APPENDS = "On an engine, a power cut drops only appended data in volumes; --on local drops more."
+_NO_STAND_INS = "On Podman, outside hosts are neither named nor replaced by stand-ins."
 _TUNNELLED = "The engine is on another machine, so users' requests pass through its API, which adds latency."
 
 
@@ -162,7 +165,11 @@ class Containers:
         self.hub.started = self._keep(self.hub.start(self.description.outside))
         if not shared:
             self.compose.derived = derive(self.description, ours._replace(shares_files=False))
-            self.compose.write()
+        for one in self._trusting():
+            definition = self.compose.derived.model["services"][one.member.key]
+            add_variables(definition, await asyncio.to_thread(self._inspect, definition["image"]))
+        self.compose.write()
+        self._copies = ours.copies
         if copied := copied_paths(self.description, shared):  # before the containers that mount them
             await self.hub.started
             await asyncio.to_thread(self._copy, copied)
@@ -171,6 +178,29 @@ class Containers:
         if "overlap" in error.lower() or "already used" in error:
             return [f"a fixed subnet of the project is in use ({error}): stop the copy that is running"]
         return [f"the engine cannot create its containers ({error}): see compose.txt"] if error else []
+
+    def _trusting(self) -> list[Container]:
+        """The containers that get the authority of the stand-ins."""
+        enabled = self.description.stand_ins.enabled and not self.engine.is_podman
+        return [one for one in self.containers.values() if enabled and can_trust(one.service)]
+
+    async def _open_stand_ins(self) -> None:
+        assert self.compose is not None
+        inside = []
+        for definition in self.compose.derived.model["services"].values():
+            inside += [
+                name
+                for net in definition.get("networks", {}).values()
+                for name in (net or {}).get("aliases", ())
+            ]
+            inside += [f"*.{domain}" for domain in definition.get("dns_search", ())]
+        await self.hub.started
+        certificate = await self.hub.ask("stand_ins", settings=self.description.stand_ins, inside=inside)
+        await asyncio.gather(
+            *(asyncio.to_thread(add_bundles, one, certificate, self._copies) for one in self._trusting())
+        )
+        if self.engine.is_podman:
+            self.limits += (_NO_STAND_INS,)
 
     def _copy(self, paths: list[Path]) -> None:
         rootless = any("rootless" in option for option in self.client.info().get("SecurityOptions") or ())
@@ -189,7 +219,8 @@ class Containers:
         ids = {one["Labels"].get("com.docker.compose.service"): one["Id"] for one in found}
         for one in self.containers.values():
             one.id, one.holder = ids[one.member.key], ids.get(one.member.holder, "")
-        await asyncio.gather(self.hub.started, *map(self._open_network, self.containers.values()))
+        await self._open_stand_ins()
+        await asyncio.gather(*map(self._open_network, self.containers.values()))
         if not self.hub.direct:
             self.limits += (_TUNNELLED,)
         self._events = await asyncio.to_thread(self.client.events, decode=True, filters=mine)
@@ -230,7 +261,9 @@ class Containers:
             awaited = {one.service.needs.get(container.service.name) for one in others} - {None, "started"}
             if awaited and self.compose is not None:
                 await self.compose.stop()  # it might wait for this one for ever
-            return str(error)
+            asked = [one for one in await self.outside_hosts() if one.process == container.member.network]
+            return "; ".join([str(error), *sentences(asked)])
+        await self.hub.ask("starting", process=container.process, is_starting=False)
         return ""
 
     async def _remarks(self) -> tuple[str, ...]:
@@ -303,12 +336,15 @@ class Containers:
         if not container.was_asked or container.is_task:
             container.was_asked = True
             return container.started
+        await self.hub.ask("starting", process=process, is_starting=True)
         try:
             # A cancellation in the middle would leave a network without wires.
             await asyncio.shield(self._keep(self._launch(container)))
             return await Readiness(container, (), began).wait()
         except OSError as error:
             raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
+        finally:
+            await self.hub.ask("starting", process=process, is_starting=False)
 
     async def launch(self, process: str) -> None:
         """Start a process again, without waiting until it is ready."""
@@ -473,6 +509,14 @@ class Containers:
         """The resources that each running process has used since its start."""
         running = {name: one.id for name, one in self.containers.items() if not one.down.is_set()}
         return msgspec.convert(await self.hub.ask("used", containers=running), dict[str, Usage])
+
+    async def outside_hosts(self) -> list[OutsideHost]:
+        """The hosts outside the run that its processes have asked for."""
+        return await self.hub.outside_hosts()
+
+    async def disturb_host(self, host: str, fault: str) -> None:
+        """Set the ``StandIn.fault`` of an outside host; an empty one repairs it."""
+        await self.hub.disturb_host(host, fault)
 
     async def spent(self) -> float:
         """Core seconds used for forwarding so far."""

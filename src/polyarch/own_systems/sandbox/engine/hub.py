@@ -31,6 +31,8 @@ from polyarch.own_systems.sandbox.engine.holder import HUB
 from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
 from polyarch.own_systems.sandbox.messages import CLIENT, Rule, Usage
 from polyarch.own_systems.sandbox.operations import Connection, connections_of
+from polyarch.own_systems.stand_ins.hosts import StandIns
+from polyarch.own_systems.stand_ins.records import OutsideHost, StandInSettings
 
 __all__ = ["DOORS", "PROBE", "Hub", "main"]
 
@@ -42,6 +44,8 @@ _PATIENCE = 30.0
 """Seconds within which a holder must report after its start."""
 _FOLLOW = 0.02
 """Seconds between two looks at a service's listeners."""
+_STAND_INS = "127.78.0"
+"""The beginning of the stand-ins' addresses, on the loopback interface of each service."""
 
 Chosen = tuple[str, socket.socket, Any] | None
 
@@ -49,11 +53,17 @@ Chosen = tuple[str, socket.socket, Any] | None
 class _Intercepting(Wire):
     """The connections that the rules of one network hand over, each with its original destination."""
 
-    def __init__(self, wire_to: Callable[[str, int], Wire]) -> None:
-        self.wire_to = wire_to
+    def __init__(
+        self, wire_to: Callable[[str, int], Wire], to_stand_in: Callable[[socket.socket], None]
+    ) -> None:
+        self.wire_to, self.to_stand_in = wire_to, to_stand_in
 
-    def of(self, accepted: socket.socket) -> Wire:
-        return self.wire_to(*accepted.getsockname()[:2])
+    def of(self, accepted: socket.socket) -> Wire | None:
+        address, port = accepted.getsockname()[:2]
+        if not address.startswith(f"{_STAND_INS}."):
+            return self.wire_to(address, port)
+        self.to_stand_in(accepted)
+        return None
 
 
 class Hub:
@@ -61,6 +71,8 @@ class Hub:
 
     def __init__(self, writer: asyncio.StreamWriter) -> None:
         self.wires = Wires()
+        self.stand_ins = StandIns(StandInSettings(), _STAND_INS, ())
+        self.stand_ins.wires = self.wires
         self.doors = Path(DOORS)
         self.tunnel = Tunnel(
             Path("/tunnel"), lambda frame: send(writer, msgspec.msgpack.encode(frame)), side=1
@@ -84,13 +96,13 @@ class Hub:
         holder, _ = self.listener.accept()
         self.reported[holder.recv(1024).decode()] = holder
 
-    def resolve(self, server: socket.socket) -> None:
+    def resolve(self, server: socket.socket, process: str = "") -> None:
         """Answer a query for a name that the engine does not know, such as that of a dead service.  Without
         an answer the caller would wait for seconds, which it does not on a machine with working DNS."""
         with contextlib.suppress(OSError, ValueError):
             query, client = server.recvfrom(512, socket.MSG_DONTWAIT)
             known = {host.lower(): address for (address, _), (host, _) in self.outside.items()}
-            server.sendto(answer(query, known), client)
+            server.sendto(answer(query, known, lambda name: self.stand_ins.resolve(process, name)), client)
 
     # -- wires --------------------------------------------------------------------------------------------
 
@@ -185,6 +197,26 @@ class Hub:
             await self.tunnel.listen(name)
         return False
 
+    async def do_stand_ins(self, settings: Any, inside: list[str]) -> bytes:
+        """Returns the certificate of their authority."""
+        with contextlib.suppress(OSError):  # containers also try each name in the domains of their machine
+            lines = map(str.split, Path("/etc/resolv.conf").read_text().splitlines())
+            inside += [
+                f"*.{name}" for line in lines if line[:1] in (["search"], ["domain"]) for name in line[1:]
+            ]
+        self.stand_ins.settings = msgspec.convert(settings, StandInSettings)
+        self.stand_ins.inside = [name.lower().rstrip(".") for name in inside if name != "*.."]
+        return self.stand_ins.authority.certificate
+
+    async def do_starting(self, process: str, is_starting: bool) -> None:
+        self.stand_ins.starting(process, is_starting)
+
+    async def do_outside_hosts(self) -> list[OutsideHost]:
+        return list(self.stand_ins.asked.values())
+
+    async def do_disturb_host(self, host: str, fault: str) -> None:
+        self.stand_ins.disturb(host, fault)
+
     async def do_adopt(self, process: str, attachment: dict[str, Any], patience: float) -> None:
         """Take over the network of a holder that has been started."""
         deadline = time.monotonic() + _PATIENCE
@@ -194,7 +226,8 @@ class Hub:
             await asyncio.sleep(0.002)
         try:
             place = msgspec.convert(attachment, Attachment)
-            network = HeldNetwork(self.reported.pop(process), place, list(self.outside))
+            stand_ins = [(f"{_STAND_INS}.0/24", port) for port in self.stand_ins.settings.ports]
+            network = HeldNetwork(self.reported.pop(process), place, [*self.outside, *stand_ins])
         except OSError as error:
             raise ComponentError(
                 f"the engine's kernel refuses to redirect connections ({error.strerror or error}): "
@@ -202,10 +235,13 @@ class Hub:
             ) from None
         self.networks[process], self.patience[process] = network, patience
         self.by_address |= dict.fromkeys(network.addresses, process)
-        wire = _Intercepting(lambda address, port: self.wire_to(process, address, port))
+        wire = _Intercepting(
+            lambda address, port: self.wire_to(process, address, port),
+            lambda sock: self.stand_ins.accept(sock, process),
+        )
         for listener in network.listeners:
             self.wires.listen(listener, wire, self.source_in(process))
-        asyncio.get_running_loop().add_reader(network.resolver, self.resolve, network.resolver)
+        asyncio.get_running_loop().add_reader(network.resolver, self.resolve, network.resolver, process)
         self.drop_packets()
         self.follow(process, network)
 

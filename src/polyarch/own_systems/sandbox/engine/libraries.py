@@ -83,7 +83,7 @@ def libraries_of(modules: Sequence[str], script: Path | None = None) -> Librarie
         installed = any(file in files_of(name).values() for name in providers.get(top, ()))
         if top in loaded.files and not installed:
             loose.append(file.parent if file.stem == "__init__" else file)
-    return Libraries(tuple(wanted), _with_requirements(names), tuple(loose))
+    return Libraries(tuple(wanted), with_requirements(names), tuple(loose))
 
 
 def _imports(script: Path) -> Iterator[str]:
@@ -103,7 +103,7 @@ def _imports(script: Path) -> Iterator[str]:
                         yield name
 
 
-def _with_requirements(names: Iterable[str]) -> tuple[str, ...]:
+def with_requirements(names: Iterable[str]) -> tuple[str, ...]:
     """A library may import what it requires only when it is used."""
     found, waiting = set[str](), list(names)
     for name in waiting:  # grows meanwhile

@@ -23,7 +23,13 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from polyarch.own_systems.sandbox.engine.libraries import Libraries, files_of, is_compiled, load
+from polyarch.own_systems.sandbox.engine.libraries import (
+    Libraries,
+    files_of,
+    is_compiled,
+    load,
+    with_requirements,
+)
 
 __all__ = ["HOLDER", "HUB", "image_name", "make_image"]
 
@@ -31,7 +37,10 @@ BASE = f"docker.io/library/python:3.{sys.version_info.minor}-slim"
 SITE = "/polyarch/lib"
 """The folder of Polyarch and the libraries in an image."""
 _HUB = "polyarch.own_systems.sandbox.engine.hub"
-OF_THE_HUB = Libraries((_HUB,), ("msgspec", "hpack"))
+OF_THE_HUB = Libraries(
+    (_HUB, "hpack", *(f"polyarch.own_systems.stand_ins.{name}" for name in ("authority", "server"))),
+    with_requirements(("msgspec", "hpack", "trustme", "h11", "aiosmtpd")),
+)
 HUB = ("python", "-P", "-B", "-c", f"import {_HUB} as hub; hub.main()")
 HOLDER = ("python", "-S", "-B", f"{SITE}/polyarch/own_systems/sandbox/engine/holder.py")
 """The commands of the two programs."""

@@ -16,6 +16,7 @@ from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.compose_values import as_seconds, host_ports
 from polyarch.own_systems.readers.located_yaml import Map, Place, load
+from polyarch.own_systems.readers.stand_ins import read_stand_ins
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
 from polyarch.own_systems.settings import FILE, read_settings, texts
@@ -71,6 +72,7 @@ def read_project(path: Path, environment: Mapping[str, str], overrides: Sequence
         name=model.get("name") or "system", file=str(path), root=str(root), services=tuple(services),
         notes=tuple(notes), front=front, ask=texts(settings.get("ask")),
         audit=str(settings.get("audit") or ""), outside=texts(settings.get("outside")), project=project,
+        stand_ins=read_stand_ins(settings),
     )  # fmt: skip
 
 

@@ -1,0 +1,116 @@
+"""What a laboratory does about everything beyond its own services: external servers, the stand-ins for
+outside hosts, and the laboratories of other machines."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import socket
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from polyarch.components.wires import RELAYED, Wire, Wires
+from polyarch.own_systems.sandbox.messages import CLIENT, State
+from polyarch.own_systems.sandbox.names import Names
+from polyarch.own_systems.sandbox.networks import listen
+from polyarch.own_systems.sandbox.processes import Instance
+from polyarch.own_systems.stand_ins.hosts import StandIns
+from polyarch.own_systems.stand_ins.records import OutsideHost
+
+
+class Boundary:
+    """That part of ``server.Laboratory``."""
+
+    folder: Path
+    wires: Wires
+    names: Names
+    stand_ins: StandIns
+    instances: dict[str, Instance]
+    addresses: dict[str, str]
+    by_address: dict[str, str]
+    published: dict[str, State]
+
+    def source(self, address: Any) -> str:
+        """The client that connects from an address."""
+        return self.by_address.get(address[0], CLIENT)
+
+    def listen_at(self, path: Path, wire: Wire, source: str) -> None:
+        """Accept a wire's connections at a Unix socket, unless that exists."""
+        if not path.exists():
+            listener = socket.socket(socket.AF_UNIX)
+            listener.bind(str(path))
+            listener.listen(1024)
+            self.wires.listen(listener, wire, lambda _: source)
+
+    # -- outside hosts ------------------------------------------------------------------------------------
+
+    def lead_out(self, address: str, number: int) -> None:
+        """Make an external service reachable at its usual name."""
+        host, _, port = address.rpartition(":")
+
+        def connect(_: str) -> tuple[str, socket.socket, str]:
+            sock = socket.socket(socket.AF_UNIX)
+            sock.setblocking(False)
+            return host, sock, str(self.folder / f"out{number}")
+
+        listener = listen(socket.socket(), self.addresses[host], int(port))
+        if listener is not None:
+            self.wires.listen(listener, Wire(int(port), connect), self.source)
+
+    def resolve(self, server: socket.socket, process: str = "") -> None:
+        """Answer a DNS query of a process."""
+        self.names.resolve(server, functools.partial(self.stand_ins.resolve, process) if process else None)
+
+    def open_stand_in(self, address: str) -> None:
+        """Accept the connections to a new stand-in."""
+
+        def accept(listener: socket.socket) -> None:
+            with contextlib.suppress(OSError):
+                sock, peer = listener.accept()
+                self.stand_ins.accept(sock, self.source(peer))
+
+        for port in self.stand_ins.settings.ports:
+            if (listener := listen(socket.socket(), address, port)) is not None:
+                listener.setblocking(False)
+                asyncio.get_running_loop().add_reader(listener.fileno(), accept, listener)
+
+    async def do_outside_hosts(self) -> list[OutsideHost]:
+        return list(self.stand_ins.asked.values())
+
+    async def do_disturb_host(self, host: str, fault: str) -> None:
+        self.stand_ins.disturb(host, fault)
+
+    # -- other machines (``runtimes/cluster/labs.py``) ----------------------------------------------------
+
+    def states(self) -> dict[str, State]:
+        """The states of the processes that were started here."""
+        return {
+            name: State(
+                running=i.running, ready=i.ready, failed=i.failed, status=i.status,
+                sockets={port: f"p{number}.{port}" for port in i.ports},
+            )
+            for number, (name, i) in enumerate(self.instances.items())
+            if i.process is not None
+        }  # fmt: skip
+
+    async def do_changed(self) -> None:
+        while self.states() == self.published:
+            await asyncio.sleep(0.02)
+
+    async def do_states(self) -> dict[str, State]:
+        self.published = self.states()
+        for name, state in self.published.items():
+            for port, at in state.sockets.items():
+                self.listen_at(self.folder / at, _straight_to(self.instances[name], port), RELAYED)
+        return self.published
+
+    async def do_mirror(self, states: dict[str, Any]) -> None:
+        for name, state in states.items():
+            self.instances[name].mirror(msgspec.convert(state, State, str_keys=True))
+
+
+def _straight_to(instance: Instance, port: int) -> Wire:
+    return Wire(port, lambda _: (instance.name, *instance.reach(port)) if port in instance.ports else None)

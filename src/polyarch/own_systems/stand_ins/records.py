@@ -1,0 +1,85 @@
+"""What the user says about stand-ins, and what a run learns about outside hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from polyarch.core.records import Record
+
+MAIL_PORTS, _WEB_PORTS = (25, 465, 587, 2525), (80, 443, 8080, 8443)
+_SHOWN = 12
+
+
+class Answer(Record, frozen=True, kw_only=True):
+    """A response that the user has stated."""
+
+    method: str
+    path: str
+    """A pattern, in which ``*`` stands for any text."""
+    status: int = 200
+    headers: dict[str, str] = {}
+    body: str | None = None
+    """``{id}`` in it is replaced by a new id.  None: the default."""
+
+
+class StandInSettings(Record, frozen=True, kw_only=True):
+    """``stand_ins`` in ``polyarch.yaml``."""
+
+    enabled: bool = True
+    answers: dict[str, tuple[Answer, ...]] = {}
+    """By pattern of host names."""
+    refused: tuple[str, ...] = ()
+    ports: tuple[int, ...] = (*_WEB_PORTS, *MAIL_PORTS)
+
+
+class OutsideHost(msgspec.Struct, kw_only=True):
+    """A host that a process has asked for."""
+
+    name: str
+    process: str
+    refused: bool = False
+    """Whether its name was unknown to the process after its start."""
+    refused_at_start: bool = False
+    resolved: bool = False
+    called: bool = False
+    rejected: bool = False
+    """Whether a handshake of TLS has failed."""
+
+    @property
+    def service(self) -> str:
+        return self.process.rpartition("-")[0]
+
+    @property
+    def is_untested(self) -> bool:
+        """Whether work that was meant for it may never have been seen."""
+        return self.refused or self.rejected or (self.resolved and not self.called)
+
+
+def sentences(hosts: Sequence[OutsideHost]) -> list[str]:
+    """What became of the outside hosts, for the user."""
+    groups = {
+        "stand-ins answered in place of {}; to state their answers, use stand_ins in polyarch.yaml": [
+            one for one in hosts if one.called
+        ],
+        "a client rejected the certificate of the stand-in for {}, so that work was not tested": [
+            one for one in hosts if one.rejected
+        ],
+        "no request of HTTP or SMTP reached the stand-in for {}, so that work was not tested": [
+            one for one in hosts if one.resolved and not (one.called or one.rejected)
+        ],
+        "no stand-in replaces {}, so that work was not tested": [one for one in hosts if one.refused],
+        "{} could not be reached during the start; for that, list it under stand_ins in polyarch.yaml": [
+            one for one in hosts if one.refused_at_start and not one.refused
+        ],
+    }
+    return [text.format(_listed(those)) for text, those in groups.items() if those]
+
+
+def _listed(hosts: Sequence[OutsideHost]) -> str:
+    callers: dict[str, dict[str, None]] = {}
+    for one in hosts:
+        callers.setdefault(one.name, {})[one.service] = None
+    names = [f"{name} (for {', '.join(services)})" for name, services in sorted(callers.items())]
+    return ", ".join(names[:_SHOWN]) + (f" and {len(names) - _SHOWN} more" if names[_SHOWN:] else "")
