@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from polyarch.components.call_faults import Conversation, Orders, Watch
-from polyarch.components.call_names import Namer
+from polyarch.components.call_names import MAIL, Namer
 from polyarch.components.ledger import told
 from polyarch.components.streams import Streams
 
@@ -104,7 +104,7 @@ def test_a_mail_is_one_call():
     talk, watch = Conversation(Namer(b"ehlo web\r\n")), Watch(Orders(services={"w": "web"}))
     for line in b"mail FROM:<a@b>", b"250 OK", b"data", b"354 Go", b"Subject: a", b".", b"250 OK", b"QUIT":
         watch.passing(talk, 1, ("w", "m"), line + b"\r\n", line[:1].isdigit(), 0.0)
-    assert [(one.point.name, one.point.reply) for one in watch.messages] == [("MAIL", False), ("MAIL", True)]
+    assert [(one.point.name, one.point.reply) for one in watch.messages] == [(MAIL, False), (MAIL, True)]
 
 
 def test_a_connection_that_cannot_be_decoded_says_so():

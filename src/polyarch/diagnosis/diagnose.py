@@ -27,10 +27,10 @@ from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.caveats import Caveats
 from polyarch.diagnosis.consequences import Answers
 from polyarch.diagnosis.costs import service_of
-from polyarch.diagnosis.events import Operator
 from polyarch.diagnosis.findings import Findings, Repeat
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.needs import needs_of
+from polyarch.diagnosis.outside import OutsideOperator
 from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
@@ -40,7 +40,7 @@ from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.under_load import UnderLoad
 from polyarch.diagnosis.users import Scripted, Users
-from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, USUAL, WAYS
+from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
 from polyarch.diagnosis.workers import needs_no_workers
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
@@ -50,6 +50,7 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
 from polyarch.own_systems.description import is_dashboard
 from polyarch.own_systems.invariants import invariants_in
+from polyarch.own_systems.stand_ins.records import sentences
 from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, is_confirmed
 from polyarch.runtimes.base import SessionError
 
@@ -170,8 +171,9 @@ class Examiner(Auditor):
                 "each new connection between machines needs a TLS handshake, which counts as time in the "
                 "service that is called"
             )
-        self.operator = Operator(prover, self.stores, self.scope.longest_timeout)
+        self.operator = OutsideOperator(prover, self.stores, self.scope.longest_timeout)
         self.operator.chosen = self.scope.parts
+        self.operator.look_outside()
         self.breaker: Breaker = self.operator
         self.findings = Findings(self.subject, self.scope.repeat, list(prover.fronts), prover.links)
 
@@ -204,12 +206,13 @@ class Examiner(Auditor):
             return subject.is_cache(name), subject.services[name].what == "Redis", name in self.stores.names
 
         parts = sorted(self.subject.parts, key=turn)
-        return [
+        outside = [] if scope.call else self.operator.outside_experiments(scope.ways)
+        return [one for one in outside if not scope.only or one in scope.only] + [
             (part, way)
             for way in (() if scope.call else scope.ways)
             for part in parts
             if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
-            and (WAYS[way].process or part in wired)
+            and (WAYS[way].process or part in wired) and way not in REFUSALS
             and (way in (scope.ways[0], LATE_START) or part in reached or part not in wired)
             and (way not in EVENTS or self.operator.applies(part, way, named=scope.ways[0] in EVENTS))
         ]  # fmt: skip
@@ -407,6 +410,10 @@ class Examiner(Auditor):
             for s in self.observed
             if self.shows_little(s) and s.part in exercised
         ]
+        if not self.trial.stopped:
+            self.operator.look_outside()
+        self.remarks[:0] = sentences(self.operator.hosts)
+        findings = [self.operator.advised(one) for one in findings]
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
         cards = [self.card(seen, work.get(at, Counter())) for at, seen in enumerate(self.observed)]
         judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]
@@ -445,7 +452,7 @@ class Examiner(Auditor):
         """By kind of fault, the chosen parts for which no experiment is left."""
         left, parts = (
             {*(one[:2] for one in self.untried), *self.caveats.spoilt},
-            self.scope.parts or self.subject.parts,
+            self.scope.parts or [*self.subject.parts, *self.operator.stand_ins],
         )
         ways = [
             way for way in self.scope.ways if self.observed and (way not in EVENTS or self.operator.can(way))
@@ -464,7 +471,8 @@ class Examiner(Auditor):
         verdicts = [Verdict(ACCEPTED, bool(prover.usual) or None, refused)]
         if checked is not None:
             total = sum(work.values(), Counter[str]())
-            known = all(self.scope.baseline and not one.new for one in findings if one.kind == "lost")
+            lost, outside = [one for one in findings if one.kind == "lost"], self.operator.stand_ins
+            known = all((self.scope.baseline or one.part in outside) and not one.new for one in lost)
             said = f"{total['lost']} of {checked} confirmed writes are missing"
             verdicts.append(
                 Verdict(CONFIRMED, not total["lost"], said, promised=not (total["lost"] and known))

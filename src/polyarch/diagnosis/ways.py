@@ -17,10 +17,16 @@ EVENTS = {
         "restarted with a backlog",
     ),
 }
+REFUSALS = {
+    f"http-{status}": Words(f"answers {status}", "refusing at", f"answers {status}", f"answered {status}")
+    for status in (429, 503)
+}
+"""Only for the stand-ins of outside hosts.  A mail server answers 451 in both cases."""
 USUAL = (*USUAL_FOR_APPLICATIONS, *EVENTS)
 """Those that are tried unless the user names others, in their order."""
 WAYS = {name: FAULTS[name] for name in (*USUAL_FOR_APPLICATIONS, *OF_PROGRAMS)} | {
-    name: Kind(name, name, places=("programs",), random=False, words=words) for name, words in EVENTS.items()
+    name: Kind(name, name, places=("programs",), random=False, words=words)
+    for name, words in (EVENTS | REFUSALS).items()
 }
 """All that ``--fault-kinds`` takes."""
 

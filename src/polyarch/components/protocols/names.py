@@ -11,7 +11,7 @@ OPAQUE = ("TLS message", "HTTP/2 request", "message")
 """The names of calls that can be told apart only by their order."""
 DELIVERY = "delivery"
 """The name of a message that a broker sends to a subscriber."""
-MAIL = "MAIL"
+MAIL = "send mail"
 
 _VALUE = re.compile(
     r"[\w.+-]+@[\w.-]+|[0-9a-f]{8}-[0-9a-f-]{27}|(?<![^\W_])(?!v\d\b)[^\W_]*\d[^\W_]*|[^\W_]{20,}"

@@ -29,6 +29,7 @@ _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
 _SERVICES = re.compile(r"^(services|include)\s*:", re.MULTILINE)
 _APPLICATION = re.compile(r"""^(application|requests)\s*:""", re.MULTILINE)
+_OF_KUBERNETES = [re.compile(rf"""(?m)^["']?{field}["']?\s*:""") for field in ("apiVersion", "kind")]
 _OURS = ("client", "loadclient")
 """Reserved names: Polyarch's own clients in every run."""
 
@@ -49,7 +50,11 @@ def is_system_file(path: str | Path) -> bool:
         return True  # even if the file does not exist: ``read`` reports that
     if path.suffix not in (".yaml", ".yml") or not path.is_file():
         return False
-    return _contains(path, _SERVICES) and not _contains(path, _APPLICATION)
+    return _is_manifest(path) or (_contains(path, _SERVICES) and not _contains(path, _APPLICATION))
+
+
+def _is_manifest(path: Path) -> bool:
+    return os.path.isfile(path) and all(_contains(path, field) for field in _OF_KUBERNETES)
 
 
 def _contains(path: Path, pattern: re.Pattern[str]) -> bool:
@@ -143,6 +148,11 @@ def described(source: str, engine: bool = False, overrides: str = "") -> Descrip
     ``overrides``: further Compose files, one a line.  Its secrets are masked from now on."""
     if source.startswith("$ "):
         found = read_command(shlex.split(source[2:]))
+    elif _is_manifest(Path(source)):
+        raise ValueError(
+            f"{source} is a Kubernetes manifest, which Polyarch cannot run: give it a Compose file that has "
+            "a service for each container, with the same image, command and variables"
+        )
     elif engine:
         from polyarch.own_systems.sandbox.engine.project import read_project
 

@@ -1,0 +1,69 @@
+"""Breaks the stand-ins for outside hosts as whole parts.  Faults at single calls need nothing of this."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.events import Operator
+from polyarch.diagnosis.findings import NOT_TRIED
+from polyarch.diagnosis.record import Finding
+from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.ways import REFUSALS, USUAL
+from polyarch.experiment.studies.outage import Repair
+from polyarch.own_systems.description import Service
+from polyarch.own_systems.stand_ins.records import OutsideHost
+
+_WAYS = ("crash", "pause", *REFUSALS)
+_ADVICE = {
+    "single": "You cannot keep {host} up: queue this work and retry it, or tell the user to come back.",
+    "confirmed-early": "Keep the work in a store until {host} has accepted it, and retry until then.",
+}
+"""In place of the advice that only the host's owner could follow."""
+
+
+class OutsideOperator(Operator):
+    """Also breaks stand-ins."""
+
+    hosts: Sequence[OutsideHost] = ()
+
+    def look_outside(self) -> None:
+        """Learn which hosts have been asked for.  From now on, they can be looked up like services."""
+        subject = self.subject
+        self.hosts = subject.wait(subject.sandbox.outside_hosts)
+        for name in (*self.stand_ins, *(one.rpartition(":")[0] for one in subject.description.outside)):
+            subject.services.setdefault(name, Service(name=name, command=(name,), folder="/"))
+
+    @property
+    def stand_ins(self) -> list[str]:
+        return sorted({one.name for one in self.hosts if one.resolved})
+
+    def outside_experiments(self, ways: Sequence[str]) -> list[tuple[str, str]]:
+        """The pairs of host and way, for the chosen stand-ins that requests reach."""
+        reached = self.reach.services if self.subject.operations else ()
+        hosts = [name for name in self.stand_ins if name in reached and name in (self.chosen or [name])]
+        return [(host, way) for way in _WAYS if way in ways or tuple(ways) == USUAL for host in hosts]
+
+    def advised(self, finding: Finding) -> Finding:
+        """A finding with advice that the user can follow."""
+        if finding.service not in self.stand_ins or finding.cause not in _ADVICE:
+            return finding
+        advice = _ADVICE[finding.cause].format(host=finding.service) + NOT_TRIED
+        return msgspec.structs.replace(finding, advice=advice)
+
+    def peers(self, part: str) -> list[str]:
+        return super().peers(part) if part in self.subject.parts else []
+
+    def twins(self, part: str) -> list[str]:
+        return super().twins(part) or [part]
+
+    async def _strike(self, x: Experimenter, seen: Observed) -> Repair:
+        if seen.part not in self.stand_ins or (operations := self.subject.operations) is None:
+            return await super()._strike(x, seen)
+        seen.process, seen.outage.kill = seen.part, x.now
+        await awaited(operations.disturb_host(seen.part, seen.way))
+        seen.outage.struck = x.now
+        return lambda: awaited(operations.disturb_host(seen.part, ""))
