@@ -7,6 +7,7 @@
 #   make test-all  also the long repetitions and matrices, and the laws
 #   make readme-test  in a fresh clone: install as the README says, and run its commands
 #   make systems  other people's programs, run unmodified and broken; under 10 minutes
+#   make real    six released applications, from polyarch init to an answer (see real.mk)
 #   make docker-test  --on docker, on a private engine that it installs and starts; needs root and Debian
 #                (ENGINE=podman tries Podman; make docker-bench measures there)
 #   make languages  nodes in eight runtimes, 1,000 repeats each; installs Go, Rust, Java, Ruby and Node.js from
@@ -257,6 +258,8 @@ $(FOR_ENGINE)/.installed-%:
 	mkdir -p $(FOR_ENGINE)/compose && ln -sf ../bin/docker-compose $(FOR_ENGINE)/compose/
 	@touch $@
 
+include real.mk
+
 # Each lock holds one layer; the upper ones are resolved under the pins of the first.
 COMPILE := $(UV) pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate \
 	--no-header --no-emit-index-url --no-emit-find-links --upgrade
@@ -276,5 +279,5 @@ lock:
 		--output-file requirements/browser.lock
 
 clean:
-	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) $(REAL) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
 	find src tests benchmarks -name __pycache__ -prune -exec rm -rf {} +
