@@ -96,6 +96,7 @@ MAY_IMPORT = {
         "components.base",
         "components.ledger",
         "components.call_faults",
+        "components.protocols",
         "components.wires",
         "experiment.results.profile",  # the records from which a model is built
         "runtimes.base",

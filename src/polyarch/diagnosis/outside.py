@@ -14,7 +14,6 @@ from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.ways import REFUSALS, USUAL
 from polyarch.experiment.studies.outage import Repair
-from polyarch.own_systems.description import Service
 from polyarch.own_systems.stand_ins.records import OutsideHost
 
 _WAYS = ("crash", "pause", *REFUSALS)
@@ -31,11 +30,8 @@ class OutsideOperator(Operator):
     hosts: Sequence[OutsideHost] = ()
 
     def look_outside(self) -> None:
-        """Learn which hosts have been asked for.  From now on, they can be looked up like services."""
-        subject = self.subject
-        self.hosts = subject.wait(subject.sandbox.outside_hosts)
-        for name in (*self.stand_ins, *(one.rpartition(":")[0] for one in subject.description.outside)):
-            subject.services.setdefault(name, Service(name=name, command=(name,), folder="/"))
+        """Learn which hosts have been asked for."""
+        self.hosts = self.subject.wait(self.subject.sandbox.outside_hosts)
 
     @property
     def stand_ins(self) -> list[str]:

@@ -38,6 +38,7 @@ WORK = {
     "keyed": lambda: call("https://pay.test/charges", b"5", "order-1"),
     "stated": lambda: call("http://listed.test:9000/orders/7", b""),
     "pinned": lambda: call("https://pinned.test", context=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)),
+    "hook": lambda: call("https://pay.test/hooks/T01/dummyDUMMYdummyDUMMYdumm?sig=a", b""),
     "off": lambda: call("https://off.test"),
     "database": lambda: socket.create_connection(("sql.test", 5432)),
     "mail": lambda: [mail(port) for port in (25, 465, 587)],
@@ -91,6 +92,10 @@ class TestLive:
     def test_mail_is_accepted_with_and_without_tls(self, here, lab, do):
         assert do("mail") == "[{}, {}, {}]"
         assert [e.port for e in here.run(lab.exchanges()) if e.what == "MAIL FROM"] == [25, 465, 587]
+
+    def test_the_token_of_a_webhook_is_not_recorded(self, here, lab, do):
+        do("hook")
+        assert here.run(lab.exchanges())[-1].what == "POST /hooks/*/*"
 
     def test_an_answer_can_be_stated(self, do):
         assert json.loads(do("stated")) == {

@@ -12,9 +12,10 @@ import msgspec
 from polyarch.components.base import ComponentError
 from polyarch.components.call_faults import Orders, Seen
 from polyarch.components.ledger import Exchange, told
+from polyarch.components.protocols.http import request_name
 from polyarch.own_systems.amqp import names_in
 from polyarch.own_systems.sandbox.messages import Rule
-from polyarch.own_systems.stand_ins.records import OutsideHost
+from polyarch.own_systems.stand_ins.records import MAIL_PORTS, OutsideHost
 
 __all__ = ["Commander", "obey", "receive", "send"]
 
@@ -37,6 +38,15 @@ async def obey(server: object, command: dict[str, Any], writer: asyncio.StreamWr
     except (ComponentError, OSError) as error:
         answer = {"id": number, "error": str(error)}
     send(writer, msgspec.msgpack.encode(answer))
+
+
+def _without_secrets(exchange: Exchange) -> str:
+    """The words of a call to an outside host.  A webhook has its token in its path, and a login of SMTP can
+    look like any command."""
+    verb, _, target = exchange.what.partition(" ")
+    if exchange.port in MAIL_PORTS:
+        return exchange.what if verb in ("EHLO", "AUTH", "MAIL", "RCPT", "DATA", "QUIT") else "SMTP"
+    return request_name(verb, target) if target.startswith("/") else exchange.what
 
 
 class Commander:
@@ -73,6 +83,8 @@ class Commander:
         found = []
         for recorded in await self.ask("exchanges"):
             exchange = told(recorded)
+            if not exchange.target[-1:].isdigit() and "." in exchange.target:
+                exchange = msgspec.structs.replace(exchange, what=_without_secrets(exchange))
             self.queues |= names_in(recorded[3])
             if exchange.protocol or exchange.status == 101:
                 self._speaks[exchange.connection] = exchange.protocol or "WebSocket"
