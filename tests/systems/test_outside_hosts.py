@@ -23,3 +23,29 @@ stand_ins:
 """)
     run = pa.run(project / "compose.yaml", on="local", ask="POST /orders", duration=0.5, rate=4)
     assert run.operations.ok == run.operations.attempted > 0
+
+
+def examined(project, **options):
+    return pa.run(project / "compose.yaml", on="local", parts="api.pay.test", **options)
+
+
+def test_a_charge_is_repeated_unless_its_key_is_kept(project):
+    found = examined(project, ask=["POST /orders", "POST /sound"], fault_kinds="mute,http-503")
+    twice = " ".join(one.evidence for one in found.findings if one.kind == "twice")
+    assert "POST /orders" in twice, found.text()
+    assert "POST /sound" not in twice
+    assert ("down", "api.pay.test", "http-503") in [one.place for one in found.findings]
+    assert found.exit_code == 0
+
+
+def test_no_target_is_met_if_a_client_rejects_a_stand_in(project):
+    web = project / "web.py"
+    web.write_text(
+        web.read_text().replace(
+            "starttls(context=TLS", "starttls(context=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)"
+        )
+    )
+    found = examined(project, ask="POST /sound", fault_kinds="mute", expect="twice=0")
+    assert "rejected the certificate of the stand-in for smtp.mail.test" in found.remarks[1]
+    assert "web at smtp.mail.test" in found.calls.unknown("twice")
+    assert found.exit_code == 3

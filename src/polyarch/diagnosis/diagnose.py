@@ -30,7 +30,7 @@ from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.findings import Findings, Repeat
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.needs import needs_of
-from polyarch.diagnosis.outside import OutsideOperator
+from polyarch.diagnosis.outside import OutsideOperator, gaps_outside
 from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
@@ -443,6 +443,9 @@ class Examiner(Auditor):
         )
         for series in self.series:
             found = series.recorded(found)
+        if found.calls is not None:
+            calls = found.calls.with_gaps(gaps_outside(self.operator.hosts, self.stores.ignored))
+            found = msgspec.structs.replace(found, calls=calls)
         found = with_power_cuts(found, self.observed, self.power_cuts, self.findings, self.scope.baseline)
         weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
         undecided = *self.undecided, *found.undecided, *weaker

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.calls.record import PROMISED, Gap
 from polyarch.diagnosis.events import Operator
 from polyarch.diagnosis.findings import NOT_TRIED
 from polyarch.diagnosis.record import Finding
@@ -63,3 +64,17 @@ class OutsideOperator(Operator):
         await awaited(operations.disturb_host(seen.part, seen.way))
         seen.outage.struck = x.now
         return lambda: awaited(operations.disturb_host(seen.part, ""))
+
+
+def gaps_outside(hosts: Sequence[OutsideHost], ignored: Collection[str]) -> list[Gap]:
+    """A gap for each stand-in that a service could not talk to."""
+    return [
+        Gap(
+            f"{one.service} at {one.name}",
+            PROMISED,
+            f"What {one.service} sends to {one.name} was not seen.",
+            (one.name,),
+        )
+        for one in hosts
+        if one.resolved and one.is_untested and one.name not in ignored
+    ]

@@ -11,6 +11,7 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.coverage import accounted
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.loads import Loads
+from polyarch.diagnosis.outside import gaps_outside
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.learning import Learner, names_a_write
 from polyarch.diagnosis.runner.visits import Visitor
@@ -20,8 +21,10 @@ from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.feeds.feed import WAITING
+from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE, is_confirmed, names_of
 from polyarch.own_systems.workload.visits import USERS
+from polyarch.runtimes.hints import say
 
 _DRAINING, _IDLE = 30.0, 0.8
 _CONTROLS = 60
@@ -33,6 +36,7 @@ class OwnTrial(Trial):
     """Work that waits in a queue is late, not lost; and the invariants must hold at the end."""
 
     loads: Loads | None = None
+    hosts: Sequence[OutsideHost] = ()
 
     def load(self, load: Load, **options: Any) -> LoadResult:
         """First learn what each write does, and look at the stores."""
@@ -62,6 +66,7 @@ class OwnTrial(Trial):
             accounted(loads.learner),
             {v.name: v for v in verdicts},
         )
+        gaps += gaps_outside(self.hosts, loads.visitor.stores.ignored)
         doubts = [loads.observed[0].gap, *(one.evidence for one in breaches if one.kind == "unclear")]
         doubts += [
             f"some work of {one.name} does not add up to a total"
@@ -87,6 +92,9 @@ class OwnTrial(Trial):
         if self.stopped or self.session.losses:
             return verdicts, metrics
         stores = Stores(Subject(self))
+        self.hosts = stores.subject.wait(stores.subject.sandbox.outside_hosts)
+        for sentence in sentences(self.hosts):
+            say(sentence)
         if stores.names and any(one.name == CONFIRMED and one.broken for one in verdicts):
             self.phase("waiting for the queues")
             left = self.perform(lambda x: _still_queued(x, stores, history))
