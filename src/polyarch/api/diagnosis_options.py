@@ -24,6 +24,7 @@ class DiagnosisOptions:
     junit: str | Path | None
     summary: str | Path | None
     call: str | None = None
+    workers: int | str | None = None
 
     def refuse(self) -> None:
         """``BadUse`` if one is given, for a run without a diagnosis."""

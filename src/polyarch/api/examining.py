@@ -19,6 +19,7 @@ from polyarch.core.durations import parse_duration
 from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
 from polyarch.diagnosis.calls.aims import RACE, parse_call
+from polyarch.diagnosis.copies.shares import MOST
 from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
 from polyarch.diagnosis.findings import REPLACE
 from polyarch.diagnosis.fix import remedies, with_results
@@ -77,14 +78,17 @@ class Examination(DiagnosisOptions):
         races, is_usual = not ways or RACE in ways, not ways
         ways = [way for way in ways if way != RACE]
         if self.quick and ways not in ([], ["crash"]):
-            raise BadUse("--quick means --fault-kinds crash: give only one of them")
+            raise BadUse("--quick chooses its own faults, so --fault-kinds can then name only crash and race")
         try:
             limit = _LIMIT if self.time_limit is None else parse_duration(str(self.time_limit))
         except ValueError:
             limit = 0.0
         if limit <= 0:
             raise BadUse(f"--time-limit takes a duration such as 90s or 10min, not {self.time_limit!r}")
+        if self.workers is not None and str(self.workers) not in map(str, range(1, MOST + 1)):
+            raise BadUse(f"--workers takes a number of copies from 1 to {MOST}, not {self.workers!r}")
         return Scope(
+            copies=None if self.workers is None else int(self.workers),
             parts=_chosen("--parts", self.parts, running),
             ways=(["crash"] if self.quick else USUAL) if is_usual else ways,
             races=races,
@@ -104,7 +108,7 @@ class Examination(DiagnosisOptions):
             for name, value in made.values.items()
             if name not in ("file", "engine", "logs") and value != made.parameters[name].default
         }
-        values |= dict.fromkeys(("on", "quick", "fix", "baseline", "call")) | {
+        values |= dict.fromkeys(("on", "quick", "fix", "baseline", "call", "workers")) | {
             "parts": part,
             "fault_kinds": way,
         }

@@ -25,6 +25,7 @@ from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.trial.trial import run as _run
+from polyarch.own_systems.readers.detect import is_system
 from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ def run(
     parts: str | Sequence[str] = (),
     fault_kinds: str | Sequence[str] = (),
     call: str | None = None,
+    workers: int | str | None = None,
     time_limit: float | str | None = None,
     traffic: str | None = None,
     baseline: str | Path | None = None,
@@ -87,7 +89,8 @@ def run(
     ``lost=0``, which determine the ``exit_code``.
 
     Given a Compose file or a Procfile, it starts the described services unmodified, measures the cost of a
-    request, and breaks one part after another (``quick``: only kills them).  With a duration, clients, a
+    request, and breaks one part after another (``quick``: only kills, lost replies to writes, and the
+    likeliest races), on ``workers`` copies side by side.  With a duration, clients, a
     trace or faults it runs only these.  ``ask`` specifies the users' requests.  ``early`` is called with the
     costs of requests as soon as they are known, before any fault.  ``parts`` and ``fault_kinds`` choose the
     experiments, of which none begins after ``time_limit`` (30 minutes).  ``traffic``: a command that sends
@@ -102,9 +105,12 @@ def run(
             trace=trace, speedup=speedup, latency=latency, bandwidth=bandwidth, handler_cost=handler_cost,
             disk_sync=disk_sync, per_process=per_process, place=place, isolation=isolation, profile=profile,
         )  # fmt: skip
+        if workers is not None and not is_system(resolve.without_settings(str(architecture))):
+            parameters, workers = {**parameters, "workers": workers}, None  # a parameter of that name
         diagnosing = DiagnosisOptions(
             quick=quick, parts=parts, fault_kinds=fault_kinds, time_limit=time_limit, traffic=traffic,
             baseline=baseline, fix=fix, save_fix=save_fix, junit=junit, summary=summary, call=call,
+            workers=workers,
         )  # fmt: skip
         question = resolve.question(architecture, job, conditions, parameters)
         check_file("--record", record)

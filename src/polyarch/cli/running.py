@@ -30,14 +30,18 @@ class Examination:
         str,
         Option(
             help=f"Fault kinds to inject: any of {', '.join(OF_PROGRAMS)}, "
-            "and the events deploy, idle-restart, late-start and backlog.  "
-            f"[default: {','.join(USUAL_FOR_APPLICATIONS)} and the events]",
+            "race, and the events deploy, idle-restart, late-start and backlog.  "
+            f"[default: {','.join(USUAL_FOR_APPLICATIONS)},race and the events]",
             show_default=False,
         ),
     ] = ""
     call: Annotated[
         str | None,
         Option(help="Break only this call, as a finding names it: 'POST /pay: web>bank POST /charge'."),
+    ] = None
+    workers: Annotated[
+        str | None,
+        Option(help="Copies of the system that share the experiments.  [default: as cores and memory allow]"),
     ] = None
     time_limit: Annotated[
         str | None, Option(help="Stop starting new experiments after this time.  [default: 30min]")
@@ -82,7 +86,8 @@ def run_(
     ] = None,
     front: Annotated[str | None, Option(help="Your own system: the service that users talk to.")] = None,
     quick: Annotated[
-        bool, Option(help="Your own system: inject only crashes, and lost replies to writes.", negative=())
+        bool,
+        Option(help="Your own system: only crashes, lost replies to writes, and likely races.", negative=()),
     ] = False,
     examination: Examination = Examination(),
     allow: options.Allow = None,
@@ -105,6 +110,11 @@ def run_(
     """
     own = {"ask": "\n".join(ask), "allow": allow, "logs": logs, "audit": audit, "front": front}
     parameters = {**parameters, **{name: value for name, value in own.items() if value}}
+    if examination.workers and (serve or "," in (load.isolation or "")):  # a parameter of that name
+        parameters["workers"], examination = (
+            examination.workers,
+            dataclasses.replace(examination, workers=None),
+        )
     if serve:
         from polyarch.api.own_system import in_a_sandbox
 

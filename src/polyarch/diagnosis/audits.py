@@ -78,7 +78,8 @@ class Auditor:
             return
         self.trial.phase("looking for the confirmed writes")
         restarted = kills(seen.way) or seen.way in EVENTS
-        audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=restarted))
+        everything = restarted and self.trial.perform(lambda x: x.client.may_have_lost())
+        audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=everything))
         if audit is not None:
             self.audit = audit
             self.work.blame(self.users.history, audit, len(self.observed) - 1, lost=settled)

@@ -7,14 +7,16 @@ what is still broken, so that no failure is attributed to the next part.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import dataclasses
 import functools
-import math
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
+import psutil
 
 from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
@@ -24,64 +26,47 @@ from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.caches import Caches
 from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
+from polyarch.diagnosis.cards import card_for
 from polyarch.diagnosis.caveats import Caveats
 from polyarch.diagnosis.consequences import Answers
+from polyarch.diagnosis.copies.merging import merged, ranked
+from polyarch.diagnosis.copies.shares import Contribution, Share, Start, affordable, shared
 from polyarch.diagnosis.costs import service_of
-from polyarch.diagnosis.findings import Findings, Repeat
+from polyarch.diagnosis.findings import Findings
+from polyarch.diagnosis.guessing import way_out
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.needs import needs_of
 from polyarch.diagnosis.outside import OutsideOperator, gaps_outside
 from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
+from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import held
-from polyarch.diagnosis.timeouts import longest_timeout
 from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.under_load import UnderLoad
 from polyarch.diagnosis.users import Scripted, Users
-from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
+from polyarch.diagnosis.ways import EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
 from polyarch.diagnosis.workers import needs_no_workers
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.results.run import BlastRadius, Consequences, RunRecord, by_kind, operations_of
-from polyarch.experiment.studies.outage import card_of
+from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of
 from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial, record_of
+from polyarch.experiment.workers.pool import can_fork
 from polyarch.own_systems.description import is_dashboard
 from polyarch.own_systems.invariants import invariants_in
 from polyarch.own_systems.stand_ins.records import sentences
+from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE, is_confirmed
 from polyarch.runtimes.base import SessionError
 
 __all__ = ["Costs", "Diagnosis", "Examiner", "Part", "Scope", "SessionError", "diagnose"]
 
+_BRIEF, _LONG = 7.0, 25.0
+"""Seconds that an experiment is expected to take; the second value: if it waits for timeouts."""
 _REPETITIONS = 2
 """Number of times that a finding must come again before it counts as new, unless it is about data."""
-
-
-@dataclasses.dataclass(frozen=True, kw_only=True)
-class Scope:
-    """What a diagnosis does."""
-
-    parts: Sequence[str] = ()
-    """The services to break; none: all."""
-    ways: Sequence[str] = USUAL
-    quick: bool = False
-    """Whether the user has asked for the quick diagnosis."""
-    call: str = ""
-    """The only call to break; then no part is broken as a whole."""
-    only: Sequence[tuple[str, str]] = ()
-    """The pairs of part and way, if not all of them."""
-    seconds: float = math.inf
-    """After which no further experiment begins."""
-    longest_timeout: float = dataclasses.field(default_factory=longest_timeout)
-    traffic: str = ""
-    """The command that sends the requests, in place of the job."""
-    baseline: Diagnosis | None = None
-    repeat: Repeat = lambda part, way: ""
-    races: bool = False
-    """Whether requests are also made to overlap."""
 
 
 def diagnose(
@@ -95,23 +80,56 @@ def diagnose(
     killed.  ``early`` is called with the first results.  ``Interrupted``: Ctrl-C ended it early."""
     if POWER in scope.ways and question.runtime == "cluster":
         raise ValueError("--fault-kinds power requires --on local or --on docker")
+    scope = dataclasses.replace(scope, ways=("crash",), quick=True) if quick else scope
+    is_alone = scope.traffic or scope.call or question.runtime == "cluster" or not can_fork()
+    further = functools.partial(_further_copy, question, scope, time.monotonic())
+    with (
+        shared(1 if is_alone else scope.copies, further) as share,
+        _examiner(question, scope, share) as first,
+    ):
+        return first.run(early)
+
+
+@contextlib.contextmanager
+def _examiner(question: Question, scope: Scope, share: Share) -> Iterator[Examiner]:
     trial, users = Trial(question), None
     try:
         users = Traffic(trial, scope.traffic) if scope.traffic else Scripted(trial)
-        scope = dataclasses.replace(scope, ways=("crash",), quick=True) if quick else scope
-        return Examiner(trial, users, scope).run(early)
+        yield Examiner(trial, users, scope, share)
     finally:
         trial.close()
         if users is not None:
             users.close()
 
 
+def _further_copy(
+    question: Question, scope: Scope, began: float, share: Share, start: Start
+) -> Contribution | None:
+    """A copy takes part only if the same requests work in it as in the first."""
+    system = OwnSystem(**{**question.architecture.values, "logs": f"{start.logs}/copy-{share.number + 1}"})
+    question = dataclasses.replace(question, architecture=system, rate=start.rate, progress=lambda *_: None)
+    scope = dataclasses.replace(scope, seconds=scope.seconds - (time.monotonic() - began), races=False)
+    with _examiner(question, scope, share) as examiner:
+        examiner.prover.allow_writes(scope.baseline)
+        examiner.prove(None)
+        if sorted(examiner.prover.usual) != start.requests or examiner.prover.failing(0.0):
+            return None
+        try:
+            record = examiner.examine()
+        except Interrupted as interrupted:
+            record = interrupted.record
+    return Contribution(record, examiner.done) if examiner.done else None
+
+
 class Examiner(Auditor):
     """The steps of a diagnosis, and their results."""
 
-    def __init__(self, trial: Trial, users: Users, scope: Scope) -> None:
+    def __init__(self, trial: Trial, users: Users, scope: Scope, share: Share | None = None) -> None:
         super().__init__(trial, users)
-        self.scope = scope
+        self.scope, self.share = scope, share or Share()
+        self.done: list[tuple[str, str]] = []
+        """The experiments on whole parts that this copy has finished."""
+        psutil.cpu_percent()  # the next call tells how busy the cores have been since
         self.prover = Prover(trial, users)
         self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
@@ -126,14 +144,32 @@ class Examiner(Auditor):
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
         self.prover.allow_writes(self.scope.baseline)
         self.prove(early)
+        return self.examine()
+
+    def examine(self) -> Diagnosis:
+        """All experiments, after the proof."""
         try:
             if self.prepare():
+                self.start_copies()
                 self.break_all()
                 self.look_without_workers()
                 self.cut_power()
         except KeyboardInterrupt:
+            self.share.interrupt()
             raise Interrupted(msgspec.structs.replace(self.stop(), interrupted=True)) from None
         return self.record()
+
+    def start_copies(self) -> None:
+        """Copies must not meet, so a system that reaches anything outside its run gets none."""
+        copies, sandbox = len(self.share.forks) + 1, self.subject.sandbox
+        if copies > 1 and (why := way_out(sandbox)):
+            self.remarks += [f"only one copy runs, because {why}"] * self.share.fixed
+            copies = 1
+        elif copies > 1 and not self.share.fixed:
+            work = sum(_LONG if way in ("pause", "partition") else _BRIEF for _, way in self.experiments())
+            start, busy = time.monotonic() - self.trial.began, psutil.cpu_percent() / 100
+            copies = min(copies, affordable(work, start, busy, sum(self.memory.values())))
+        self.share.start(Start(copies, self.users.rate, sorted(self.prover.usual), sandbox.description.logs))
 
     def stop(self) -> Diagnosis:
         """The results so far, without another look at the system."""
@@ -246,8 +282,12 @@ class Examiner(Auditor):
     def break_all(self) -> None:
         self.series = self.further_series()
         waiting = [experiment for series in self.series for experiment in series.planned()]
+        waiting = [] if self.share.number else waiting
         self.caller_was_killed = any(one.way == "crash" for one in waiting)
-        waiting += [Experiment(*one, functools.partial(self.break_one, *one)) for one in self.experiments()]
+        waiting += [
+            Experiment(*one, functools.partial(self.break_one, *one), shared=True)
+            for one in self.experiments()
+        ]
         if invariants_in(self.subject.description):  # a mere repetition may break them for good
             waiting.sort(key=lambda one: one.way in ("retry", "race"))
         self.untried = waiting
@@ -256,22 +296,48 @@ class Examiner(Auditor):
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
         if all(one.way == "retry" for one in waiting) and not self.scope.call:
             self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")
-        while waiting and self.breaker.usual and time.monotonic() < self.trial.began + self.scope.seconds:
-            before, latest = self.breaker.usual, waiting.pop(0)
-            latest.run()
-            for series in self.series:
-                series.after(latest)
-            given_up = ", ".join(kind for kind in before if kind not in self.breaker.usual)
-            if given_up and waiting and self.breaker.usual:
-                self.undecided.append(
-                    f"{given_up} never worked again after the {latest.way} of {latest.part}, so later "
-                    "experiments could not use it"
-                )
+        products = [name for name, service in self.subject.services.items() if service.what]
+        for one in [*waiting]:
+            is_whole = not self.share.number or self.breaker.usual == self.prover.usual
+            # What one store loses may show only at the kill of another, so one copy kills them all.
+            name = "kills" if one.way == "crash" and one.part in products else f"{one.part} {one.way}"
+            if is_whole and self.can_go_on and (not one.shared or self.share.takes(name)):
+                self.perform_one(one)
+        if self.share.number:
+            return
+        if self.share.forks:
+            self.trial.phase("waiting for the other copies")
+            self.share.wait(lambda: self.subject.wait(lambda: asyncio.sleep(0.2)))
+        self.remarks += [f"a further copy has failed: {why}" for why in self.share.failures[:1]]
+        elsewhere = {place for one in self.share.contributions for place in one.done}
+        waiting[:] = [one for one in waiting if not one.shared or one[:2] not in elsewhere]
+        while waiting and self.can_go_on:
+            self.perform_one(waiting[0])
         if waiting:
             why = "the time limit was reached" if self.breaker.usual else "no request works any more"
-            left = ", ".join(f"{way} of {part}" for part, way, _ in waiting[:3])
+            left = ", ".join(f"{one.way} of {one.part}" for one in waiting[:3])
             more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
             self.undecided.append(f"{why}, so these were not tried: {left}{more}")
+
+    @property
+    def can_go_on(self) -> bool:
+        """Whether some request works, and there is time left."""
+        return bool(self.breaker.usual) and time.monotonic() < self.trial.began + self.scope.seconds
+
+    def perform_one(self, latest: Experiment) -> None:
+        """Run an experiment, and let every series look at the system afterwards."""
+        before = self.breaker.usual
+        self.untried.remove(latest)
+        latest.run()
+        for series in self.series:
+            series.after(latest)
+        self.done += [(latest.part, latest.way)] * latest.shared
+        given_up = ", ".join(kind for kind in before if kind not in self.breaker.usual)
+        if given_up and self.untried and self.breaker.usual and not self.share.number:
+            self.undecided.append(
+                f"{given_up} never worked again after the {latest.way} of {latest.part}, so later "
+                "experiments could not use it"
+            )
 
     def look_without_workers(self) -> None:
         """If only the read-backs speak for a broken worker, find out whether they depend on it."""
@@ -381,16 +447,10 @@ class Examiner(Auditor):
         for at, seen in enumerate(self.observed):
             wrong = work.get(at, Counter())
             findings += self.compared(self.findings.of(seen, wrong, checked or 0), seen, wrong["lost"])
-        for one in (one for seen in self.observed if self.totals for one in self.totals.of(seen)):
-            if not any(
-                other.kind == one.kind and (other.call or other.place == one.place) for other in findings
-            ):
-                findings += self.compared([one], None)  # a fault at one call explains it better
+            findings += self.compared([*self.totals.of(seen)] if self.totals else [], None)
         for name in (seen.part for seen in self.observed if seen.way == self.scope.ways[0]):
             if contents := next((s.before for s in self.observed if s.part == name and s.before), None):
                 findings += self.compared(list(self.findings.of_store(name, contents)), None)
-        # A crash is easier to understand from a plain outage than from a fault at one call.
-        findings.sort(key=lambda one: bool(one.call) and one.cause == "no-restart-policy")
         felt = {(f.part, f.fault) for f in findings if f.kind == "down"}
         felt |= {(s.part, s.way) for s in self.observed if s.outage.dead}
         felt |= {(s.part, s.way) for at, s in enumerate(self.observed) if work.get(at, Counter())["lost"]}
@@ -431,7 +491,7 @@ class Examiner(Auditor):
             runtime=q.runtime,
             logs=subject.sandbox.description.logs,
             proof=self.proof,
-            findings=tuple(sorted(findings, key=lambda one: (one.rank, not one.surprises))),
+            findings=ranked(findings),
             needs=tuple(need for seen in judged if not self.shows_little(seen) for need in needs_of(seen)),
             timeouts=tuple(wait for seen in judged for wait in seen.waits),
             examined=self.examined(),
@@ -447,9 +507,13 @@ class Examiner(Auditor):
             calls = found.calls.with_gaps(gaps_outside(self.operator.hosts, self.stores.ignored))
             found = msgspec.structs.replace(found, calls=calls)
         found = with_power_cuts(found, self.observed, self.power_cuts, self.findings, self.scope.baseline)
-        weaker = weaker_than(found, self.scope.baseline) if self.scope.baseline else []
+        if others := [one.record for one in self.share.contributions]:
+            found = merged(found, others, self.experiments())
+        weaker = (
+            weaker_than(found, self.scope.baseline) if self.scope.baseline and not self.share.number else []
+        )
         undecided = *self.undecided, *found.undecided, *weaker
-        return self.caveats.applied(msgspec.structs.replace(found, undecided=undecided))
+        return self.caveats.applied(msgspec.structs.replace(found, undecided=tuple(dict.fromkeys(undecided))))
 
     def examined(self) -> dict[str, tuple[str, ...]]:
         """By kind of fault, the chosen parts for which no experiment is left."""
@@ -458,7 +522,9 @@ class Examiner(Auditor):
             self.scope.parts or [*self.subject.parts, *self.operator.stand_ins],
         )
         ways = [
-            way for way in self.scope.ways if self.observed and (way not in EVENTS or self.operator.can(way))
+            way
+            for way in self.scope.ways
+            if (self.observed or self.share.contributions) and (way not in EVENTS or self.operator.can(way))
         ]
         ways += ["race"] if self.scope.races and not any(way == "race" for _, way in left) else []
         return {way: tuple(part for part in parts if (part, way) not in left) for way in ways}
@@ -490,24 +556,8 @@ class Examiner(Auditor):
         )  # fmt: skip
 
     def card(self, seen: Observed, work: Counter[str]) -> BlastRadius:
-        outage = seen.outage
-        where = seen.part, seen.process, seen.way
-        kinds = outage.kinds
-        if seen.way in EVENTS:
-            met_work = seen.interrupted or seen.way not in (DEPLOY, BACKLOG)
-            kinds = {done.name: True for done in outage.hit if done.outcome == "ok" and met_work}
-        card = card_of(self.trial.question, outage, kinds, *where, self.users.rate, seen.seconds)
-        consequences = Consequences(
-            ended=seen.ended, stay_down=seen.stay_down,
-            changed=seen.changed, lasting=tuple(seen.lasting), lost=work["lost"], twice=work["twice"],
-            unreported=work["unreported"],
-        )  # fmt: skip
-        return msgspec.structs.replace(
-            card,
-            consequences=None if consequences == Consequences() else consequences,
-            recovery_s=card.recovery_s if seen.recovered else None,
-            working=() if self.shows_little(seen) else card.working,
-        )
+        card = card_for(self.trial.question, seen, work, self.users.rate)
+        return msgspec.structs.replace(card, working=()) if self.shows_little(seen) else card
 
     def shows_little(self, seen: Observed) -> bool:
         """Whether requests may have succeeded only because none needed the broken process just then."""

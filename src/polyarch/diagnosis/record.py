@@ -239,6 +239,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     quick: bool = False
     workers_unchecked: bool = False
     """Whether the checked writes are found even if no worker does its part."""
+    copies: int = 1
+    """The number of copies of the system that shared the experiments."""
 
     @property
     def experiments(self) -> tuple[BlastRadius, ...]:

@@ -14,6 +14,8 @@ class Experiment(NamedTuple):
     part: str
     way: str
     run: Callable[[], None]
+    shared: bool = False
+    """Whether any copy of the system may run it."""
 
 
 class Series:

@@ -17,6 +17,7 @@ from polyarch.diagnosis.runner.learning import Learner, Request
 from polyarch.diagnosis.stores import counted
 from polyarch.diagnosis.usual.facts import Place, facts_of
 
+UNMATCHED = "of ignore matches nothing that this run has seen"
 _WHY = {"late": "its work still waited in a queue", "missed": "the call could not be found again"}
 
 
@@ -85,7 +86,7 @@ def unmatched(learner: Learner, results: Sequence[Result]) -> Iterator[str]:
             names |= {(Place(row.store, row.table), name) for name in json.loads(row.after or "{}")}
     for entry in visitor.context.ignored:
         if not any(p.matches(entry, c) or p.matches(entry.partition("=")[0].strip(), c) for p, c in names):
-            yield f"the entry {entry!r} of ignore matches nothing that this run has seen"
+            yield f"the entry {entry!r} {UNMATCHED}"
 
 
 def _of_request(request: Request, results: Sequence[Result]) -> RequestCalls:

@@ -58,7 +58,7 @@ def pairs_of(request: Request, requests: Sequence[Request]) -> Iterator[Pair]:
     if request.usual.workers:
         yield Pair(request, None)
     own = [one for one in requests if one.route is request.route]
-    for other in requests:
+    for other in sorted(requests, key=lambda one: (one is not request, one not in own)):
         is_next = other in own and abs(own.index(other) - own.index(request)) == 1
         between = request.route.requests[request.at : other.at]
         needs_value = any(name in other.label for one in between for name in one.step.capture)

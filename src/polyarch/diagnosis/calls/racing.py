@@ -23,6 +23,7 @@ from polyarch.diagnosis.usual.requests import Usual
 
 _SAMPLES, _CONFIRMED = 2, 5
 """Undisturbed runs of each order: at first, and before a finding."""
+_QUICK_PAIRS = 3
 _PATIENT, _SOON = 1.0, 6
 """Seconds for which a worker's result is awaited, and the repetitions within which any limit is sought."""
 
@@ -97,6 +98,7 @@ class Races(Series):
 
     def _race_all(self, request: Request) -> None:
         pairs = [pair for pair in pairs_of(request, self.calls.requests) if self._points(pair)]
+        pairs = pairs[:_QUICK_PAIRS] if self.choice.quick else pairs
         if pairs and not self.calls.is_ready(request):
             self._doubt(pairs[0], "its visit no longer works")
             return

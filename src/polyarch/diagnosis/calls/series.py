@@ -150,7 +150,10 @@ class CallFaults(Series):
         for request in (
             one for route in learner.routes for one in route.requests if one.writes and one.calls
         ):
-            is_known = any(one.calls.keys() == request.calls.keys() for one in self.requests)
+            is_known = any(
+                {*one.usual.writes} == {*request.usual.writes} and one.name == request.name
+                for one in self.requests
+            )
             is_cached = request.usual.is_read and not request.usual.effect.patterns
             if (
                 not is_known

@@ -34,7 +34,10 @@ def account(usual: Usual) -> list[Write]:
     context = usual.context
     if usual.name in context.ignored:
         return [Write("ignored", "")]
-    found = [*(_of_call(usual, call) for call in usual.writes), *_without_a_call(usual)]
+    # A query without a table may call a function that writes.  If its store stays the same, it has not.
+    quiet = {*context.feeds} - {change.store for one in usual.samples for change in one.changes}
+    writes = (call for call in usual.writes if call.name != "SELECT" or call.callee not in quiet)
+    found = [*(_of_call(usual, call) for call in writes), *_without_a_call(usual)]
     rare = [[t.call for t in one.calls if is_write(t) and t.call not in usual.calls] for one in usual.samples]
     if all(rare) and not usual.is_ignored(call := rare[0][0]):
         why = f"its calls differ from visit to visit, such as {call.name}"

@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 from polyarch.diagnosis.checkers.wording import described, name_of, told
 from polyarch.diagnosis.checkers.work import Item
 from polyarch.diagnosis.observation import Observation
-from polyarch.diagnosis.usual.effects import Pattern
+from polyarch.diagnosis.usual.effects import Comparison, Pattern
 from polyarch.diagnosis.usual.facts import KEY, Fact
 from polyarch.diagnosis.usual.requests import Usual
 
@@ -63,6 +63,8 @@ def _beside(usual: Usual, seen: Observation) -> Overlap:
     for work, times in compared.times.items():
         if times != 1 and work not in varied and not usual.is_optional(work):
             clause = told(work.kind, work.cells, work.least, compared.amounts[work])
+            if swapped := _swapped(work, compared):
+                clause = swapped
             doubtful = usual.is_doubtful(work) and work.kind.verb not in ("rise", "fall")
             wrong.append(Item("repeated" if times > 1 else "missing", work.kind, clause, doubtful))
     steady = [same[0] for same in zip(*(one.probes for one in usual.samples)) if len({*same}) == 1]
@@ -73,6 +75,16 @@ def _beside(usual: Usual, seen: Observation) -> Overlap:
     if (firm := [one for one in wrong if not one.doubtful]) or reads or is_generous:
         return Overlap("race", usual, sorted(firm, key=lambda one: one.state != "repeated"), reads)
     return Overlap("unclear" if wrong else "serial", usual, wrong)
+
+
+def _swapped(work: Pattern, compared: Comparison) -> str:
+    """A clause, if rows that usually differ in some column are alike."""
+    same = [one for one, times in compared.times.items() if one.kind == work.kind and times != 1]
+    more, fewer = ([one for one in same if (compared.times[one] > 1) == is_more] for is_more in (True, False))
+    if not more or not fewer or work.kind.verb != "insert":
+        return ""
+    column = min(column for column, _ in more[0].cells ^ fewer[0].cells)
+    return f"two new {work.kind.unit}s have the same {name_of(work.kind, column)}"
 
 
 def repeats_its_work(once: Usual, twice: Usual) -> bool:

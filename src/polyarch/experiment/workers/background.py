@@ -37,7 +37,7 @@ def in_a_loop() -> bool:
 
 def in_a_fork(work: Callable[[Tell | None], T], tell: Tell | None) -> T:
     """Run the work in a fork and wait for the result.  Its exceptions are raised here."""
-    with _fork(work, tells=tell is not None) as pipe:
+    with forked(work, tells=tell is not None) as pipe:
         while True:
             if (done := _heard(pipe, tell)) is not None:
                 return done[0]  # type: ignore[no-any-return]
@@ -46,7 +46,7 @@ def in_a_fork(work: Callable[[Tell | None], T], tell: Tell | None) -> T:
 async def awaited_in_a_fork(work: Callable[[Tell | None], T], tell: Tell | None) -> T:
     """Like ``in_a_fork``, while the event loop continues."""
     loop, ready = asyncio.get_running_loop(), asyncio.Event()
-    with _fork(work, tells=tell is not None) as pipe:
+    with forked(work, tells=tell is not None) as pipe:
         loop.add_reader(pipe.fileno(), ready.set)
         try:
             while True:
@@ -72,7 +72,8 @@ def _heard(pipe: Connection, tell: Tell | None) -> tuple[Any] | None:
 
 
 @contextlib.contextmanager
-def _fork(work: Callable[[Tell | None], Any], *, tells: bool) -> Iterator[Connection]:
+def forked(work: Callable[[Tell | None], Any], *, tells: bool) -> Iterator[Connection]:
+    """Start the work in a fork, which ends with the context.  Yields the pipe on which it reports."""
     ours, theirs = Pipe()
     sys.stdout.flush()
     sys.stderr.flush()
@@ -97,6 +98,7 @@ def _serve(work: Callable[[Tell | None], Any], pipe: Connection, tell: Tell | No
     signal.set_wakeup_fd(-1)  # it would wake the program's event loop
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, _end)
+    signal.setitimer(signal.ITIMER_REAL, 0)  # that of the hints
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)

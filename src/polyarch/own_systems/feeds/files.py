@@ -51,6 +51,7 @@ class Files:
 
     def __init__(self, scratch: str) -> None:
         self.scratch = scratch
+        self.stamps: dict[str, dict[str, tuple[int, int]]] = {}
         self.known: dict[str, dict[str, _File]] = {}
 
     def changes(self, folders: Sequence[Folder]) -> dict[str, Any]:
@@ -63,7 +64,10 @@ class Files:
             if len(stamps) > MOST_FILES:
                 hidden[folder.shown] = f"it has more than {MOST_FILES:,} files"
                 continue
-            for name in sorted({*known, *stamps}):
+            changed = {name for name, _ in stamps.items() ^ self.stamps.get(folder.path, {}).items()}
+            changed |= {name.rpartition("-")[0] for name in changed if name.endswith(_JOURNALS)}
+            self.stamps[folder.path] = stamps
+            for name in sorted(name for name in changed if name in known or name in stamps):
                 stamp = tuple(stamps[name + end] for end in ("", *_JOURNALS) if name + end in stamps)
                 is_journal = name.endswith((*_JOURNALS, "-shm")) and name.rpartition("-")[0] in stamps
                 if is_journal or (name in known and known[name].stamp == stamp):

@@ -24,6 +24,7 @@ _MISSING = re.compile(r"not.?found|no such|not exist|unknown|missing|no \w+ (?:f
 """An error with these words means that the work is not there; any other leaves that open."""
 _NEVER_WRITTEN = ("9100000000000001", "9200000000000002")
 """Beyond the values of ``{unique}``."""
+_SAMPLE = 15
 _GIVE_UP = 5
 """Number of unanswered read-backs in a row after which the system is taken to be down."""
 
@@ -110,6 +111,19 @@ class ReadBacks:
             and write.how.kind not in blind
             and (write.times or not write.is_doubtful)
         }
+
+    @property
+    def misses_any(self) -> bool:
+        """Whether a confirmed write was not found."""
+        return any(write.confirmed and not write.times for write in self._writes)
+
+    async def has_lost(self, latest: Session) -> bool:
+        """Whether the latest of the writes that were found, or a sample of the others, have changed."""
+        found, self._latest = [write for write in self._writes if write.times], None
+        for write in *found[-_SAMPLE:], *found[: -_SAMPLE : 1 + len(found) // _SAMPLE]:
+            if self._times(write.how.kind, await self._answer(write, latest)) != write.times:
+                return True
+        return False
 
     async def _control(self, seeing: set[tuple[str, str]]) -> None:
         """Look again after a new login, because many sites answer "not found" to a user whom they have

@@ -262,6 +262,12 @@ class User(Node, Asking):
         raise failure_from_wire(f"http-{response.status}", f"{method} {target}", True)
 
     @rpc(timeout=_READING)
+    async def may_have_lost(self) -> bool:
+        """Whether all writes should be read back, because a new one or one of a sample is missing."""
+        await self.read_back(False)
+        return self.writes.misses_any or await self.writes.has_lost(self.latest)
+
+    @rpc(timeout=_READING)
     async def read_back(self, everything: bool) -> dict[str, int]:
         """See ``ReadBacks.read``."""
         self.patient_until = self.now + _LIMITED

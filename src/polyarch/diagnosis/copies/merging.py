@@ -1,0 +1,86 @@
+"""Makes one record of those of several copies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from polyarch.core import Verdict
+from polyarch.diagnosis.calls.coverage import UNMATCHED
+from polyarch.diagnosis.record import CONFIRMED, Diagnosis, Finding
+from polyarch.own_systems.workload.job import ACCEPTED
+
+
+def merged(first: Diagnosis, others: Sequence[Diagnosis], order: Sequence[tuple[str, str]]) -> Diagnosis:
+    """``order``: the experiments, as one copy would have run them."""
+    if not others:
+        return first
+    every, turns = [first, *others], {place: at for at, place in enumerate(order)}
+
+    def joined(field: str) -> list[Any]:
+        return [one for record in every for one in getattr(record, field) or ()]
+
+    def in_turn(field: str, part: str, way: str) -> tuple[Any, ...]:
+        return tuple(
+            sorted(
+                joined(field),
+                key=lambda one: turns.get((getattr(one, part), getattr(one, way, "pause")), len(turns)),
+            )
+        )
+
+    counts = [one.writes_checked for one in every if one.writes_checked is not None]
+    lost, calls = sum(one.writes_lost for one in every), first.calls
+    if calls is not None:
+        struck = {one.request for one in calls.requests if any(call.struck for call in one.calls)}
+        gaps = (gap for one in others if one.calls for gap in one.calls.gaps)
+        calls = calls.with_gaps(gap for gap in gaps if gap.request not in struck and gap not in calls.gaps)
+    verdicts = combined(
+        [*first.run.verdicts, *(v for one in others for v in one.run.verdicts if v.name != ACCEPTED)]
+    )
+    missing = f"{lost} of {sum(counts)} confirmed writes are missing"
+    verdicts = [
+        replace(v, detail=missing) if v.name == CONFIRMED and (lost or v.holds) else v for v in verdicts
+    ]
+    findings = [one for one in first.findings or () if one.call]
+    findings += [one for one in in_turn("findings", "part", "fault") if not one.call]
+    exercised = {part.name for part in joined("parts") if part.exercised}
+    return replace(
+        first, failures=in_turn("failures", "role", "way"), events=in_turn("events", "role", "way"),
+        needs=in_turn("needs", "part", "fault"), timeouts=in_turn("timeouts", "part", "fault"),
+        findings=ranked(findings),
+        parts=tuple(replace(part, exercised=part.name in exercised) for part in first.parts),
+        remarks=tuple(dict.fromkeys([*first.remarks, *(r for r in joined("remarks") if UNMATCHED not in r)])),
+        undecided=tuple(dict.fromkeys(joined("undecided"))),
+        writes_checked=sum(counts) if counts else None, writes_lost=lost, calls=calls, copies=len(every),
+        stores_checked={name: held for one in every for name, held in one.stores_checked.items()},
+        power_cuts={name: said for one in every for name, said in one.power_cuts.items()},
+        workers_unchecked=any(one.workers_unchecked for one in every),
+        run=replace(first.run, verdicts=tuple(verdicts)),
+    )  # fmt: skip
+
+
+def combined(verdicts: Iterable[Verdict]) -> list[Verdict]:
+    """One of each name: broken outranks unknown, which outranks holds."""
+    by_name: dict[str, list[Verdict]] = {}
+    for verdict in verdicts:
+        by_name.setdefault(verdict.name, []).append(verdict)
+    return [
+        max(those, key=lambda one: (one.broken, one.holds is False, one.undecided, one.holds is None))
+        for those in by_name.values()
+    ]
+
+
+def ranked(findings: Sequence[Finding]) -> tuple[Finding, ...]:
+    """The worst first.  Wrong totals are left out if a fault at one call, or a read-back, shows the same."""
+
+    def is_explained(one: Finding) -> bool:
+        others = (other for other in findings if other.kind == one.kind and other.cause != "totals")
+        return one.cause == "totals" and any(other.call or other.place == one.place for other in others)
+
+    def turn(one: Finding) -> tuple[object, ...]:
+        # A crash is easier to understand from a plain outage than from a fault at one call.
+        return one.rank, not one.surprises, bool(one.call) and one.cause == "no-restart-policy"
+
+    return tuple(sorted((one for one in dict.fromkeys(findings) if not is_explained(one)), key=turn))

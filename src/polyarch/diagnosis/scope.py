@@ -1,0 +1,38 @@
+"""The choice of experiments for a diagnosis."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections.abc import Sequence
+
+from polyarch.diagnosis.findings import Repeat
+from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.timeouts import longest_timeout
+from polyarch.diagnosis.ways import USUAL
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Scope:
+    """What a diagnosis does."""
+
+    parts: Sequence[str] = ()
+    """The services to break; none: all."""
+    ways: Sequence[str] = USUAL
+    quick: bool = False
+    """Whether the user has asked for the quick diagnosis."""
+    call: str = ""
+    """The only call to break; then no part is broken as a whole."""
+    only: Sequence[tuple[str, str]] = ()
+    """The pairs of part and way, if not all of them."""
+    seconds: float = math.inf
+    """After which no further experiment begins."""
+    longest_timeout: float = dataclasses.field(default_factory=longest_timeout)
+    traffic: str = ""
+    """The command that sends the requests, in place of the job."""
+    baseline: Diagnosis | None = None
+    repeat: Repeat = lambda part, way: ""
+    races: bool = False
+    """Whether requests are also made to overlap."""
+    copies: int | None = 1
+    """How many copies of the system share the experiments; None: as many as pay off."""
