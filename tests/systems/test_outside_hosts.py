@@ -1,8 +1,10 @@
 """Stand-ins for outside hosts, in namespaces without a route out."""
 
 import pytest
+from msgspec.structs import replace
 
 import polyarch as pa
+from polyarch.diagnosis.baseline import was_examined
 
 pytestmark = [
     pytest.mark.systems,
@@ -25,17 +27,17 @@ stand_ins:
     assert run.operations.ok == run.operations.attempted > 0
 
 
-def examined(project, **options):
-    return pa.run(project / "compose.yaml", on="local", parts="api.pay.test", **options)
-
-
-def test_a_charge_is_repeated_unless_its_key_is_kept(project):
-    found = examined(project, ask=["POST /orders", "POST /sound"], fault_kinds="mute,http-503")
-    twice = " ".join(one.evidence for one in found.findings if one.kind == "twice")
-    assert "POST /orders" in twice, found.text()
-    assert "POST /sound" not in twice
-    assert ("down", "api.pay.test", "http-503") in [one.place for one in found.findings]
+def test_a_refusal_is_an_outage_or_else_a_risk(project):
+    found = pa.run(project / "compose.yaml", on="local", ask="POST /sound", fault_kinds="http-503")
+    assert [one.place for one in found.findings] == [
+        ("down", "api.pay.test", "http-503"),
+        ("risk", "smtp.mail.test", "http-503"),
+    ]
     assert found.exit_code == 0
+    earlier = replace(found, failures=(), examined={"http-503": ("web",)})
+    assert [
+        was_examined(found.findings[0], one, prolonged=False, quick=False) for one in (found, earlier)
+    ] == [True, False]
 
 
 def test_no_target_is_met_if_a_client_rejects_a_stand_in(project):
@@ -45,7 +47,14 @@ def test_no_target_is_met_if_a_client_rejects_a_stand_in(project):
             "starttls(context=TLS", "starttls(context=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)"
         )
     )
-    found = examined(project, ask="POST /sound", fault_kinds="mute", expect="twice=0")
+    found = pa.run(
+        project / "compose.yaml",
+        on="local",
+        parts="api.pay.test",
+        ask="POST /sound",
+        fault_kinds="mute",
+        expect="twice=0",
+    )
     assert "rejected the certificate of the stand-in for smtp.mail.test" in found.remarks[1]
     assert "web at smtp.mail.test" in found.calls.unknown("twice")
     assert found.exit_code == 3

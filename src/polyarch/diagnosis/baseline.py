@@ -113,6 +113,8 @@ def was_examined(finding: Finding, baseline: Diagnosis, *, prolonged: bool, quic
         if finding.call or finding.kind == "partial" or longer:
             return False
     parts = {*baseline.examined.get(way, ()), *(card.role for card in baseline.failures if card.way == way)}
+    if "." in finding.part:  # an outside host is never among the services
+        return finding.part in parts
     return finding.part in parts or (bool(parts) and all(one.name != finding.part for one in baseline.parts))
 
 

@@ -474,6 +474,7 @@ class Examiner(Auditor):
             self.operator.look_outside()
         self.remarks[:0] = sentences(self.operator.hosts)
         findings = [self.operator.advised(one) for one in findings]
+        findings += self.compared(self.operator.unnoticed(self.observed, self.scope.repeat), None)
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
         cards = [self.card(seen, work.get(at, Counter())) for at, seen in enumerate(self.observed)]
         judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]

@@ -6,14 +6,15 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
+from polyarch.components.call_names import may_write
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.breaking import Observed
 from polyarch.diagnosis.calls.record import PROMISED, Gap
 from polyarch.diagnosis.events import Operator
-from polyarch.diagnosis.findings import NOT_TRIED
+from polyarch.diagnosis.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.subject import awaited
-from polyarch.diagnosis.ways import REFUSALS, USUAL
+from polyarch.diagnosis.ways import REFUSALS, USUAL, WAYS
 from polyarch.experiment.studies.outage import Repair
 from polyarch.own_systems.stand_ins.records import OutsideHost
 
@@ -36,12 +37,14 @@ class OutsideOperator(Operator):
 
     @property
     def stand_ins(self) -> list[str]:
-        return sorted({one.name for one in self.hosts if one.resolved})
+        """Those that requests reach."""
+        return sorted({one.name for one in self.hosts if one.resolved} & self.reach.services)
 
     def outside_experiments(self, ways: Sequence[str]) -> list[tuple[str, str]]:
-        """The pairs of host and way, for the chosen stand-ins that requests reach."""
-        reached = self.reach.services if self.subject.operations else ()
-        hosts = [name for name in self.stand_ins if name in reached and name in (self.chosen or [name])]
+        """The pairs of host and way, for the chosen stand-ins."""
+        hosts = [
+            name for name in self.stand_ins if self.subject.operations and name in (self.chosen or [name])
+        ]
         return [(host, way) for way in _WAYS if way in ways or tuple(ways) == USUAL for host in hosts]
 
     def advised(self, finding: Finding) -> Finding:
@@ -50,6 +53,24 @@ class OutsideOperator(Operator):
             return finding
         advice = _ADVICE[finding.cause].format(host=finding.service) + NOT_TRIED
         return msgspec.structs.replace(finding, advice=advice)
+
+    def unnoticed(self, observed: Sequence[Observed], repeat: Repeat) -> list[Finding]:
+        """A risk for each stand-in without which a request that writes to it still succeeds."""
+        written = {host for _, host, what in self.reach.caused if may_write(what)} & {*self.stand_ins}
+        found: dict[str, Finding] = {}
+        for seen in (seen for seen in observed if seen.part in written and seen.way != "pause"):
+            host, outage = seen.part, seen.outage
+            during = (done for done in outage.hit if outage.struck < done.start and done.end < outage.restart)
+            kinds = sorted({done.name for done in during if done.outcome == "ok"} & {*self.reaching(host)})
+            if kinds and host not in found:
+                found[host] = Finding(
+                    kind="risk", part=host, fault=seen.way, cause="outside-unnoticed", request=kinds[0],
+                    evidence=f"While {host} {WAYS[seen.way].words.present}, {kinds[0]} succeeds without it. "
+                    "Whether that work is made up later was not checked.",
+                    advice=_ADVICE["confirmed-early"].format(host=host) + NOT_TRIED,
+                    service=host, repeat=repeat(host, seen.way),
+                )  # fmt: skip
+        return list(found.values())
 
     def peers(self, part: str) -> list[str]:
         return super().peers(part) if part in self.subject.parts else []

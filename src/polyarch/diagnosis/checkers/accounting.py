@@ -57,7 +57,12 @@ def _of_call(usual: Usual, call: Call) -> Write:
     if usual.is_ignored(call):
         return Write("ignored", store)
     if usual.blind[store, call.name]:
-        if usual.calls[call].http or verb_of(call) in (*PUBLISHES, MAIL) or store in usual.brokers:
+        if (
+            usual.calls[call].http
+            or verb_of(call) in PUBLISHES
+            or call.name == MAIL
+            or store in usual.brokers
+        ):
             return Write("compared", store)
         return Write("hidden", store, context.hidden.get(store, f"the data of {store} cannot be read"), store)
     if store not in context.feeds:
