@@ -122,16 +122,21 @@ def run(
         if resolve.is_own(question.architecture):
             from polyarch.api.examining import Examination
             from polyarch.diagnosis.baseline import expectations
-            from polyarch.diagnosis.single_load import OwnTrial
+            from polyarch.diagnosis.single_load import OwnTrial, held_to
 
             kind = OwnTrial if own else Trial
             asked = Examination(**vars(diagnosing))
             asked.check(question, examined=examined)
-            of_findings, expect = expectations(expect) if examined else ([], expect)
+            of_findings, expect = (
+                expectations(expect) if examined else expectations(expect, ("twice", "partial") * own)
+            )
         else:
             diagnosing.refuse()
         wanted = targets.parse(expect, type(question.job), [type(question.architecture)])
     line = command_line("run", *question.arguments, options=conditions, parameters=parameters)
+
+    def judged(run: RunRecord) -> RunRecord:
+        return held_to(of_findings, held_against(wanted, run)) if own else held_against(wanted, run)
 
     def work(tell: Progress | None) -> RunRecord | Diagnosis:
         watched = reporting([question], tell)
@@ -141,7 +146,7 @@ def run(
             if view:
                 recording.steered(question, conditions, parameters, say_where if view is True else view)
             with _warning_of_escapes(question):
-                return in_words(lambda: _run(watched[0], kind), lambda run: held_against(wanted, run))
+                return in_words(lambda: _run(watched[0], kind), judged)
 
     return performed(work, question.runtime, progress)
 

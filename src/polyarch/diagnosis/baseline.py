@@ -191,10 +191,12 @@ def _has_lost_verdicts(request: str, now: Calls, before: Calls) -> bool:
     return any(one.outcome in open_ones and one.fault in ways for one in new) if new else bool(ways)
 
 
-def expectations(expect: str | Sequence[str]) -> tuple[list[str], list[str]]:
+def expectations(
+    expect: str | Sequence[str], kinds: Collection[str] = (*KINDS, "findings")
+) -> tuple[list[str], list[str]]:
     """The targets for findings, and those for the steady load.  ``lost=0`` is both."""
     texts = [expect] if isinstance(expect, str) else list(expect)
-    ours = [text for text in texts if _TARGET.fullmatch(str(text))]
+    ours = [text for text in texts if (found := _TARGET.fullmatch(str(text))) and found[1] in kinds]
     return ours, [text for text in texts if text not in ours or text.strip().startswith("lost")]
 
 

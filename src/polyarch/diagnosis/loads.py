@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.checkers.totals import Breach, Rates, Step, Total
+from polyarch.diagnosis.checkers.totals import Breach, Rates, Step, Total, summed
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.learning import Learner, Request
@@ -52,12 +52,14 @@ class Loads:
         return rates if rates and rates.compared else None
 
     def covers(self, request: Request) -> bool:
-        """Whether each table that it changes has a total that is compared."""
+        """Whether each piece of its work has a total that is compared."""
         totals = (
             [one for one in self.rates.compared if one not in (self.unreliable or ())] if self.rates else []
         )
-        firm = {one.kind.place for one in request.usual.effect.patterns if not request.usual.is_optional(one)}
-        return firm <= {one.kind.place for one in totals}
+        firm = {
+            summed(one.kind) for one in request.usual.effect.patterns if not request.usual.is_optional(one)
+        }
+        return firm <= {one.kind for one in totals}
 
     async def begin(self, x: Experimenter) -> None:
         """Look at the stores before a load."""

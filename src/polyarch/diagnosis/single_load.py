@@ -6,12 +6,16 @@ import contextlib
 from collections.abc import Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from polyarch.core import Done, Failure, Verdict
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.baseline import judged
 from polyarch.diagnosis.calls.coverage import accounted
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.loads import Loads
 from polyarch.diagnosis.outside import gaps_outside
+from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.learning import Learner, names_a_write
 from polyarch.diagnosis.runner.visits import Visitor
@@ -19,6 +23,7 @@ from polyarch.diagnosis.stores import Stores, counted
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.load.generator import Load, LoadResult
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.feeds.feed import WAITING
 from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
@@ -29,7 +34,7 @@ from polyarch.runtimes.hints import say
 _DRAINING, _IDLE = 30.0, 0.8
 _CONTROLS = 60
 """The most visits of each kind that show whether the totals add up without faults."""
-_VERDICTS = {"lost": CONFIRMED, "twice": ONCE, "partial": "no request is half done"}
+_VERDICTS: dict[Kind, str] = {"lost": CONFIRMED, "twice": ONCE, "partial": "no request is half done"}
 
 
 class OwnTrial(Trial):
@@ -107,6 +112,22 @@ class OwnTrial(Trial):
         invariants = Invariants(self, stores)
         invariants.look(invariants.blame("", "", "After the load"))
         return [*verdicts, *invariants.verdicts()], metrics
+
+
+def held_to(targets: Sequence[str], run: RunRecord) -> RunRecord:
+    """The record with its targets for findings, such as ``twice=0``.  A broken verdict counts as one."""
+    verdicts = {kind: one for kind, name in _VERDICTS.items() for one in run.verdicts if one.name == name}
+    findings = [
+        Finding(kind=kind, part="", fault="", evidence=one.detail, repeat="", advice="")
+        for kind, one in verdicts.items()
+        if one.holds is False
+    ]
+    unknown = [kind for kind in _VERDICTS if kind not in verdicts or verdicts[kind].holds is None]
+    found = (
+        replace(one, reason="not all work could be compared") if one.met is None else one
+        for one in judged(targets, findings, unknown)
+    )
+    return replace(run, targets=(*run.targets, *found))
 
 
 async def _learn(x: Experimenter, loads: Loads) -> None:

@@ -534,7 +534,10 @@ def run_answer(run: RunRecord) -> tuple[str, ...]:
         still = ", and the load ended before any did again" * run.outage_unended
         parts.append(f"No operation succeeded for {number(run.outage_s)} s {when}{still}.")
     promised = [verdict for verdict in run.verdicts if verdict.promised]
-    unknown = [f"{v.name}{f' ({v.detail})' * bool(v.detail)}" for v in promised if v.holds is None]
+    last = {v.detail: v for v in promised if v.holds is None and v.detail}  # a shared reason is given once
+    unknown = [
+        f"{v.name} ({v.detail})" if v in last.values() else v.name for v in promised if v.holds is None
+    ]
     if unknown and run.exit_code == 0 and not why_inconclusive(promised, run.operations_by_kind):
         parts += [f"This load did not test: {several(unknown)}.", "Every other promise is kept."]
     elif unknown:

@@ -43,6 +43,8 @@ _ATTEMPTS = 4
 _BRIEF, _PATIENT, _REDELIVERY = 1.0, 6.0, 35.0
 """Seconds for which missing work is awaited: at first; when a new finding is repeated; and if a broker whose
 queues cannot be read may still hold it."""
+_MANY = 8
+"""If a request has more writes, ``--quick`` breaks only the last of each transaction, and its commit."""
 _ALIKE = 3
 """Of the calls in a loop, so many are struck, and the last."""
 
@@ -125,6 +127,12 @@ class CallFaults(Series):
             return False
         if choice.call:
             return call == parse_call(choice.call)
+        if (
+            choice.quick
+            and len(request.usual.writes) > _MANY
+            and call in request.usual.early_in_a_transaction
+        ):
+            return False
         looping = call.occurrence > _ALIKE and replace(call, occurrence=call.occurrence + 1) in request.calls
         in_scope = not choice.only or (aim.part, aim.way) in choice.only
         return in_scope and (not looping or call.name in (*OPAQUE, "EXECUTE"))
@@ -257,7 +265,11 @@ class CallFaults(Series):
         request, outcome, patience = first.request, first.first_sight.outcome, _PATIENT
         earlier = [one.judgement for one in self.results if one.request is request and one.outcome == outcome]
         is_idle = not request.usual.later and not self.visitor.idle  # nothing could finish the work later
-        if any(is_idle or one.wrong == first.first_sight.wrong for one in earlier):
+        is_known = any(one.wrong == first.first_sight.wrong for one in earlier)
+        if is_known and self.choice.quick and first.first_sight.wrong and not request.usual.workers:
+            first.repeated = outcome
+            return first
+        if is_known or (earlier and is_idle):
             patience = _BRIEF
         elif any(
             c.name in (DELIVERY, *OPAQUE) and c.callee not in self.visitor.context.feeds

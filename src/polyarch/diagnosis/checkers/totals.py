@@ -51,15 +51,20 @@ class Breach(NamedTuple):
         return ignore_entry(self.totals[0].kind)
 
 
+def summed(kind: Kind) -> Kind:
+    """The kind of the total to which such facts add."""
+    return kind._replace(
+        verb="rise" if kind.verb == "fall" else "insert" if kind.verb == "delete" else kind.verb
+    )
+
+
 def totals_of(facts: Sequence[Fact]) -> dict[Total, float]:
     """Without zeros."""
     found: defaultdict[Total, float] = defaultdict(float)
     for fact in (one for one in facts if not one.expires):
         kind, sign = fact.kind, -1 if fact.kind.verb in ("delete", "fall") else 1
         if kind.verb != "set":
-            found[Total(kind._replace(verb="rise" if kind.verb in ("rise", "fall") else "insert"))] += (
-                sign * fact.amount
-            )
+            found[Total(summed(kind))] += sign * fact.amount
         for column, value in (cell for cell in fact.cells if cell[0] != KEY and kind.unit != "line"):
             if isinstance(value, float):
                 found[Total(kind._replace(verb="rise", column=column))] += sign * value
@@ -109,12 +114,13 @@ class Rates:
         confirmed = Counter(one.request for one in seen.answers if one.accepted)
         sent, totals = Counter(one.request for one in seen.answers), self.totals(seen)
         found, shares = list[Breach](), defaultdict[str, list[tuple[float, Total]]](list)
+        shaky = set[Total]()
         # A value that no undisturbed request writes may record a failure or a refund.
         unusual = {t.kind.place for t in totals if t not in self.rates and t.kind not in self.irregular}
         for total in (one for one in self.compared if one not in unreliable):
             rates, got = self.rates[total], totals.get(total, 0.0)
             if sent != confirmed and any(self._may_carry_over(name, total) for name in rates):
-                continue
+                shaky.add(total)
             bounds = [sorted((rate * confirmed[name], rate * sent[name])) for name, rate in rates.items()]
             low, high = (round(sum(ends), 4) for ends in zip(*bounds))
             if low <= got <= high:
@@ -142,7 +148,7 @@ class Rates:
                     f"{behind.told(most * self.rates[behind][name], totals.get(behind, 0.0))}"
                 )
                 found.append(Breach("unclear" if unusual else "partial", (behind, ahead), evidence))
-        return found
+        return [one._replace(kind="unclear") if shaky & {*one.totals} else one for one in found]
 
     def _may_carry_over(self, name: str, total: Total) -> bool:
         """Whether the rest of a failed visit, such as a full basket, may change this total."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import re
 import statistics
@@ -48,6 +49,20 @@ class Usual:
         """Whether the user waits for this call, unlike those of a worker."""
         timed = self.calls.get(call)
         return timed is not None and call.caller not in self.workers and timed.end <= self.seconds
+
+    @functools.cached_property
+    def early_in_a_transaction(self) -> set[Call]:
+        """The writes that another write follows before their commit."""
+        found, begun = set[Call](), dict[tuple[str, str], list[Call]]()
+        for call in self.calls:
+            link = call.caller, call.callee
+            if verb_of(call) in ("BEGIN", "START"):
+                begun[link] = []
+            elif verb_of(call) in ("COMMIT", "ROLLBACK"):
+                found.update(begun.pop(link, [])[:-1])
+            elif link in begun and call in self.writes:
+                begun[link].append(call)
+        return found
 
     def is_ignored(self, call: Call) -> bool:
         """Whether the user has ignored what a call writes."""
