@@ -76,11 +76,11 @@ class Runner:
         """``patience``: the seconds of silence that an observation so far deserves."""
         self.latest, self._note = None, ""
         try:
-            return await self._performed(x, plan, patience)
+            seen = await self._performed(x, plan, patience)
         except Unreadable as error:
-            return Observation(aims=plan.aims, hit=False, gap=str(error))
-        finally:
-            await awaited(self.visitor.rest())
+            seen = Observation(aims=plan.aims, hit=False, gap=str(error))
+        await awaited(self.visitor.rest())
+        return seen
 
     async def _performed(
         self, x: Experimenter, plan: Plan, patience: Callable[[Observation], float]
