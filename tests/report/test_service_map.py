@@ -7,11 +7,11 @@ import pytest
 
 import polyarch as pa
 from polyarch.diagnosis.costs import Call, RequestCost, Step
-from polyarch.diagnosis.record import Diagnosis, Finding, Part, Proof
+from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Part, Proof
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.diagnosis import diagnosis_document, outcome
 from polyarch.report.page import elements
-from polyarch.report.service_map import calls, state_of
+from polyarch.report.service_map import calls, service_map, state_of
 
 
 def finding(kind, part, service=""):
@@ -92,3 +92,10 @@ def test_a_run_of_equal_calls_is_one_line_of_a_narrow_terminal(found, monkeypatc
     assert "11.00 ms" in line
     assert "11 × SELECT" in line  # noqa: RUF001
     assert len(line) <= 80
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_outside_host_is_drawn_with_any_kind_of_finding(found, kind):
+    web = msgspec.structs.replace(found.parts[0], calls=("pay.test",))
+    found = msgspec.structs.replace(found, parts=(web,), findings=(finding(kind, "pay.test", "web"),))
+    assert "<title>pay.test: " in service_map(found, outcome).svg

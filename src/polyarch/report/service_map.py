@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator
 from html import escape
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from polyarch.diagnosis.record import Diagnosis, Finding, Part
 from polyarch.diagnosis.ways import WAYS
 from polyarch.experiment.results.run import BlastRadius
@@ -20,6 +22,7 @@ _COLOURS = {
     "lost": "var(--bad, #b3261e)", "twice": "var(--bad, #b3261e)", "stuck": "var(--bad, #b3261e)",
     "down": "var(--warn, #c25e00)", "slow": "var(--mild, #8f7a00)", "risk": "var(--mild, #8f7a00)",
     "partial": "var(--bad, #b3261e)", "fine": "var(--good, #157a4f)", "unknown": "var(--quiet, #5d6778)",
+    "race": "var(--bad, #b3261e)",
 }  # fmt: skip
 _EFFECTS = {
     "lost": "data lost", "twice": "done twice", "stuck": "stuck", "down": "errors", "slow": "slow",
@@ -68,7 +71,10 @@ def state_of(part: Part, found: Diagnosis, judge: Judge) -> State:
 
 def _words(finding: Finding, name: str) -> str:
     """``data lost if killed``, ``stuck if db fails``"""
-    cause = _FAULTS.get(finding.fault, finding.fault) if finding.part == name else f"{finding.part} fails"
+    if finding.kind == "race":
+        return "wrong if requests overlap"
+    other = "an outside host" if "." in finding.part else finding.part
+    cause = _FAULTS.get(finding.fault, finding.fault) if finding.part == name else f"{other} fails"
     return f"{_EFFECTS[finding.kind]} if {cause}"
 
 
@@ -89,6 +95,11 @@ def service_map(found: Diagnosis, judge: Judge) -> Picture | None:
     """Callers to the left of what they call; services without any calls in rows below."""
     if not found.parts:
         return None
+    outside = {name for part in found.parts for name in part.calls if "." in name} - {
+        part.name for part in found.parts
+    }
+    hosts = (Part(name=name, what="", processes=1, ports=(), start_s=0.0) for name in sorted(outside))
+    found = replace(found, parts=(*found.parts, *hosts))
     wires = calls(found)
     called = {target for targets in wires.values() for target in targets}
     alone = [name for name, targets in wires.items() if not targets and name not in called]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from polyarch.core.listing import items_of
+from polyarch.own_systems.readers.detect import described, is_system_file
 
 SITE = "server { listen 80; location / { proxy_pass http://web:8000; } }\n"
 
@@ -102,3 +103,11 @@ def test_nginx_is_refused_if_its_site_comes_from_a_step_that_is_not_run(project)
     complaint = project.refused("services:\n  web:\n    build: .")
     assert complaint.startswith("compose.yaml:3: nginx gets neither a site nor pages")
     assert "--on docker" in complaint
+
+
+@pytest.mark.parametrize("engine", [False, True])
+def test_a_kubernetes_manifest_is_named(tmp_path, engine):
+    (file := tmp_path / "shop.yaml").write_text("kind: Deployment\napiVersion: apps/v1\n---\nkind: Service\n")
+    assert is_system_file(file)
+    with pytest.raises(ValueError, match=r"is a Kubernetes manifest.*give it a Compose file"):
+        described(str(file), engine)

@@ -60,7 +60,7 @@ class OutsideHost(msgspec.Struct, kw_only=True):
 def sentences(hosts: Sequence[OutsideHost]) -> list[str]:
     """What became of the outside hosts, for the user."""
     groups = {
-        "stand-ins answered in place of {}; to state their answers, use stand_ins in polyarch.yaml": [
+        "stand-ins answered in place of {}; stand_ins in polyarch.yaml sets their answers": [
             one for one in hosts if one.called
         ],
         "a client rejected the certificate of the stand-in for {}, so that work was not tested": [
