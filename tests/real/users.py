@@ -102,7 +102,7 @@ def oscar():
         fill(page, email="ada@example.com", password1=PASSWORD, password2=PASSWORD)
         submit(page, "button:has-text('Register')")
         page.goto("/catalogue/field-guide_1/")
-        submit(page, "button:has-text('Add to basket')")
+        submit(page, "button:has-text('Add to cart')")
         page.goto("/checkout/")
         fill(
             page,
@@ -116,7 +116,7 @@ def oscar():
         submit(page, "#view_preview")
         submit(page, "#place-order")
         page.goto("/accounts/orders/")
-        submit(page, "table a:has-text('View')")
+        submit(page, "table a[href*='/accounts/orders/']")
 
 
 def wagtail():

@@ -317,18 +317,19 @@ class Rehearsal:
             self.visits.remove(visit)
 
     async def _browse(self) -> None:
-        """Add a visit of a few pages that need nothing but the setup."""
+        """Add a visit of a few pages that need nothing but the setup.  The page to which a write leads
+        often shows what the shared account has just done, so its answers would differ without any fault."""
         pages, shared = dict[str, Exchange](), self._shared()
         used = {one.path for visit in self.visits for one in visit.chain if not one.writes}
+        used |= {one.landing.path for one in self.exchanges if one.writes and one.landing}
         for one in (one for one in self.exchanges if not one.writes and one.number > self._account):
             is_a_page = not one.is_of_a_script and one not in self.polls
             is_alone = self._is_known(one, shared) and self.needs([one], max(self._account, 0)) == [one]
             if is_a_page and is_alone and one.path not in {*used, *pages} and len(pages) < _MOST_PAGES:
                 with contextlib.suppress(Unlike):
-                    await self.attempts.send(
-                        self.attempts.new_user(), [(one, self.steps.step(one, (), shared, ()))]
-                    )
-                    pages[one.path] = one
+                    step = self.steps.step(one, (), shared, ())
+                    answer, _ = await self.attempts.send(self.attempts.new_user(), [(one, step)])
+                    pages |= {} if "location" in answer.headers else {one.path: one}
         self.visits += [Visit([page], set()) for page in pages.values()]
 
 
