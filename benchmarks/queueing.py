@@ -6,9 +6,9 @@ messages between the stations, and keeps a history; Ciw simulates only the queue
 These are the results of three runs of 20,000 requests, on a busy virtual machine with two cores:
 
     network                      mean (ms)  in Ciw  largest difference  speed relative to Ciw
-    M/M/4                        13.62      13.47   1.1 %               0.53
-    Jackson, with feedback       31.17      31.22   0.5 %               0.89
-    two classes, three stations  25.74      25.19   2.3 %               0.56
+    M/M/4                        13.62      13.47   1.1 %               0.33
+    Jackson, with feedback       31.08      31.22   0.4 %               0.51
+    two classes, three stations  25.77      25.19   2.3 %               0.35
 """
 
 from __future__ import annotations
@@ -70,6 +70,9 @@ def in_polyarch(network: Network, seconds: float, seed: int) -> list[float]:
         steps = ", ".join(f"{role} {mean}s {distribution}" for role, mean, distribution in visits)
         steps = steps.replace("database", "read items").replace("-service", "")
         lines.append(f"  {kind}: {{share: {rate}, steps: [{steps}]}}")
+    # Ciw's stations serve in the order of arrival.  The database shares its cores, with the same mean.
+    modules = (role.removesuffix("-service") for role in network.roles if role != "database")
+    lines += ["modules:", *(f"  {module}: {{event_loop: true}}" for module in modules)]
     with tempfile.TemporaryDirectory() as folder:
         (file := Path(folder, "network.yaml")).write_text("\n".join(lines))
         run: Any = pa.run(network.architecture, file, duration=seconds, seed=seed, latency="0ms")

@@ -3,7 +3,8 @@
 #     polyarch choose tool.yaml
 
 application: tool
-rate: 500/day
+rate: 2/min  # in office hours
+average: 500/day
 requests:
-  convert: {steps: [converter 400ms]}
+  convert: {size: 200kB, steps: [converter 400ms]}
 expect: [p99<5s]

@@ -8,9 +8,11 @@ import pytest
 import polyarch as pa
 from polyarch.applications.description import YEAR, Data
 from polyarch.applications.keys import Keys, share_of_first_shard
-from polyarch.applications.model.demands import Model
+from polyarch.applications.model.assessment import Assessment
+from polyarch.applications.model.model import Model
 from polyarch.applications.model.planner import Planner
 from polyarch.applications.reader import read
+from polyarch.applications.targets import target_of
 from polyarch.core import Random
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.application.loads import under_load
@@ -22,7 +24,8 @@ MIXED = (
     "requests:",
     "  get: {share: 70, stale: 1s, steps: [web 2ms, read items 4ms, rank 1ms]}",
     "  put: {share: 30, steps: [web 1ms, write items 3ms, later mail 4ms]}",
-    "data: {items: {keys: 1000, skew: 1}}",
+    "data: {items: {keys: 1000, skew: 0.6}}",
+    "machine: {cores: 2}",
 )
 
 
@@ -73,7 +76,9 @@ def test_the_computed_utilisation_of_every_role_is_the_simulated_one(described):
 
 def test_a_part_of_a_large_system_is_as_busy_as_the_whole(described):
     path = described(
-        "rate: 100000", "requests: {get: {steps: [web 1ms constant, read items 0.05ms constant]}}"
+        "rate: 120000",
+        "requests: {get: {steps: [web 1ms constant, read items 0.05ms constant]}}",
+        "machine: {cores: 2}",
     )
     search = search_of(path, "replicated")
     layout = search.planner.propose()
@@ -106,7 +111,9 @@ def test_availability_in_series_and_in_parallel(described):
 
 
 def test_two_of_three_servers_are_needed_if_one_is_overloaded(described):
-    path = described("rate: 300", "requests: {get: {steps: [web 10ms]}}", "machine: {repair: 10 days}")
+    path = described(
+        "rate: 300", "requests: {get: {steps: [web 10ms]}}", "machine: {cores: 2, repair: 10 days}"
+    )
     up = 365.25 / (365.25 + 40)
     exact = up * (up**3 + 3 * up**2 * (1 - up))
     assert availability_of(path, "replicated", servers=3).of() == pytest.approx(exact, abs=1e-5)
@@ -139,7 +146,108 @@ def test_the_planner_finds_what_an_exhaustive_search_finds(described, rate, boun
 
 @pytest.mark.slow
 def test_the_search_finds_the_fewest_servers_that_are_fast_enough(described):
-    path = described("rate: 350", "requests: {get: {steps: [web 10ms]}}", "expect: [mean<13ms]", FREE)
+    path = described(
+        "rate: 350",
+        "requests: {get: {steps: [web 10ms]}}",
+        "expect: [mean<14ms]",
+        "machine: {cores: 2}",
+        FREE,
+    )
     runs = {n: pa.run("replicated", path, servers=n, duration=4) for n in (2, 3, 4)}
-    fewest = min(n for n, run in runs.items() if run.latency_ms.mean < 13)
+    fewest = min(n for n, run in runs.items() if run.latency_ms.mean < 14)
     assert search_of(path, "replicated", 4).result().sized.parameters["servers"] == fewest > 2
+
+
+def mean_ms(path, style, requests=8000, kind="get", **fixed):
+    """A mean latency without links, as simulated and as estimated."""
+    application = read(path)
+    planner = Planner(Model(application, link=0), style, fixed)
+    estimate = Assessment(planner.sizes, planner.propose()).estimate(
+        target_of(f"{kind}.mean<1s", application)
+    )
+    run = pa.run(style, path, duration=requests / application.rate, latency="0ms", **fixed)
+    assert not run.lost
+    return [run.latency_by_operation_ms[kind].mean, estimate.figure()]
+
+
+MECHANISMS = {
+    # Processor sharing stretches every request by 1 / (1 - utilisation), whatever the others do.
+    "shared cores": (
+        50, "web 2ms constant]}, slow: {steps: [web 14ms constant", "machine: {cores: 1}", 2 / 0.6,
+    ),
+    # Pollaczek and Khinchine: the wait is rate * E[time^2] / (2 * (1 - utilisation)).
+    "event loop": (
+        50, "web 2ms constant]}, slow: {steps: [web 14ms constant",
+        "machine: {cores: 1}\nmodules: {web: {event_loop: true}}", 2 + 0.05 * 100 / 1.2,
+    ),
+    "workers": (10, "wait 100ms", "machine: {workers: 2}", mmc_ms(10, 0.1, 2)),
+    "own workers": (
+        10, "web 0ms, pdf 0ms, wait 100ms", "machine: {workers: 99}\nmodules: {pdf: {workers: 2}}",
+        mmc_ms(10, 0.1, 2),
+    ),
+    "pool": (100, "read a 10ms", "machine: {cores: 8, pool: 2}", mmc_ms(100, 0.01, 2)),
+    # With the flush of 1 ms, the lock is an M/D/1 queue of 5 ms at half its capacity.
+    "one key": (100, "write a 4ms constant", "machine: {cores: 8}\ndata: {a: {keys: 1}}", 7.5),
+    "fork and join": (10, "{parallel: [wait 6ms, wait 6ms, wait 6ms]}", "", 6 * (1 + 1 / 2 + 1 / 3)),
+    "nested branches": (
+        10, "{parallel: [wait 3ms constant, [wait 2ms constant, {parallel: [a 2ms constant]}]]}", "", 4,
+    ),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("mechanism", MECHANISMS)
+def test_the_simulation_and_the_estimate_give_the_exact_mean(described, mechanism):
+    rate, steps, more, exact = MECHANISMS[mechanism]
+    path = described(f"rate: {rate}", f"requests: {{get: {{steps: [{steps}]}}}}", more, FREE)
+    simulated, estimated = mean_ms(path, "one_server")
+    assert simulated == pytest.approx(exact, rel=0.05)
+    assert estimated == pytest.approx(exact, rel=0.01)
+
+
+def test_services_join_their_branches_and_need_no_second_worker_on_the_way_back(described):
+    steps = (
+        "web 1ms constant, {parallel: [a 5ms constant, [b 4ms constant, web 3ms constant]]}, a 2ms constant"
+    )
+    path = described("rate: 0.1", f"requests: {{get: {{steps: [{steps}]}}}}", "machine: {workers: 1}", FREE)
+    assert mean_ms(path, "services", 20) == pytest.approx([10, 10], rel=0.01)
+
+
+def test_least_connections_joins_the_shortest_queue(described):
+    """Two such queues at half their capacity take 1.426 service times; a random choice would take 2."""
+    path = described("rate: 100", "requests: {get: {steps: [web 10ms]}}", "machine: {cores: 1}", FREE)
+    assert mean_ms(path, "replicated", servers=2) == pytest.approx([14.26, 14.26], rel=0.05)
+
+
+def test_an_edge_server_passes_on_one_request_for_each_key_and_lifetime(described):
+    path = described(
+        "rate: 100", "average: 50", "requests: {get: {stale: 3s, size: 1MB, steps: [wait 8ms constant]}}",
+        "data: {get: {keys: 100}}", "prices: {traffic: 0.05, cdn: 0.01}", FREE,
+    )  # fmt: skip
+    assert mean_ms(path, "one_server") == pytest.approx([1 + 8 / (1 + 3)] * 2, rel=0.05)
+    planner = search_of(path, "one_server").planner
+    assert planner.model.bill(planner.propose()).traffic == pytest.approx(
+        0.05 * YEAR / 12 * (0.01 + 0.05 / 2.5)
+    )
+
+
+def test_a_cache_comes_back_empty(described):
+    path = described(
+        "rate: 100", "requests: {get: {stale: 1day, steps: [read a 50ms constant]}}", "machine: {cores: 16}",
+        "data: {a: {keys: 10000}}",
+    )  # fmt: skip
+    warm, cold = (
+        pa.run("tiers", path, caches=1, duration=10, faults=f) for f in ((), "crash:cache-0@0.5-0.6")
+    )
+    assert warm.latency_ms.p50 < 5 < 50 < cold.latency_ms.p50
+    assert cold.utilisation["cache"]["cores"] > warm.utilisation["cache"]["cores"]
+
+
+def test_the_refill_of_a_cache_counts_as_downtime(described):
+    """A million entries of 40 ms are filled by the 1.54 of 2 cores that the usual misses leave."""
+    path = described(
+        "rate: 1000", "requests: {get: {stale: 1day, steps: [read a 40ms]}}", "data: {a: {keys: 1M}}",
+        "machine: {cores: 2, repair: 0}",
+    )  # fmt: skip
+    found = availability_of(path, "tiers")
+    assert found.refill == pytest.approx(40_000 / 1.54, rel=0.02)
+    assert (1 - found.of()) * YEAR == pytest.approx(4 * found.refill, rel=0.01)

@@ -9,12 +9,13 @@ from typing import Any
 from msgspec.structs import replace
 
 from polyarch.api.background import Progress
-from polyarch.applications.description import Application, Machine
 from polyarch.applications.generated import OTHER_PROFILE, Deployed
-from polyarch.applications.layout import Layout
-from polyarch.applications.model.demands import Model
+from polyarch.applications.layout import Layout, slug
+from polyarch.applications.model.model import Model
 from polyarch.applications.model.planner import Planner
-from polyarch.applications.reader import overridden
+from polyarch.applications.quantities import RATE
+from polyarch.applications.reader import MACHINE_KEYS, overridden
+from polyarch.core.limits import APPLICATION
 from polyarch.core.suggestions import shell_line
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
@@ -29,6 +30,11 @@ from polyarch.experiment.studies.application.search import Found, Needs
 from polyarch.experiment.studies.plans import contestants
 from polyarch.report.applications import application_answer
 from polyarch.report.wiring import wiring
+
+
+def rate_of(text: str) -> float:
+    """Requests per second, from a text such as ``1.5k`` or ``200/day``."""
+    return RATE.parse("it", text)
 
 
 def needs_of(
@@ -47,7 +53,7 @@ def needs_of(
             raise BadUse(
                 f"--{name.replace('_', '-')} does not apply to a description, which states its own costs"
             )
-    machine = {name: value for name, value in parameters.items() if name in Machine.__struct_fields__}
+    machine = {name: value for name, value in parameters.items() if name in MACHINE_KEYS}
     texts = [expect] if isinstance(expect, str) else expect
     application = overridden(job.kind.application, conditions.rate, texts, machine)
     if application.rate * (conditions.duration or 0.0) > MOST_OPERATIONS:
@@ -65,7 +71,8 @@ def needs_of(
         fixed = {name: one.kind.parameters[name].parse(v) for name, v in {**own, **one.settings}.items()}
         for name in fixed.keys() & {"cores", "failover", "planned_rate"}:
             raise BadUse(f"{name} is the same for all architectures: use --{name.removeprefix('planned_')}")
-        Planner(model, one.kind.name, fixed)  # it checks them
+        if fixed:
+            Planner(model, one.kind.name, fixed)  # it checks them
         candidates.append((one.kind.name, fixed))
     return Needs(
         model, tuple(candidates), conditions, Losses(model, conditions), survive, most_cores or math.inf
@@ -75,7 +82,9 @@ def needs_of(
 def choose_for(job: Chosen[Any], needs: Needs, progress: Progress | None) -> Choice:
     """Search, and add the sentences, the commands and what the page draws."""
     choice, rows = search_all(needs, progress or (lambda *_: None))
-    drawn = [replace(row.sized, wires=_wires(needs.model, row.layout)) for row in rows]
+    drawn = [
+        replace(row.sized, wires={} if needs.is_large else _wires(needs.model, row.layout)) for row in rows
+    ]
     enough, application = [one for one in drawn if not one.limit], needs.model.application
     source = source_of_costs(needs.conditions.session("sim", job.kind), job.kind)
     links = {"latency": needs.model.link, "disk-sync": needs.model.flush}
@@ -91,7 +100,8 @@ def choose_for(job: Chosen[Any], needs: Needs, progress: Progress | None) -> Cho
             for n, s in links.items()
             if getattr(needs.conditions, n.replace("-", "_")) is None
         },
-        commands=_commands(job.file, job.kind.application, needs, rows[0]) if enough else (),
+        description=APPLICATION.text(job.file).replace("\r\n", "\n") if job.file else "",
+        commands=_commands(job, needs, rows[0]) if enough else (),
     )
     choice = replace(choice, answer=application_answer(choice))
     if choice.interrupted:
@@ -105,23 +115,44 @@ def _wires(model: Model, layout: Layout) -> dict[str, tuple[str, ...]]:
     return {role: tuple(to for to in targets if to != role) for role, targets in wiring(system).items()}
 
 
-def _commands(file: str, written: Application, needs: Needs, winner: Found) -> tuple[str, ...]:
+def _without_defaults(
+    job: Chosen[Any], layout: Layout, values: Mapping[str, Any], more: Mapping[str, Any]
+) -> dict[str, Any]:
+    """The parameters without those that have their default, as long as they give the same machines."""
+    kind, written = job.kind.candidates[layout.style], job.kind.application
+    usual = {name: parameter.default for name, parameter in kind.parameters.items()}
+    usual |= {"cores": written.machine.cores, "regions": slug(layout.regions[0])}
+    kept = {name: value for name, value in values.items() if value != usual[name]}
+    while len(kept) < len(values):
+        planned = kind(**kept, **more)
+        wanted = {"sizes": "", "role_cores": "", **values}
+        differing = [name for name, value in wanted.items() if getattr(planned, name) != value]
+        if not differing:
+            break
+        kept |= {name: values[name] for name in differing if name in values and name not in kept} or values
+    return {name: value for name, value in values.items() if name in kept}
+
+
+def _commands(job: Chosen[Any], needs: Needs, winner: Found) -> tuple[str, ...]:
     """The run of the winner at its full size, and its export."""
     used, best, conditions = needs.model.application, winner.sized, needs.conditions
+    written = job.kind.application
+    sizes = dict(best.parameters)
+    if used.machine.sizes != written.machine.sizes:
+        sizes.setdefault("cores", used.machine.cores)
+    changed = {"planned_rate": used.rate} if used.rate != written.rate else {}
+    if not needs.is_large:
+        sizes = _without_defaults(job, winner.layout, sizes, changed)
 
     def line(verb: str, failover: float | None, more: Mapping[str, Any]) -> str:
-        changed = {
-            "cores": (used.machine.cores, written.machine.cores),
-            "failover": (failover, written.machine.failover),
-            "planned-rate": (used.rate, written.rate),
-        }
         values = {
-            **best.parameters,
-            **{name: new for name, (new, old) in changed.items() if new != old},
+            **sizes,
+            **changed,
+            "failover": None if failover == written.machine.failover else failover,
             **more,
         }
         options = {n: word(value).removesuffix(".0") for n, value in values.items() if value is not None}
-        return shell_line(verb, best.architecture, file, options=options)
+        return shell_line(verb, best.architecture, job.file, options=options)
 
     load = {
         "rate": conditions.rate, "duration": best.duration_s, "seed": conditions.seed or None,

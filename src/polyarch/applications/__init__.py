@@ -1,6 +1,7 @@
 """Applications that are described in a few lines of YAML, and the architectures that are generated for them.
 
-* ``description``, ``reader``, ``quantities``: what the file says.  ``keys``: the popularity of its data.
+* ``description``, ``reader``, ``quantities``, ``places``: what the file says.
+* ``keys``: the popularity of its data.
 * ``layout``: the roles of one candidate, and their machines.
 * ``model/``: the arithmetic that proposes layouts.  ``experiment/studies/application/`` confirms them.
 * ``nodes/``, ``building``: the system of a layout.

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import itertools
 import math
 from collections.abc import Mapping
 from typing import Any
 
 from polyarch.applications.layout import CONSUMER, DATABASE, MONITOR, QUEUE, Layout, Tier
-from polyarch.applications.model.demands import Model
+from polyarch.applications.model.demands import edge_misses
+from polyarch.applications.model.model import Model
 from polyarch.applications.nodes.fronts import CheckingSwitch, ProviderGateway, Users
 from polyarch.applications.nodes.servers import Consumer, Publisher, Server, request_for
 from polyarch.applications.nodes.stores import (
@@ -38,7 +38,7 @@ class Builder:
     ) -> None:
         self.system, self.layout, self.background, self.cached_rate = system, layout, background, cached_rate
         self.application, self.demands = model.application, model.demands(layout)
-        self.machine = model.application.machine
+        self.model, self.machine = model, model.application.machine
         self.queue = Nats(ack_wait=3 * self.application.timeout)
 
     def build(self) -> None:
@@ -52,18 +52,27 @@ class Builder:
             self._role(Tier("replica", site), ReadReplica)
         self._database()
         if layout[CONSUMER]:
-            self.system.component(QUEUE.name, self.queue, cores=self.machine.cores)
+            self.system.component(QUEUE.name, self.queue, cores=self.model.cores(layout, QUEUE))
             self._role(
                 CONSUMER, Consumer, queue=self.queue, poll=self.machine.failover / 5, **self._data(CONSUMER)
             )
         limit = application.timeout + application.functions.start + 0.1
-        users = Users(application=application, fronts=fronts, limit=limit)
+        hits = {
+            kind.name: {
+                at: 1 - edge_misses(application, kind, at, self.cached_rate) for at in application.users
+            }
+            for kind in application.requests
+            if layout.edge and kind.suits_edge
+        }
+        users = Users(application=application, fronts=fronts, limit=limit, edge_hits=hits)
         self.system.clients(users, fronts=[address for some in fronts.values() for address in some])
 
     def _role(self, tier: Tier, node: type[Node], **config: Any) -> None:
         if count := self.layout.total(tier):
             made = node(background=self.background.get(tier, 0.0), **config)
-            self.system.role(tier.name, made, count=count, cores=self.machine.cores, cost=0.0)
+            self.system.role(
+                tier.name, made, count=count, cores=self.model.cores(self.layout, tier), cost=0.0
+            )
 
     def _addresses(self, tier: Tier) -> tuple[str, ...]:
         return self.system.addresses(tier.name, self.layout.total(tier)) if self.layout[tier] else ()
@@ -75,7 +84,11 @@ class Builder:
     def _data(self, tier: Tier) -> dict[str, Any]:
         """The fields with which a server finds the data."""
         site = tier.region
-        config: dict[str, Any] = {"application": self.application}
+        config: dict[str, Any] = {
+            "application": self.application,
+            "cores": self.model.cores(self.layout, tier),
+        }
+        config["uncached"] = tuple(self.application.responses) if self.layout.edge else ()
         if self.layout[DATABASE]:
             cached = self.demands.cached.items()
             config["cached"] = {data: self.cached_rate * part for (at, data), part in cached if at == site}
@@ -84,7 +97,7 @@ class Builder:
             if not site:
                 config["databases"] = self._shards(DATABASE)
                 config["readers"] = tuple(copies[1:] for copies in self._shards(DATABASE, Tier("replica")))
-                config["primary_share"] = self.demands.primary_share
+                config["primary_share"] = self.model.primary_share(self.layout)
         return config
 
     def _servers(self, site: str) -> tuple[str, ...]:
@@ -94,15 +107,12 @@ class Builder:
         entries = {request_for(kind).target: self._addresses(layout.host(kind.entry, site)) for kind in kinds}
         backends = tuple(dict.fromkeys(address for some in entries.values() for address in some))
         self._role(
-            Tier("switch", site), CheckingSwitch, backends=backends,
+            Tier("switch", site), CheckingSwitch, backends=backends, policy="least_connections",
             branches=tuple(Branch(to, path) for path, to in entries.items() if layout.style == "services"),
             seconds=self.application.overheads.request, backend_seconds=self.application.timeout,
             check_seconds=self.machine.failover / 2, shun_seconds=self.machine.failover,
         )  # fmt: skip
-        hosts = (
-            [layout.host(s.subject, site) for s in kind.steps if s.action == "compute"] for kind in kinds
-        )
-        calls = [pair for chain in hosts for pair in itertools.pairwise(chain)]
+        calls = self.demands.calls
         for tier in layout.counts:
             if tier.kind == "server" and tier.region == site:
                 config = self._data(tier)
@@ -119,7 +129,7 @@ class Builder:
             self.application.functions,
             self.demands.running[site],
         )
-        rate = self.application.rate * sum(flow.share for flow in self.demands.flows if flow.site == site)
+        rate = self.demands.arriving(site)
         most = math.ceil(2 * (running + rate * 0.002)) + 12
         pool = self.system.pool(
             tier.name,
@@ -150,7 +160,7 @@ class Builder:
         )  # fmt: skip
         self.system.role(
             MONITOR.name, ShardMonitor(servers=servers, lease=lease, shards=layout.shards),
-            count=layout.shards, together=layout.shards, cores=self.machine.cores, cost=0.0,
+            count=layout.shards, together=layout.shards, cores=self.model.cores(layout, MONITOR), cost=0.0,
         )  # fmt: skip
 
 

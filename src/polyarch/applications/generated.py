@@ -17,8 +17,9 @@ from msgspec.structs import replace
 from polyarch.applications.building import Builder
 from polyarch.applications.description import Application
 from polyarch.applications.layout import DATABASE, MONITOR, STYLES, Layout, Tier
-from polyarch.applications.model.demands import Model
+from polyarch.applications.model.model import Model
 from polyarch.applications.model.planner import Planner
+from polyarch.applications.model.queues import queues_of
 from polyarch.applications.model.sizes import MOST_SHARDS, Sizes
 from polyarch.applications.nodes.fronts import ProviderGateway, Requests
 from polyarch.applications.nodes.stores import ReplicatedDatabase
@@ -98,7 +99,9 @@ class Deployed(Architecture):
             elif len(self.layout.regions) > 1 or self.layout[Tier("replica")]:
                 return 1.0  # other roles inherit its work
         if any(
-            busy >= application.machine.busy for one in layouts for busy in model.utilisation(one).values()
+            queue.busy >= application.machine.busy
+            for one in layouts
+            for queue in queues_of(model, one).values()
         ):
             return 1.0
         return min(1.0, max(100.0, 10 / min(kind.share for kind in application.requests)) / rate)
@@ -134,6 +137,8 @@ class Candidate(Deployed):
     sizes: str = parameter("", "the machines of single roles: server-dallas=2+cache=1")
     cores: int = parameter(2, "cores of each machine", least=1, most=1024)
     failover: float = parameter(5.0, "time until a silent machine counts as lost", least=1, unit="s")
+    role_cores: str = parameter("", "the cores of single roles: server=8+database=4")
+    edge: int = parameter(0, "1 puts a provider's edge servers in front", least=0, most=1)
     planned_rate: float = parameter(
         1.0, "the rate for which sizes and hit ratios are computed", least=1e-5, most=1e7, unit="/s"
     )
@@ -162,17 +167,21 @@ def _planned(
 ) -> tuple[Model, Layout, dict[str, Any]]:
     """The layout for some parameters, and the values of all parameters."""
     application, fixed = msgspec.json.decode(description, type=Application), dict(given)
-    machine = {name: fixed.get(name, getattr(application.machine, name)) for name in ("cores", "failover")}
+    machine = replace(application.machine, failover=fixed.get("failover", application.machine.failover))
+    if "cores" in fixed:
+        machine = machine.with_sizes(fixed["cores"])
     rate = fixed.get("planned_rate", application.rate)
-    model = Model(replace(application, rate=rate, machine=replace(application.machine, **machine)))
+    model = Model(replace(application, rate=rate, machine=machine))
     if "servers" in fixed and any(name not in fixed for name in Sizes(model, style, {}).variable):
         # The other roles keep their sizes, so that runs with different numbers of servers can be compared.
         _, usual, others = _planned(description, style, tuple(one for one in given if one[0] != "servers"))
         servers = {tier: fixed["servers"] for tier in usual.counts if tier.kind == "server"}
         fixed = Sizes(model, style, others).parameters(usual.resized(servers)) | fixed
+        model = model.changed(machine=machine.with_sizes(fixed.get("cores", machine.cores)))
     planner = Planner(model, style, fixed)
     layout = planner.propose() or planner.closest()
-    return model, layout, {**planner.sizes.parameters(layout), **machine, "planned_rate": rate}
+    common = {"cores": model.application.machine.cores, "failover": machine.failover, "planned_rate": rate}
+    return model, layout, common | planner.sizes.parameters(layout)
 
 
 def _attributes(description: str) -> dict[str, Any]:
@@ -203,7 +212,7 @@ def _job(description: str) -> type[DescribedJob]:
         variable = Sizes(Model(application), style, {}).variable
         if variable or style != "tiers":  # otherwise it is the same as one server
             kind = subclass(Candidate, {"style": style}, name=style, jobs=(job,), __doc__=summary)
-            names = [*variable, "regions", "sizes", "cores", "failover", "planned_rate"]
+            names = [*variable, "regions", "sizes", "cores", "role_cores", "failover", "planned_rate"]
             kind.parameters = {name: Candidate.parameters[name] for name in names}
             job.candidates[style] = kind
     return job
@@ -218,5 +227,5 @@ def cheapest(job: type[DescribedJob]) -> type[Candidate]:
         if layout := planner.propose(least):
             least = model.cost(layout)
         if layout := layout or (planner.closest() if planner.rejected else None):
-            ranks[style] = planner.assess(layout)[0], model.cost(layout)
+            ranks[style] = planner.shortfall(layout), model.cost(layout)
     return job.candidates[min(ranks, key=ranks.__getitem__)]

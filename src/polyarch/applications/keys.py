@@ -52,3 +52,10 @@ def share_of_first_shard(data: Data, shards: int, cached_reads: float = 0.0) -> 
         len(some[-some.start % shards :: shards]) * chance * miss_chance(chance * cached_reads)
         for some, chance in zip(keys.ranges, keys.chances)
     )
+
+
+@functools.lru_cache(256)
+def collision_chance(data: Data) -> float:
+    """The probability that two accesses have the same key."""
+    keys = keys_of(data)
+    return sum(len(some) * chance**2 for some, chance in zip(keys.ranges, keys.chances))

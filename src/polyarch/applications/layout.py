@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from polyarch.applications.description import Application, RequestKind
-from polyarch.core.regions import round_trip
+from polyarch.applications.places import distance
 
 STYLES = {
     "one_server": "One machine runs all modules and the database.",
@@ -58,6 +58,7 @@ class Tier(NamedTuple):
 
 
 DATABASE, MONITOR, QUEUE, CONSUMER = Tier("database"), Tier("monitor"), Tier("queue"), Tier("consumer")
+REPLICA = Tier("replica")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -69,6 +70,18 @@ class Layout:
     """The home region first."""
     shards: int = 1
     sizes: tuple[tuple[Tier, int], ...] = ()
+    cores: tuple[tuple[Tier, int], ...] = ()
+    """The cores of each role's machines; a role that is not named has the smallest size."""
+    edge: bool = False
+    """Whether a provider's edge servers keep the responses that may be stale."""
+    cold: bool = False
+    """Whether a cache in each region has just come back, empty."""
+
+    @functools.cached_property
+    def cores_by_role(self) -> dict[Tier, int]:
+        """The same as ``cores``.  The replicas beside the database have its size."""
+        cores = dict(self.cores)
+        return cores | {REPLICA: cores[DATABASE]} if DATABASE in cores else cores
 
     @functools.cached_property
     def counts(self) -> dict[Tier, int]:
@@ -80,10 +93,18 @@ class Layout:
     def __getitem__(self, tier: Tier) -> int:
         return self.counts.get(tier, 0)
 
-    def resized(self, counts: Mapping[Tier, int], shards: int = 0) -> Layout:
+    def resized(self, counts: Mapping[Tier, int], shards: int = 0, cores: Mapping[Tier, int] = {}) -> Layout:
         """The layout with other sizes; a role without machines is left out."""
         sizes = sorted((tier, n) for tier, n in {**dict(self.sizes), **counts}.items() if n)
-        return Layout(self.style, self.regions, shards or self.shards, tuple(sizes))
+        each = tuple(sorted({**dict(self.cores), **cores}.items())) if cores else self.cores
+        return Layout(
+            self.style, self.regions, shards or self.shards, tuple(sizes), each, self.edge, self.cold
+        )
+
+    @property
+    def data_copies(self) -> int:
+        """How many machines store each piece of the data."""
+        return sum(count for tier, count in self.sizes if tier.is_sharded) or 1
 
     def total(self, tier: Tier) -> int:
         """The machines of a role in all shards."""
@@ -125,20 +146,14 @@ class Flow(NamedTuple):
 
 def flows_of(application: Application, regions: tuple[str, ...]) -> list[Flow]:
     """Requests that need the primary go to the home region, and all others to the nearest one."""
-    found = []
+    found, at_home = [], {kind.name: kind.needs_primary for kind in application.requests}
     for users, share in application.users.items():
         nearest = min(regions, key=functools.partial(distance, users))
         for kind in application.requests:
-            region = regions[0] if kind.needs_primary else nearest
+            region = regions[0] if at_home[kind.name] else nearest
             site = "" if region == regions[0] else region
             found.append(Flow(kind, users, site, share * kind.share, distance(users, region)))
     return found
-
-
-@functools.cache
-def distance(users: str, region: str) -> float:
-    """The round trip between users and a region, in seconds."""
-    return round_trip(users, region) if users and region else 0.0
 
 
 def slug(name: str) -> str:

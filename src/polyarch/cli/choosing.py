@@ -3,14 +3,26 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import Parameter as Option
+from cyclopts import Token
 
 from polyarch import api
 from polyarch.cli import options
 from polyarch.cli.output import answer
+
+
+def _rate(_: object, tokens: Sequence[Token]) -> float:
+    """A number, or a rate as a description takes it."""
+    from polyarch.api.applications import rate_of
+
+    try:
+        return float(tokens[-1].value)
+    except ValueError:
+        return rate_of(tokens[-1].value)
 
 
 @Option(name="*")
@@ -18,10 +30,12 @@ from polyarch.cli.output import answer
 class Needs:
     """What a system must do, and how it is simulated."""
 
-    rate: Annotated[float | None, Option(help="Operations per second.  [default: the job's]")] = None
+    rate: Annotated[
+        float | None, Option(converter=_rate, help="Operations per second.  [default: the job's]")
+    ] = None
     survive: Annotated[
         Literal["none", "any"],
-        Option(help="any: the system must handle the load after losing any one process."),
+        Option(help="any: the system must handle the load after losing any one process or machine."),
     ] = "none"
     most_cores: Annotated[
         int | None, Option(help="The largest system to consider.  [default: 64; none for a description]")
@@ -40,7 +54,7 @@ class Needs:
 
 
 def choose_(
-    job: options.JobName,
+    job: Annotated[str, Option(help="A description (app.yaml), a job from polyarch list, or a Python file.")],
     /,
     architectures: Annotated[
         tuple[str, ...],
@@ -58,13 +72,14 @@ def choose_(
     report: options.Report = None,
     **parameters: options.Parameters,
 ) -> int:
-    """Find the architecture and the size with the fewest cores that meet your targets.
-
-    The search runs in the simulator.  The parameters of the architectures and the job are further options; a
-    size that is given is not searched.
+    """Find the cheapest architecture and size that meet your targets.
 
     Given the description of your application (``polyarch new example tickets``), it generates the
-    architectures and finds the cheapest.
+    architectures, sizes each role, and ranks them by their monthly cost.  The keys of its machine are options
+    too, such as --cores 4,8 and --price 70.
+
+    Given a job, it searches the simulator for the fewest cores.  The parameters of the architectures and the
+    job are further options; a size that is given is not searched.
     """
     given = {name: value for name, value in vars(needs).items() if value is not None} | {"expect": expect}
     return answer(

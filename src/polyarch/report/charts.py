@@ -120,6 +120,8 @@ class Line:
     """The range of the rounds, at each position."""
     dash: str = ""
     """SVG dash pattern for computed values, such as ``6 4``."""
+    labels: Sequence[str] = ()
+    """A short text above each position."""
 
 
 _End = tuple[float, float, Line]
@@ -174,6 +176,9 @@ def lines(
                 for p in points
                 if p
             ]
+        marks += [
+            text(p[0] - 4, p[1] - 6, label, "end") for p, label in zip(points, line.labels) if p and label
+        ]
         for place, spread in zip(line.x, line.ranges):
             if spread and spread[0] < spread[1]:
                 a, b = (up(max(end, low)) for end in spread)

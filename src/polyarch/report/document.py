@@ -71,3 +71,7 @@ class Document:
     notes: Sequence[str] = ()
     commands: Sequence[str] = ()
     """What to run next: lines that can be copied."""
+    remarks: Sequence[str] = ()
+    """What the answer rests on.  With them the answer comes first, and on a page the charts follow it."""
+    source: str = ""
+    """The description that was answered, for a page."""

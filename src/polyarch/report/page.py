@@ -55,17 +55,27 @@ def elements(document: Document) -> str:
     d = document
     parts = [f"<header><h1>{escape(d.title)}</h1><p>{escape(d.about)}</p></header>"]
     parts += [f'<p class="bad">Warning: {escape(text)}.</p>' for text in d.warnings]
+    start = len(parts)
     if d.opening is not None:
         parts.append(f'<section class="opening">{_picture(d.opening)}</section>')
     if said := " ".join(d.answer):
         parts.append(f'<p class="answer"{" data-long" * (len(said) > _HEADLINE)}>{escape(said)}</p>')
+    pictures = (
+        [f'<section class="pictures">{"".join(map(_picture, d.pictures))}</section>'] if d.pictures else []
+    )
+    if d.remarks:
+        remarks = "".join(f"<li>{escape(remark)}</li>" for remark in d.remarks)
+        parts[-1] = f"<div>{parts[-1]}<ul>{remarks}</ul></div>"
+        parts[start:] = ['<div class="review">', *parts[start:], *pictures, "</div>"]
+        pictures = []
     if d.gallery:
         parts.append(f'<section class="gallery">{"".join(map(_picture, d.gallery))}</section>')
         parts.append(f"<p><small>{escape(d.gallery_key)}</small></p>")
     parts += [grid_element(grid) for grid in d.wide_brief or d.brief]
     parts += [f"<pre><code>{escape(line)}</code></pre>" for line in d.commands]
-    if d.pictures:
-        parts.append(f'<section class="pictures">{"".join(map(_picture, d.pictures))}</section>')
+    parts += pictures
+    if d.source:
+        parts.append(f"<h2>The description</h2><pre><code>{escape(d.source)}</code></pre>")
     if d.more_pictures:
         charts = f'<section class="pictures">{"".join(map(_picture, d.more_pictures))}</section>'
         parts.append(f"<details><summary>More charts</summary>{charts}</details>")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import textwrap
 from collections.abc import Iterator, Sequence
 
 from rich import box
@@ -58,6 +59,14 @@ def shown(document: Document, width: int, *, full: bool = False) -> Iterator[Ren
     yield Text(document.title, style="bold")
     if document.about:
         yield Text(document.about, style="dim")
+    if document.remarks:
+        yield from ("", Text(" ".join(document.answer), style="bold"), "")
+        for remark in document.remarks:
+            yield Text(
+                textwrap.fill(
+                    remark, width, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False
+                )
+            )
     for grid in (*document.brief, *(document.details if full else ())):
         if not grid.rows:
             continue
@@ -67,7 +76,7 @@ def shown(document: Document, width: int, *, full: bool = False) -> Iterator[Ren
     yield from (Text(f"warning: {text}", style="yellow") for text in document.warnings)
     yield from [""] * bool(document.commands)
     yield from map(Command, document.commands)
-    if document.answer:
+    if document.answer and not document.remarks:
         yield ""
         yield Text(" ".join(document.answer), style="bold")
 

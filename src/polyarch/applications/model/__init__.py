@@ -1,1 +1,7 @@
-"""Arithmetic on a described application: demands, latency, availability, and the sizes that follow."""
+"""The arithmetic that proposes layouts.
+
+* ``demands`` follows the steps of each request; ``model`` divides that work among machines, and prices them.
+* ``queues``, ``samples`` and ``latency`` estimate delays; ``availability`` and ``survival`` judge losses.
+* ``placement`` and ``sizes`` give the smallest layouts, ``assessment`` says what one lacks, and ``planner``
+  searches.
+"""

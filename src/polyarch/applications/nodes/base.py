@@ -1,12 +1,14 @@
-"""What the nodes of an application share: using a core, and avoiding machines that do not answer."""
+"""What the nodes of an application share: cores, limited places, and avoiding machines that do not answer."""
 
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-from polyarch.core import Failure, Node, Refused, Timeout, Unreachable, rpc
+from polyarch.core import Failure, Future, Node, Overloaded, Refused, Timeout, Unreachable, rpc
+from polyarch.core.threads import Thread
 
 T = TypeVar("T")
 
@@ -24,15 +26,70 @@ class Host(Node):
     async def alive(self) -> None:
         """Answer a health check."""
 
+    async def start(self) -> None:
+        self.idle_threads: list[Thread] = []
+        self.locks: dict[str, Slots] = {}
+        self.thread().end()  # so that its threads are not taken for a pool of fixed size
+        await super().start()
+
     def compute(self, seconds: float) -> Awaitable[None]:
-        """Wait for a core, and use it."""
+        """Compute on the cores, which all requests share."""
         if self.background:
             for _ in range(int(self.background + self.random.random())):
-                self.after(self.random.exponential(0.02 + 10 * seconds), self._repeat, seconds)
-        return self.work(seconds)
+                self.after(self.random.exponential(0.02 + 10 * seconds), self._in_thread, seconds)
+        return self._in_thread(seconds)
 
-    async def _repeat(self, seconds: float) -> None:
-        await self.work(seconds)
+    async def _in_thread(self, seconds: float) -> None:
+        thread = self.idle_threads.pop() if self.idle_threads else self.thread()
+        await thread.work(seconds)
+        self.idle_threads.append(thread)
+
+    async def write_key(self, key: str, seconds: float) -> None:
+        """Write to a key, which is locked until the write is durable."""
+        lock = self.locks.setdefault(key, Slots(self, 1))
+        await lock.acquire()
+        try:
+            await self.compute(seconds)
+            await self.commit()
+        finally:
+            lock.release()
+            if lock.free:
+                del self.locks[key]
+
+    async def commit(self) -> None:
+        """Make a write durable."""
+        self.disk.put("written", self.now)
+        await self.disk.sync()
+
+
+class Slots:
+    """Workers, connections or a lock: a fixed number of places, given out in the order of arrival."""
+
+    def __init__(self, node: Node, count: int, patience: float = 0.0) -> None:
+        """``patience``: the longest wait, if there is one."""
+        self.node, self.free, self.patience = node, count, patience
+        self.waiting: deque[Future[None]] = deque()
+
+    async def acquire(self) -> None:
+        """Take a place, when one is free."""
+        if self.free:
+            self.free -= 1
+            return
+        turn: Future[None] = self.node.future()
+        self.waiting.append(turn)
+        try:
+            await (turn.within(self.patience) if self.patience else turn)
+        except Timeout:
+            if not turn.done:
+                self.waiting.remove(turn)
+                raise Overloaded("no worker or connection became free") from None
+
+    def release(self) -> None:
+        """Hand a place to the next in line."""
+        if self.waiting:
+            self.waiting.popleft().set(None)
+        else:
+            self.free += 1
 
 
 class Health:

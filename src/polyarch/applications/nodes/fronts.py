@@ -6,9 +6,9 @@ import contextlib
 from functools import partial
 
 from polyarch.applications.description import Application
-from polyarch.applications.layout import distance
 from polyarch.applications.nodes.base import Health, Host
 from polyarch.applications.nodes.servers import request_for
+from polyarch.applications.places import EDGE, distance
 from polyarch.architectures.services.functions.gateway import Gateway
 from polyarch.blocks.traffic.switch import Switch
 from polyarch.core import Failure, Http, Node, Refused, Request, Response, gather, rpc
@@ -35,6 +35,8 @@ class Users(Requests):
     fronts: dict[str, tuple[str, ...]]
     """The addresses in each region, the home region first."""
     limit: float
+    edge_hits: dict[str, dict[str, float]] = {}
+    """By kind of request and region of the users, the fraction that an edge server answers."""
 
     async def start(self) -> None:
         self.health = Health(self, self.application.machine.failover)
@@ -42,6 +44,8 @@ class Users(Requests):
             for address in fronts:
                 self.every(self.health.period, self.health.check, address)
         self.routes: dict[tuple[str, str], tuple[Request, list[str]]] = {}
+        self.stale = {kind.name: kind.stale for kind in self.application.requests}
+        self.fetched: dict[str, float] = {}
         home = next(iter(self.fronts))
         for users in ("", *self.application.users):
             nearest = sorted(self.fronts, key=partial(distance, users))
@@ -52,6 +56,16 @@ class Users(Requests):
     async def ask(self, kind: str, users: str = "") -> None:
         if (kind, users) not in self.routes:
             raise Refused(f"the application has no request {kind!r} from {users!r}")
+        if kind in self.edge_hits:
+            fresh = self.now - self.fetched.setdefault(kind, self.now) <= self.stale[kind]
+            await self.sleep(EDGE)
+            if fresh and self.random.chance(self.edge_hits[kind].get(users, 0.0)):
+                return
+        await self.fetch(kind, users)
+        self.fetched[kind] = self.now
+
+    async def fetch(self, kind: str, users: str) -> None:
+        """Send a request to the application's own machines."""
         request, regions = self.routes[kind, users]
         if len(regions) > 1 and self.health.usable(self.fronts[regions[0]]):
             with contextlib.suppress(Failure):  # it writes nothing, so the next region may repeat it

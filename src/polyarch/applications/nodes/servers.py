@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import NamedTuple
 from urllib.parse import quote
 
 from msgspec.structs import replace
 
-from polyarch.applications.description import Application, RequestKind, Step
-from polyarch.applications.keys import keys_of, miss_chance
-from polyarch.applications.nodes.base import Health, Host
+from polyarch.applications.description import Application, RequestKind, Step, first_module
+from polyarch.applications.keys import keys_of
+from polyarch.applications.nodes.base import Health, Host, Slots
 from polyarch.applications.nodes.stores import Cache, Database, ReadReplica, Shards
 from polyarch.blocks.ports.queue import Delivery, Queue
-from polyarch.core import Broken, Failure, Http, Record, Request, Response
+from polyarch.core import Broken, Failure, Future, Http, Record, Request, Response, gather
 from polyarch.core.http import failure_of, failure_response
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.workload.durations import Durations
@@ -23,10 +24,34 @@ _OK = Response(200, b"{}")
 _TOPIC = "later"
 
 
-def request_for(kind: RequestKind, step: int = 0) -> Request:
-    """The HTTP request that performs the steps from this one on."""
+def request_for(kind: RequestKind, step: str = "") -> Request:
+    """The HTTP request for the steps from this one on.  ``1.0.2`` is step 2 in branch 0 of step 1."""
     changes = kind.later or kind.does("write", "wait")  # a wait may be a payment
-    return Request("POST" if changes else "GET", f"/{quote(kind.name)}/{step or ''}")
+    return Request("POST" if changes else "GET", f"/{quote(kind.name)}/{step}")
+
+
+class Position(NamedTuple):
+    """A place in the steps of a request."""
+
+    kind: RequestKind
+    steps: Sequence[Step]
+    first: int = 0
+    branch: str = ""
+    """The path of its branch, such as ``1.0.``."""
+    moves: bool = True
+    """Whether other services compute their own modules."""
+
+    def branches(self, at: int) -> Iterator[Position]:
+        """The beginnings of a step's branches."""
+        for number, steps in enumerate(self.steps[at].branches):
+            yield self._replace(steps=steps, first=0, branch=f"{self.branch}{at}.{number}.")
+
+    def onward(self) -> Iterator[Position]:
+        """The places of all its steps, also within branches."""
+        for at in range(len(self.steps)):
+            yield self._replace(first=at)
+            for branch in self.branches(at):
+                yield from branch.onward()
 
 
 class Server(Host, Http):
@@ -45,58 +70,120 @@ class Server(Host, Http):
     cached: dict[str, float] = {}
     """By data, the reads per second at each cache."""
     is_function: bool = False
+    cores: int = 1
+    uncached: tuple[str, ...] = ()
+    """The requests whose responses an edge server keeps; a second cache would double their age."""
 
     async def start(self) -> None:
+        await super().start()
+        self.limited: dict[tuple[str, str], Slots] = {}
+        self.loops = Slots(self, self.cores)
         self.health = Health(self, self.application.machine.failover, asks_first=self.is_function)
         self.limit = self.application.timeout
         self.primaries = [list(members) for members in self.databases]
         """The members of each shard, beginning with the last one that answered as its primary."""
         self.keys = {name: keys_of(data) for name, data in self.application.data.items()}
-        self.routes = {
-            request_for(kind, at).target: (kind, at)
-            for kind in self.application.requests
-            for at in range(len(kind.steps) or 1)
-        }
+        self.routes: dict[str, Position] = {}
+        for kind in self.application.requests:
+            self.routes[request_for(kind).target] = start = Position(kind, kind.steps)
+            self.routes |= {request_for(kind, f"{p.branch}{p.first}").target: p for p in start.onward()}
+
+    def slots(self, name: str, module: str) -> Slots | None:
+        """The ``workers`` or the ``pool`` of a module, if they are limited."""
+        owner, count = self.application.limit(name, module)
+        if count and not self.is_function and (name, owner) not in self.limited:
+            self.limited[name, owner] = Slots(self, count, self.limit)
+        return self.limited.get((name, owner))
 
     async def http(self, request: Request) -> Response:
         if request.target not in self.routes:
             return Response(404, b'{"error": "unknown-method", "detail": "unknown request"}')
-        kind, first = self.routes[request.target]
+        position, due = self.routes[request.target], self.application.overheads.request
+        kind, enters = position.kind, request.target.endswith("/")
         try:
-            await self.perform(kind, kind.steps, self.application.overheads.request, first)
+            if enters:
+                await self.serve(position, kind.entry, due)
+            else:  # back in its first module, a request still has its worker
+                module = position.steps[position.first].subject
+                held = self.slots("workers", module) if module == kind.entry else None
+                await self.perform(position, module, due, (held,))
         except Failure as failure:  # earlier steps may have had an effect
             return failure_response(failure if request.method == "GET" else Broken(failure.detail))
-        if kind.later and not first:
+        if kind.later and enters:
             self.spawn(self.defer(kind))
         return _OK
 
     async def defer(self, kind: RequestKind) -> None:
         """See to the steps that follow the answer."""
+        await self.serve_later(kind, 0.0)
+
+    async def serve_later(self, kind: RequestKind, due: float) -> None:
+        """Perform the steps that follow the answer on this machine."""
         steps: Sequence[Step] = kind.later
         if self.is_function:  # another invocation computes them, so they leave this instance's core free
             steps = [replace(step, action="wait") if step.action == "compute" else step for step in steps]
-        await self.perform(kind, steps, 0.0, moves=False)
+        await self.serve(Position(kind, steps, moves=False), first_module(steps, kind.entry), due)
+
+    async def serve(self, position: Position, module: str, due: float) -> None:
+        """Perform steps, and hold a worker of their first module throughout."""
+        if workers := self.slots("workers", module):
+            await workers.acquire()
+        try:
+            await self.perform(position, module, due, (workers,))
+        finally:
+            if workers:
+                workers.release()
 
     async def perform(
-        self, kind: RequestKind, steps: Sequence[Step], due: float, first: int = 0, *, moves: bool = True
+        self, position: Position, module: str, due: float, held: tuple[Slots | None, ...]
     ) -> None:
-        """``due``: processor time that has yet to be spent.  A request keeps its core until it must wait."""
-        call = self.application.overheads.call
-        for at in range(first, len(steps)):
-            step = steps[at]
-            seconds = Durations(step.mean, step.distribution).draw(self.random)
-            if step.action == "compute":
-                if moves and step.subject in self.services:
-                    await self.compute(due + call)
-                    return await self.forward(step.subject, request_for(kind, at))
-                due += seconds
-                continue
-            if due := due + call * (step.action != "wait"):
-                await self.compute(due)
-            due = 0.0
-            await (self.sleep(seconds) if step.action == "wait" else self.query(step, seconds, kind.stale))
-        if due:
-            await self.compute(due)
+        """``due``: processor time that has yet to be spent.  ``held``: the workers that the request has
+        already.  It holds any other until it goes on to the next module."""
+        application, kind, own = self.application, position.kind, None
+        call = application.overheads.call
+        try:
+            for at in range(position.first, len(position.steps)):
+                step = position.steps[at]
+                seconds = Durations(step.mean, step.distribution).draw(self.random)
+                if step.action == "compute":
+                    leaves = position.moves and step.subject in self.services
+                    workers = None if leaves else self.slots("workers", step.subject)
+                    if leaves or (step.subject != module and application.modules):
+                        await self.compute_in(module, due + call * leaves)
+                        due = 0.0
+                    if own and own is not workers:
+                        own.release()
+                        own = None
+                    if leaves:
+                        return await self.forward(step.subject, request_for(kind, f"{position.branch}{at}"))
+                    if workers and not own and workers not in held:
+                        await workers.acquire()
+                        own = workers
+                    module, due = step.subject, due + seconds
+                    continue
+                await self.compute_in(module, due + call * (step.action in ("read", "write")))
+                due = 0.0
+                if step.action == "parallel":
+                    await gather(*(self.perform(b, module, 0.0, (*held, own)) for b in position.branches(at)))
+                elif step.action == "wait":
+                    await self.sleep(seconds)
+                else:
+                    await self.query(kind, module, step, seconds)
+            await self.compute_in(module, due)
+        finally:
+            if own:
+                own.release()
+
+    async def compute_in(self, module: str, seconds: float) -> None:
+        """Compute as a module does."""
+        if seconds and self.application.is_event_loop(module):
+            await self.loops.acquire()
+            try:
+                await self.compute(seconds)
+            finally:
+                self.loops.release()
+        elif seconds:
+            await self.compute(seconds)
 
     async def forward(self, module: str, request: Request) -> None:
         """Call another service."""
@@ -108,38 +195,44 @@ class Server(Host, Http):
         if response.status != 200:
             raise failure_of(response)
 
-    async def query(self, step: Step, seconds: float, stale: float) -> None:
-        """Read or write a key."""
-        if not self.readers:
-            await self.compute(seconds)
-            if step.action == "write":
-                self.disk.put("written", self.now)
-                await self.disk.sync()
-            return
+    async def query(self, kind: RequestKind, module: str, step: Step, seconds: float) -> None:
+        """Read or write a key, through a cache if that is allowed."""
         key, chance = self.keys[step.subject].draw(self.random)
-        shard = key % len(self.readers)
-        if step.action == "write" or not stale:
-            await self.ask_primary(shard, seconds, writes=step.action == "write")
-        elif caches := self.health.usable(self.caches):
-            misses = miss_chance(chance * stale * self.cached[step.subject])
-            cache, partition = self.random.choice(caches), f"{step.subject}/{shard}"
-            to = self.at(cache, Cache, timeout=self.limit / 4)
-            with contextlib.suppress(Failure):
-                if await self.health.call([cache], lambda _: to.get(partition, stale, misses), safe=True):
-                    return
-            await self.compute(self.application.overheads.call)
-            await self.ask_any(shard, seconds)
-            to.put(partition)
-        else:
-            await self.ask_any(shard, seconds)
+        stale = kind.stale if step.action == "read" else 0.0
+        if not stale or kind.name in self.uncached or not (caches := self.health.usable(self.caches)):
+            return await self.ask_database(module, step, key, seconds, stale)
+        cache, partition = self.random.choice(caches), f"{step.subject}/{key % len(self.readers)}"
+        to, reads = self.at(cache, Cache, timeout=self.limit / 4), chance * self.cached[step.subject]
+        with contextlib.suppress(Failure):
+            if await self.health.call([cache], lambda _: to.get(partition, stale, reads), safe=True):
+                return
+        await self.compute_in(module, self.application.overheads.call)
+        await self.ask_database(module, step, key, seconds, stale)
+        to.put(partition)
 
-    async def ask_primary(self, shard: int, seconds: float, *, writes: bool) -> None:
-        """Find a shard's primary, and query it."""
+    async def ask_database(self, module: str, step: Step, key: int, seconds: float, stale: float) -> None:
+        """Hold a connection for the time of one query."""
+        written = f"{step.subject}/{key}" if step.action == "write" else ""
+        if pool := self.slots("pool", module):
+            await pool.acquire()
+        try:
+            if not self.readers:
+                await (self.write_key(written, seconds) if written else self.compute(seconds))
+            elif stale:
+                await self.ask_any(key % len(self.readers), seconds)
+            else:
+                await self.ask_primary(key % len(self.readers), seconds, written)
+        finally:
+            if pool:
+                pool.release()
+
+    async def ask_primary(self, shard: int, seconds: float, written: str) -> None:
+        """Find a shard's primary, and query it.  ``written``: the key, if it is a write."""
         members = self.primaries[shard]
 
         async def send(address: str) -> None:
             to = self.at(address, Database, timeout=self.limit)
-            await (to.update(seconds) if writes else to.select(seconds, True))
+            await (to.update(seconds, written) if written else to.select(seconds, True))
             if address != members[0]:
                 members.sort(key=address.__ne__)
 
@@ -176,7 +269,7 @@ class Publisher(Server):
 
 
 class Consumer(Server):
-    """Takes later steps from the queue whenever it has a free core."""
+    """Takes later steps from the queue unless some already wait for a core or a worker."""
 
     queue: Queue
     poll: float
@@ -184,7 +277,17 @@ class Consumer(Server):
 
     async def start(self) -> None:
         await super().start()
+        self.computing = 0
+        self.relieved: Future[None] = self.future()
         self.spawn(self.consume())
+
+    async def compute_in(self, module: str, seconds: float) -> None:
+        self.computing += 1
+        try:
+            await super().compute_in(module, seconds)
+        finally:
+            self.computing -= 1
+            self.relieved.set(None)
 
     async def consume(self) -> None:
         """Take messages for ever."""
@@ -192,12 +295,16 @@ class Consumer(Server):
             try:
                 for delivery in await self.queue.take(_TOPIC, "consumers", Deferred, wait=self.poll):
                     self.spawn(self.finish(delivery))
-                await self.work(0.0)
+                while self.computing > self.cores or any(one.waiting for one in self.limited.values()):
+                    self.relieved = self.future()
+                    await self.relieved
             except Failure:
                 await self.sleep(self.poll)
 
     async def finish(self, delivery: Delivery[Deferred]) -> None:
         """Perform a message's steps; if they fail, it is delivered again."""
-        kind, _ = self.routes[delivery.message.target]
-        await self.perform(kind, kind.later, self.application.overheads.call, moves=False)
+        try:
+            await self.serve_later(self.routes[delivery.message.target].kind, self.application.overheads.call)
+        finally:
+            self.relieved.set(None)
         await delivery.ack()

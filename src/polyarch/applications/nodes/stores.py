@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import math
+
+from polyarch.applications.keys import miss_chance
 from polyarch.applications.nodes.base import Host
 from polyarch.architectures.agreement.primary_backup import Server as PrimaryOrBackup
 from polyarch.blocks.stores.replicas import NotLeader
@@ -43,18 +46,12 @@ class Database(ReadReplica):
         return _number(self) % len(self.copies)
 
     @rpc
-    async def update(self, seconds: float) -> None:
+    async def update(self, seconds: float, key: str) -> None:
         """Write, and answer when that is durable."""
-        await self.compute(seconds)
-        await self.commit()
+        await self.write_key(key, seconds)
         for address in self.copies[self.shard]:
             if address != self.address:
                 self.at(address, ReadReplica).apply(self.replay * seconds)
-
-    async def commit(self) -> None:
-        """Make a write durable."""
-        self.disk.put("written", self.now)
-        await self.disk.sync()
 
 
 class ReplicatedDatabase(Database, PrimaryOrBackup):
@@ -79,10 +76,10 @@ class ReplicatedDatabase(Database, PrimaryOrBackup):
             await self.read("")
         await self.compute(seconds)
 
-    async def update(self, seconds: float) -> None:
+    async def update(self, seconds: float, key: str) -> None:
         if not self.group.is_primary:
             raise NotLeader(self.group.primary)
-        await super().update(seconds)
+        await super().update(seconds, key)
 
     async def commit(self) -> None:
         await self.log.execute(None)
@@ -99,20 +96,25 @@ class ShardMonitor(Monitor):
 
 
 class Cache(Host):
-    """A cache in its steady state.  Hits are drawn with their exact probability, because filling a real
-    cache can take more requests than a simulation has."""
+    """A cache that begins in its steady state, and is empty after a restart.  Hits are drawn with their
+    probability, because filling a real cache can take more requests than a simulation has."""
 
     seconds: float
 
     async def start(self) -> None:
+        await super().start()
         self.filled: dict[str, float] = {}
+        self.empty_at = self.now if self.disk.get("started", bool, False) else -math.inf
+        self.disk.put("started", True)
+        self.spawn(self.commit())
 
     @rpc
-    async def get(self, partition: str, stale: float, miss_chance: float) -> bool:
-        """Whether it has an entry.  All entries expire if their database stops answering."""
+    async def get(self, partition: str, stale: float, reads: float) -> bool:
+        """Whether it has an entry.  All entries expire if their database stops answering.
+        ``reads``: those of this key in a second."""
         await self.compute(self.seconds)
         fresh = self.now - self.filled.setdefault(partition, self.now) <= stale
-        return fresh and not self.random.chance(miss_chance)
+        return fresh and not self.random.chance(miss_chance(reads * min(stale, self.now - self.empty_at)))
 
     @oneway
     async def put(self, partition: str) -> None:

@@ -13,6 +13,20 @@ from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.results.utilisation import Utilisation
 
 
+class RoleSize(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The machines of one role of a described application."""
+
+    kind: str
+    region: str = ""
+    machines: int
+    cores: int
+    """Of each machine."""
+    needs: dict[str, int] = {}
+    """The ``workers`` and the ``pool`` that each machine needs, where the description sets no limit."""
+    busy_after_loss: float | None = None
+    """The utilisation of its scarcest resource after the worst loss that it must survive."""
+
+
 class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     """An architecture at one size, under the requested load."""
 
@@ -69,6 +83,22 @@ class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The fraction of the rate and of the machines on which the latency was simulated."""
     wires: dict[str, tuple[str, ...]] = {}
     """The roles that each role calls."""
+    roles: dict[str, RoleSize] = {}
+    cost_parts: dict[str, float] = {}
+    """The cost of ``machines``, ``functions``, ``storage`` and ``traffic``."""
+    data_copies: int | None = None
+    """How many machines store each piece of the data; absent without data."""
+    loses_writes: bool = False
+    """Whether the loss of one disk can lose writes that were confirmed."""
+    availability_by_operation: dict[str, float] = {}
+    after_loss: dict[str, tuple[Judged, ...]] = {}
+    """The latency targets in each state that it must survive."""
+    refill_s: float = 0.0
+    """For how long an empty cache can overload the database."""
+    computed: tuple[str, ...] = ()
+    """What rests on arithmetic alone: ``latency``, ``availability``, or single targets."""
+    greedy: bool = False
+    """Whether there were too many layouts to try all, so that a cheaper one may exist."""
 
 
 class Alternative(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -80,17 +110,40 @@ class Alternative(Record, frozen=True, kw_only=True, omit_defaults=True):
     best: Sized | None
     undecided: bool = False
     """Whether a search ended early."""
+    over_budget: float | None = None
+    """The cost of the cheapest layout, if that is the only target that it misses."""
+
+
+class PricePoint(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The cheapest layout for another rate or another availability; without a cost, none was found."""
+
+    at: float
+    cost: float | None = None
+    architecture: str = ""
+    features: tuple[str, ...] = ()
+    limit: str = ""
+    """What is overloaded, at the first rate without a layout."""
 
 
 class Outlook(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """How far the choice for a described application holds."""
+    """How far the choice for a described application holds.  It is computed, not simulated."""
 
     highest_rate_per_s: float | None = None
     """The highest rate at which the winner meets the targets at its size; absent for functions."""
     change: Alternative | None = None
-    """Where another architecture or a further part takes over; computed, not simulated."""
+    """Where another architecture or a further part takes over."""
     times: tuple[Alternative, ...]
     """At half and at twice the stated times."""
+    by_rate: tuple[PricePoint, ...] = ()
+    """From a tenth of the rate to a hundred times the rate."""
+    by_availability: tuple[PricePoint, ...] = ()
+    budget: float | None = None
+    """The target for the cost."""
+    functions_until_per_s: float | None = None
+    """The average rate up to which functions are cheaper than machines."""
+    larger_machines: Sized | None = None
+    """If the size of the machines is fixed: a cheaper layout with larger ones, at the same price per core."""
+    without_shards: Sized | None = None
 
 
 class Choice(ResultRecord, frozen=True, kw_only=True):
@@ -122,6 +175,18 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     interrupted: bool = False
     """Whether Ctrl-C ended it before all architectures were searched."""
     environment: Environment
+    survivor: Sized | None = None
+    """For a description: the cheapest that survives any one machine without losing data, at any cost."""
+    zones: int = 1
+    average_per_s: float | None = None
+    availability_target: float | None = None
+    """The highest one."""
+    unpriced: tuple[str, ...] = ()
+    """``storage`` and ``traffic``, if a description lacks sizes for them."""
+    edge_hits: dict[str, float] = {}
+    """For each request that suits edge servers, the fraction that they can answer at the average rate."""
+    description: str = ""
+    """The text of its file."""
 
     @property
     def exit_code(self) -> int:

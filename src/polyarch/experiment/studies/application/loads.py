@@ -11,20 +11,22 @@ from msgspec.structs import replace
 
 from polyarch.applications.generated import Deployed, job_for
 from polyarch.applications.layout import Layout, Tier
-from polyarch.applications.model.demands import Model
 from polyarch.applications.model.latency import unloaded
+from polyarch.applications.model.model import Model
+from polyarch.applications.model.queues import POOLED, queues_of
 from polyarch.applications.targets import is_latency, kind_of
 from polyarch.experiment.results.run import RunRecord
-from polyarch.experiment.results.targets import Target, judge
+from polyarch.experiment.results.targets import Target, judge, percent_of
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import run
+from polyarch.measure.histogram import values_needed
 
-_REQUESTS, _MOST_REQUESTS = 4000, 150_000
-_SAMPLE = {"p99": 1300, "p90": 200}
-"""Requests of a kind that suffice for a percentile."""
-_LONGER, _MOST_REPEATED = 4, 28_000
-"""A close load is repeated so many times as long, with at most so many requests."""
+_REQUESTS, _MOST_REQUESTS, _MOST_STEPS = 4000, 30_000, 120_000
+"""The least and the most work of a load, unless its duration is given."""
+_BRIEF = 2000
+_LONGER = 6
+"""A close load is repeated so many times as long."""
 _WHOLE_RATE, _WHOLE_CORES = 5000.0, 48
 """Of a system with a higher rate, or with more busy cores, only a part is simulated."""
 
@@ -50,18 +52,44 @@ def question_for(model: Model, deployed: Deployed, conditions: Conditions, secon
     )  # fmt: skip
 
 
+def steps_per_request(model: Model) -> float:
+    """The mean number of steps, on which the time of a simulation depends."""
+    return sum(kind.share for kind in model.application.requests for _ in kind.all_steps)
+
+
+def _most_requests(model: Model) -> float:
+    return min(_MOST_REQUESTS, _MOST_STEPS / steps_per_request(model))
+
+
+def can_load(model: Model, layout: Layout) -> bool:
+    """Whether a load is quick to simulate, and yet lasts longer than its requests."""
+    part, demands = _part(model, layout), model.demands(layout)
+    in_progress = part * sum(demands.running.values())
+    machines = sum(
+        math.ceil(layout.total(tier) * (1 if tier.kind == "cache" else part)) for tier in layout.counts
+    )
+    machines += int(2 * in_progress) if layout.style == "functions" else 0
+    return (
+        _most_requests(model) >= max(_REQUESTS, 3 * in_progress)
+        and machines * (model.steps + 50) < _MOST_STEPS
+    )
+
+
 def under_load(
-    model: Model, layout: Layout, targets: Sequence[Target], conditions: Conditions, *, rough: bool = False
+    model: Model, layout: Layout, targets: Sequence[Target], conditions: Conditions, *, brief: bool = False
 ) -> Loaded:
-    """Simulate a layout, and again for longer if a latency is close to its target.  ``rough``: a close
-    miss is final."""
+    """Simulate a layout, and again for longer if a latency is close to its target.  ``brief``: with few
+    requests, unless they miss a target."""
     latencies = [target for target in targets if is_latency(target)]
     part = _part(model, layout)
     rate = model.application.rate * part
     seconds = conditions.duration or _duration(model, layout, latencies, rate)
+    if brief and conditions.duration is None:
+        lasts = 3 * max(path.mean for path in model.demands(layout).paths.values())
+        seconds = min(seconds, float(f"{max(lasts, _BRIEF / rate):.2g}"))
     found = _simulate(model, layout, latencies, conditions, part, seconds)
-    longer = min(_LONGER * seconds, _MOST_REPEATED / rate, 9e8)
-    if rough and any(one.met is False for one in judge(latencies, found.run)):
+    longer = min(_LONGER * seconds, _most_requests(model) / rate, 9e8)
+    if brief and all(one.met is not False for one in judge(latencies, found.run)):
         return found
     if found.close and conditions.duration is None and longer > 1.5 * seconds:
         return _simulate(model, layout, latencies, conditions, part, float(f"{longer:.2g}"))
@@ -71,30 +99,25 @@ def under_load(
 def _part(model: Model, layout: Layout) -> float:
     """Each role keeps a machine, so a part is never smaller than the share of one in the largest role."""
     demands, rate = model.demands(layout), model.application.rate
-    cores = sum(work.cores for work in demands.work.values()) or 1.0
+    cores = sum(model.work(layout, tier).load * layout[tier] for tier in layout.counts) or 1.0
     if layout.style == "functions":
         return min(1.0, _WHOLE_RATE / rate, 500 / (sum(demands.running.values()) or 1.0))
     largest = max(layout.shards, *(n for tier, n in layout.sizes if not tier.is_sharded))
-    return min(1.0, max(4 / largest, min(_WHOLE_RATE / rate, _WHOLE_CORES / cores)))
+    return min(1.0, max(POOLED / largest, min(_WHOLE_RATE / rate, _WHOLE_CORES / cores)))
 
 
 def _duration(model: Model, layout: Layout, latencies: Sequence[Target], rate: float) -> float:
     """Seconds in which every percentile gets enough requests, and the queues forget that they began empty."""
     shares = {kind.name: kind.share for kind in model.application.requests} | {"": 1.0}
-    samples = [_SAMPLE.get(t.path.rpartition(".")[2], 100) / shares[kind_of(t)] for t in latencies]
-    work, cores = model.demands(layout).work, model.application.machine.cores
-    relaxation = [
-        work[tier].squares / work[tier].cores / cores / (1 - busy) ** 2
-        for tier, busy in model.utilisation(layout).items()
-        if 0 < busy < 1
-    ]
+    samples = [1.3 * values_needed(percent_of(t.path) or 90) / shares[kind_of(t)] for t in latencies]
+    relaxation = [queue.relaxation for queue in queues_of(model, layout).values() if queue.busy < 1]
     settled = 10 * max([0.0, *relaxation]) + 3 * max(
         path.mean for path in model.demands(layout).paths.values()
     )
     requests = max(
         _REQUESTS,
-        min(5 * _REQUESTS, rate * settled * bool(latencies)),
-        *(n for n in samples if n <= _MOST_REQUESTS),
+        min(5 * _REQUESTS, _most_requests(model), rate * settled),
+        *(n for n in samples if n <= _most_requests(model)),
     )
     return float(f"{requests / rate:.2g}")
 

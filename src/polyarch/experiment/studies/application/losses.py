@@ -13,16 +13,19 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from polyarch.applications.description import Data
 from polyarch.applications.generated import Deployed
 from polyarch.applications.layout import DATABASE, MONITOR, Flow, Layout, Tier
 from polyarch.applications.model.availability import Effect
-from polyarch.applications.model.demands import Model, Route
+from polyarch.applications.model.demands import Route
+from polyarch.applications.model.model import Model
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.application.loads import question_for
 from polyarch.experiment.trial.trial import Trial
 
+_MOST_STEPS = 1000
 _DURING, _AFTER = 40, 4
 """Requests of each route during a failover, and after it."""
 
@@ -40,13 +43,16 @@ class Losses:
     def __init__(self, model: Model, conditions: Conditions) -> None:
         application, self._conditions = model.application, conditions
         rate = len(application.requests) * _DURING / application.machine.failover
-        machine = replace(application.machine, cores=1024)
-        self._model = Model(replace(application, rate=rate, machine=machine), model.link, model.flush)
+        machine = replace(application.machine.with_sizes(1024), workers=0, pool=0)
+        data = dict.fromkeys(application.data, Data())  # without popular keys, no lock is contended
+        self._model = model.changed(rate=rate, machine=machine, data=data, modules={})
         self._known: dict[Layout, dict[Tier, Effect]] = {}
 
     def of(self, layout: Layout) -> Mapping[Tier, Effect]:
-        """The effect of losing the machines of each role."""
-        small = layout.resized({tier: min(2, count) for tier, count in layout.sizes}, shards=1)
+        """The effect of losing the machines of each role; empty if that takes too long to simulate."""
+        if len(layout.counts) * len(layout.regions) * self._model.steps > _MOST_STEPS:
+            return {}
+        small = Layout(layout.style, layout.regions).resized({t: min(2, count) for t, count in layout.sizes})
         if small not in self._known:
             self._known[small] = {tier: self._effect(small, tier) for tier in small.counts}
         return self._known[small]

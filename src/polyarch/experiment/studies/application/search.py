@@ -4,24 +4,31 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from msgspec.structs import asdict, replace
 
 from polyarch.applications.description import YEAR, Application
-from polyarch.applications.layout import DATABASE, Layout
-from polyarch.applications.model.demands import Model
-from polyarch.applications.model.planner import Planner
-from polyarch.applications.targets import COST, is_latency
+from polyarch.applications.layout import Layout
+from polyarch.applications.model.assessment import Assessment
+from polyarch.applications.model.availability import Availability
+from polyarch.applications.model.model import Model
+from polyarch.applications.model.planner import EFFORT, Planner
+from polyarch.applications.model.survival import EMPTY_CACHE
+from polyarch.applications.targets import COST, target_of
 from polyarch.experiment.results.choice import Sized
-from polyarch.experiment.results.targets import judge
+from polyarch.experiment.results.targets import Judged, Target, judge
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.studies.application import reasons
-from polyarch.experiment.studies.application.loads import Loaded, under_load
+from polyarch.experiment.studies.application.figures import sized_of
+from polyarch.experiment.studies.application.loads import Loaded, can_load, steps_per_request, under_load
 from polyarch.experiment.studies.application.losses import Losses
 
-_MOST_LOADS = 16
+_MOST_LOADS, _MOST_STEPS = 16, 500_000
+_COMPUTED = "computed, not simulated"
+_LARGE = 1000
+"""A description with more steps, counted once for each region of its users, is not simulated."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -35,8 +42,13 @@ class Needs:
     losses: Losses
     survive: bool = False
     most_cores: float = math.inf
-    rough: bool = False
-    """Whether a close miss is accepted without a longer load."""
+    favourite: str = ""
+    """The architecture that arithmetic expects to win, if any; the others get shorter simulations."""
+
+    @property
+    def is_large(self) -> bool:
+        """Whether only arithmetic can answer it in time."""
+        return self.model.steps * len(self.model.application.users) > _LARGE
 
     def about(self, application: Application) -> Needs:
         """The same question for another rate, or for other times."""
@@ -57,16 +69,16 @@ class Found(NamedTuple):
 class Search:
     """The search for one architecture."""
 
-    def __init__(self, needs: Needs, style: str, fixed: Mapping[str, Any]) -> None:
-        self.needs, self.model = needs, needs.model
-        self.planner = Planner(needs.model, style, fixed, survive=needs.survive)
+    def __init__(self, needs: Needs, style: str, fixed: Mapping[str, Any], effort: int = EFFORT) -> None:
+        self.planner = Planner(needs.model, style, fixed, survive=needs.survive, effort=effort)
+        self.needs, self.model = needs, self.planner.model
         self.loads: dict[Layout, Loaded] = {}
 
     def cheapest(self, below: float = math.inf) -> Found | None:
         """The cheapest layout that is fast and available enough, if one costs less than ``below``."""
-        while len(self.loads) < _MOST_LOADS and (layout := self.planner.propose(below)):
-            self.planner.learn_effects(layout, self.needs.losses.of(layout))
-            if not any(self.planner.assess(layout)[0]) and self.is_fast_enough(layout):
+        while self._may_go_on() and (layout := self.planner.propose(below)):
+            simulated = self._lose_machines(layout)
+            if not (simulated and any(self.planner.shortfall(layout))) and self._is_confirmed(layout):
                 return self.found(layout)
         return None
 
@@ -74,97 +86,155 @@ class Search:
         """That layout; if there is none, the one that shows why."""
         if found := self.cheapest():
             return found
+        if not self.planner.rejected:
+            self.planner.propose()
         found = self.found(self.planner.closest())
         if math.isinf(self.planner.least_cost) or not found.sized.limit:
             return found
         limit = f"{found.sized.limit}; sizes from {self.planner.least_cost:,.0f} a month on were not searched"
         return found._replace(sized=replace(found.sized, limit=limit, undecided=True))
 
-    def is_fast_enough(self, layout: Layout) -> bool:
-        """Whether a simulation misses no latency target."""
-        latencies = [target for target in self.planner.targets if is_latency(target)]
-        judged = judge(latencies, self._loaded(layout).run) if latencies else ()
-        for target, one in zip(latencies, judged):
-            if one.met is False:
-                self.planner.learn_miss(layout, target, one.measured or 0.0)
-        return all(one.met is not False for one in judged)
+    def _may_go_on(self) -> bool:
+        requests = sum(loaded.run.operations.attempted for loaded in self.loads.values())
+        has_time = self.needs.conditions.duration or requests * steps_per_request(self.model) < _MOST_STEPS
+        return len(self.loads) < _MOST_LOADS and bool(has_time)
 
-    def _loaded(self, layout: Layout) -> Loaded:
-        if layout not in self.loads:
+    def _lose_machines(self, layout: Layout) -> bool:
+        """Simulate its losses; returns whether that was possible."""
+        effects = {} if self.needs.is_large else self.needs.losses.of(layout)
+        self.planner.learn_effects(layout, effects)
+        return bool(effects)
+
+    def _loaded(self, layout: Layout) -> Loaded | None:
+        wanted = self.needs.conditions.duration or (not self.needs.is_large and can_load(self.model, layout))
+        if wanted and layout not in self.loads:
+            brief = self.needs.favourite not in ("", layout.style)
             self.loads[layout] = under_load(
-                self.model, layout, self.planner.targets, self.needs.conditions, rough=self.needs.rough
+                self.model, layout, self.planner.targets, self.needs.conditions, brief=brief
             )
-        return self.loads[layout]
+        return self.loads.get(layout)
+
+    def _is_confirmed(self, layout: Layout) -> bool:
+        """Whether no simulation refutes the arithmetic; the planner learns from one that does."""
+        for state, judged in self._latencies(Assessment(self.planner.sizes, layout)):
+            for target, one in zip(self.planner.latencies, judged):
+                if one.met is False:
+                    self.planner.learn_miss(layout, state, target, one.measured or 0.0)
+                    return False
+        if self._failures(layout):
+            self.planner.learn_timeouts(layout)
+        return not self._failures(layout)
+
+    def _failures(self, layout: Layout) -> str:
+        loaded = self.loads.get(layout)
+        if (
+            not loaded
+            or not loaded.run.lost
+            or any(t.path == "operations.lost" for t in self.planner.targets)
+        ):
+            return ""
+        return f"{loaded.run.lost:,} of {loaded.run.operations.attempted:,} requests failed without any fault"
+
+    def _latencies(self, assessment: Assessment) -> Iterator[tuple[str, tuple[Judged, ...]]]:
+        """The latency targets in each state.  The whole layout is simulated, and so is its worst loss."""
+        targets = self.planner.latencies
+        expected = {
+            state: [assessment.estimate(t, state).figure() for t in targets] for state in assessment.states
+        }
+        losses = [state for state in expected if state not in ("", EMPTY_CACHE) and targets]
+        worst = max(
+            losses, key=lambda s: max(ms / t.value for ms, t in zip(expected[s], targets)), default=""
+        )
+        for state, layout in assessment.states.items():
+            loaded = self._loaded(layout) if state in ("", worst) else None
+            yield state, tuple(self._judged(t, ms, loaded) for t, ms in zip(targets, expected[state]))
+
+    def _judged(self, target: Target, expected: float, loaded: Loaded | None) -> Judged:
+        """By the simulation, unless it had too few requests, or passed what arithmetic clearly fails."""
+        if loaded:
+            (judged,) = judge([target], loaded.run)
+            lacking = judged.met is None and self.needs.conditions.duration is None
+            if not lacking and not (judged.met and expected > 1.1 * target.value):
+                return judged
+        return Judged(target.text, expected < target.value, float(f"{expected:.4g}"), "ms", _COMPUTED)
 
     def found(self, layout: Layout) -> Found:
-        """Simulate a layout, unless it is overloaded, and judge it by all targets."""
-        sized = self.sized(layout)
-        if limit := reasons.overload(self.model, layout):
-            return Found(layout, replace(sized, limit=limit), self.planner.assess(layout)[0], None)
-        self.planner.learn_effects(layout, self.needs.losses.of(layout))
-        available, loaded, targets = (
-            self.planner.availability(layout),
-            self._loaded(layout),
-            self.planner.targets,
+        """Simulate a layout, unless it is overloaded or too large, and judge it by all targets."""
+        assessment, targets = Assessment(self.planner.sizes, layout), self.planner.targets
+        sized = replace(sized_of(assessment), greedy=self.planner.is_greedy)
+        if limit := reasons.overload(assessment) or reasons.lacking_spare(assessment):
+            shortfall = self.planner.shortfall(layout)
+            return Found(layout, replace(sized, limit=limit), (shortfall.overload, math.inf), None)
+        computed = [] if self._lose_machines(layout) or not layout.counts else ["availability"]
+        available, states = self.planner.availability(layout), dict(self._latencies(assessment))
+        loaded, latencies = self.loads.get(layout), dict(zip(self.planner.latencies, states.pop("")))
+        computed += (
+            [one.target for one in latencies.values() if one.reason == _COMPUTED] if loaded else ["latency"]
         )
-        run, kinds = loaded.run, [kind.name for kind in self.model.application.requests]
-        metrics = {kind: {"availability": available.of(kind)} for kind in kinds}
+        by_kind = {kind.name: available.of(kind.name) for kind in self.model.application.requests}
+        metrics = {kind: {"availability": share} for kind, share in by_kind.items()}
         overall = {"cost": self.model.cost(layout), "availability": available.of()}
+        run = asdict(loaded.run) if loaded else {}
         judged = tuple(
-            judge([t], asdict(run) | {"metrics": metrics if t.path.count(".") > 1 else overall})[0]
+            latencies.get(t)
+            or judge([t], run | {"metrics": metrics if t.path.count(".") > 1 else overall})[0]
             for t in targets
         )
-        limits = [
-            reasons.miss(self.model, layout, t, j, available) for t, j in zip(targets, judged) if not j.met
-        ]
-        others = [f"its simulation failed: {verdict.detail}" for verdict in run.verdicts if verdict.broken]
-        if run.lost and not any(target.path == "operations.lost" for target in targets):
-            others.append(f"{run.lost:,} of {run.operations.attempted:,} requests failed without any fault")
-        if self.needs.survive and available.stops:
-            others.append(f"requests stop with a lost {' or '.join(tier.name for tier in available.stops)}")
-        if sized.cores > self.needs.most_cores:
-            others.append(f"it needs more than {self.needs.most_cores:,} cores")
+        limits = [reasons.miss(assessment, t, j, available) for t, j in zip(targets, judged) if not j.met]
+        others = list(self._objections(layout, available))
+        others += [
+            f"{state} {reasons.miss(assessment, target, one, available)}"
+            for state, some in states.items()
+            for target, one in zip(latencies, some)
+            if one.met is False and latencies[target].met
+        ][:1]
         sized = replace(
             sized,
-            duration_s=run.duration_s,
-            latency_ms=run.latency_ms,
-            latency_by_operation_ms=run.latency_by_operation_ms,
-            simulated_part=round(loaded.part, 6),
-            availability=round(available.of(), 12),
-            downtime_s_per_year=round((1 - available.of()) * YEAR, 3),
+            duration_s=run.get("duration_s"),
+            latency_ms=run.get("latency_ms"),
+            latency_by_operation_ms=run.get("latency_by_operation_ms"),
+            simulated_part=round(loaded.part, 6) if loaded else 0.0,
+            availability=round(overall["availability"], 12),
+            availability_by_operation={kind: round(share, 12) for kind, share in by_kind.items()},
+            downtime_s_per_year=round((1 - overall["availability"]) * YEAR, 3),
             stops={tier.name: tuple(stopped) for tier, stopped in available.stops.items()},
             overloading=tuple(t.name for t, (failed, _) in available.overloads.items() if failed == 1),
+            refill_s=round(available.refill, 3),
             targets=judged,
-            limit="; ".join([*limits, *others]),
+            after_loss=states,
+            computed=tuple(computed),
+            limit=reasons.joined([*limits, *others]),
             undecided=bool(limits) and not others and all(one.met is not False for one in judged),
-            close=loaded.close,
+            close=bool(loaded and loaded.close),
         )
-        missed = sum(not one.met and target.path != COST for target, one in zip(targets, judged))
-        return Found(layout, sized, (0.0, missed, self.planner.assess(layout)[0].distance), loaded.failover)
-
-    def sized(self, layout: Layout) -> Sized:
-        """What arithmetic says about a layout."""
-        busy = self.model.utilisation(layout)
-        return Sized(
-            architecture=layout.style,
-            parameters=self.planner.sizes.parameters(layout),
-            cores=layout.machines * self.model.application.machine.cores,
-            machines=layout.machines,
-            nodes={tier.name: layout.total(tier) for tier in layout.counts},
-            utilisation={tier.name: {"cores": round(share, 3)} for tier, share in busy.items()},
-            cost=round(self.model.cost(layout), 4),
-            features=_features(layout),
-            regions=tuple(filter(None, layout.regions)),
+        missed = len(others) + sum(
+            not one.met and target.path != COST for target, one in zip(targets, judged)
         )
+        distance = self.planner.shortfall(layout).distance if missed else 0.0
+        return Found(layout, sized, (0.0, missed, distance), loaded.failover if loaded else None)
+
+    def _objections(self, layout: Layout, available: Availability) -> Iterator[str]:
+        """What rules a layout out, whatever the targets."""
+        if loaded := self.loads.get(layout):
+            yield from (f"its simulation failed: {one.detail}" for one in loaded.run.verdicts if one.broken)
+        if failures := self._failures(layout):
+            yield failures
+        if self.planner.sizes.survival.is_required and available.stops:
+            yield f"requests stop with a lost {' or '.join(tier.name for tier in available.stops)}"
+        if self.model.total_cores(layout) > self.needs.most_cores:
+            yield f"it needs more than {self.needs.most_cores:,} cores"
 
 
-def _features(layout: Layout) -> tuple[str, ...]:
-    kinds = [tier.kind for tier in layout.counts]
-    present = {
-        "a standby database": layout[DATABASE] > 1,
-        "shards": layout.shards > 1,
-        "read replicas": "replica" in kinds,
-        "a cache": "cache" in kinds,
-        "a queue": "queue" in kinds,
-    }
-    return tuple(feature for feature, has in present.items() if has)
+def survivor(needs: Needs) -> Sized | None:
+    """The cheapest layout that meets the targets without any one machine, whatever it may cost."""
+    application = needs.model.application
+    expect = tuple(text for text in application.expect if target_of(text, application).path != COST)
+    needs = dataclasses.replace(
+        needs.about(replace(application, expect=expect)), survive=True, most_cores=math.inf
+    )
+    given = [style for style, _ in needs.candidates if style in ("services", "functions")]
+    least, best = math.inf, None
+    for style in dict.fromkeys(["replicated", *given]):
+        if (found := Search(needs, style, {}).cheapest(least)) and not found.sized.limit:
+            least, best = (found.sized.cost or 0.0) - 1e-4, found.sized
+    return best

@@ -1,0 +1,141 @@
+"""Draws the machines of a described application by region and zone, with their sizes and utilisation."""
+
+from __future__ import annotations
+
+import math
+from typing import NamedTuple
+
+from polyarch.experiment.results.choice import Choice, Sized
+from polyarch.report.advice import named, scarcest
+from polyarch.report.charts import colour, drawing, text
+from polyarch.report.document import Picture
+from polyarch.report.figures import counted
+
+_LAYERS = (("switch",), ("server",), ("cache", "queue", "consumer", "database", "replica", "monitor"))
+_WIDTH, _HEIGHT, _GAP, _ARROW = 112, 58, 6, 18
+_COLUMN = _WIDTH + 3 * _GAP
+_MOST = 9
+"""The most boxes of one layer in one zone."""
+_QUIET = 'opacity=".75" font-size="10.5"'
+
+
+class _Box(NamedTuple):
+    name: str
+    size: str
+    use: str = ""
+    busy: float = 0.0
+
+
+def deployment(title: str, one: Sized, choice: Choice) -> Picture:
+    """One drawing for each region."""
+    note = "Requests flow from top to bottom."
+    if one.roles:
+        note += " Each bar shows the scarcest resource of a role's busiest machine at the peak."
+    if choice.zones == 2 and "monitor" in one.roles:
+        note += " The database's monitor runs at a third site."
+    return Picture(title, note, "".join(_region(one, name, choice.zones) for name in one.regions or ("",)))
+
+
+def _boxes(one: Sized, region: str, kinds: tuple[str, ...], zones: int) -> list[list[_Box]]:
+    """The boxes of each zone.  Each role begins in the zone after the last machine of the one before."""
+    found: list[list[_Box]] = [[] for _ in range(zones)]
+    if one.architecture == "functions" and "server" in kinds:
+        return [[_Box("functions", "started on demand")]] * zones
+    turn = 0
+    for name, role in sorted(
+        one.roles.items(),
+        key=lambda pair: (pair[1].kind not in ("database", "replica"), pair[1].kind != "monitor"),
+    ):
+        if role.region != region or role.kind not in kinds or (role.kind == "monitor" and zones == 2):
+            continue
+        label = name.partition("-service")[0] if "-service" in name else role.kind
+        if one.architecture == "one_server" and one.data_copies:
+            label = "server + data"
+        busy = max(one.utilisation.get(name, {}).values(), default=0.0)
+        for at in range(min(zones, role.machines)):
+            size = (
+                f"{len(range(at, role.machines, zones)):,} \N{MULTIPLICATION SIGN} "
+                f"{counted(role.cores, 'core')}"
+            )
+            found[(turn + at) % zones].append(_Box(label, size, scarcest(one, name), busy))
+        turn += role.machines
+    return [
+        some
+        if len(some) <= _MOST
+        else [*some[: _MOST - 1], _Box(f"{len(some) - _MOST + 1} more", "services")]
+        for some in found
+    ]
+
+
+def _region(one: Sized, region: str, zones: int) -> str:
+    width, across = max(3, zones) * _COLUMN + _GAP, 3 if zones == 1 else 1
+    pitch = (width - _GAP) / zones
+    users = "users, through edge servers" if "edge servers" in one.features else "users"
+    marks = [text(width / 2, 12, users, "middle"), _arrow(width / 2, 16)]
+    marks.append(text(10, 52, region or "One region", style='font-weight="600"'))
+    layers = [layer for kinds in _LAYERS if any(layer := _boxes(one, region, kinds, zones))]
+    y = 82.0
+    for depth, layer in enumerate(layers):
+        for zone, boxes in enumerate(layer):
+            middle = _GAP / 2 + (zone + 0.5) * pitch
+            for at, box in enumerate(boxes):
+                row, column = divmod(at, across)
+                offset = (column - min(across, len(boxes) - row * across) / 2) * (_WIDTH + _GAP) + _GAP / 2
+                marks += _box(box, middle + offset, y + row * (_HEIGHT + _GAP))
+        y += math.ceil(max(map(len, layer)) / across) * (_HEIGHT + _GAP)
+        if depth + 1 < len(layers):  # every machine of a layer can reach the next layer in every zone
+            ends = [
+                [_GAP / 2 + (z + 0.5) * pitch for z in range(zones) if some[z]]
+                for some in layers[depth : depth + 2]
+            ]
+            bus = "".join(f"M{x:.1f},{y - _GAP}v{_GAP + 2}" for x in ends[0])
+            marks.append(_line(f"{bus}M{min(map(min, ends)):.1f},{y + 2}H{max(map(max, ends)):.1f}"))
+            marks += [_arrow(x, y + 2) for x in ends[1]]
+            y += _ARROW + 2
+    for zone in range(zones):
+        marks.append(_frame(_GAP + zone * pitch, 60, pitch - _GAP, y - 58, 'stroke-dasharray="4 3"'))
+        marks.append(
+            text(2 * _GAP + zone * pitch, 75, f"zone {zone + 1}" if zones > 1 else "one zone", style=_QUIET)
+        )
+    marks.append(_frame(0.5, 34, width - 1, y - 26))
+    said = "; ".join(
+        f"{box.name} {box.size} {box.use}" for layer in layers for boxes in layer for box in boxes
+    )
+    return drawing(f"{named(one)} {region}".strip(), said, width, y + 10, marks)
+
+
+def _box(box: _Box, x: float, y: float) -> list[str]:
+    name = box.name if len(box.name) <= 14 else f"{box.name[:13]}…"
+    marks = [
+        f'<rect x="{x:.1f}" y="{y}" width="{_WIDTH}" height="{_HEIGHT}" rx="6" '
+        f'fill="{colour(0)}" opacity=".12"/>',
+        text(x + 7, y + 16, name, style='font-weight="600"'),
+        text(x + 7, y + 30, box.size, style='font-size="10.5"'),
+    ]
+    if box.use:
+        marks.append(
+            text(x + 7, y + 43, box.use if len(box.use) <= 17 else box.use.partition(" ")[2], style=_QUIET)
+        )
+        for share, fill in (
+            (1.0, 'opacity=".15"'),
+            (min(1.0, box.busy), f'fill="{colour(int(box.busy >= 0.8))}"'),
+        ):
+            marks.append(
+                f'<rect x="{x + 7:.1f}" y="{y + 48}" width="{share * (_WIDTH - 14):.1f}" height="4" {fill}/>'
+            )
+    return marks
+
+
+def _frame(x: float, y: float, width: float, height: float, style: str = "") -> str:
+    return (
+        f'<rect x="{x:.1f}" y="{y}" width="{width:.1f}" height="{height}" rx="8" fill="none" '
+        f'stroke="currentColor" opacity=".35" {style}/>'
+    )
+
+
+def _line(path: str) -> str:
+    return f'<path d="{path}" fill="none" stroke="currentColor" opacity=".6"/>'
+
+
+def _arrow(x: float, y: float) -> str:
+    return _line(f"M{x:.1f},{y}v{_ARROW - 1}m-4,-5l4,5l4,-5")

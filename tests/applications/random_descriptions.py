@@ -1,0 +1,20 @@
+"""Seeded descriptions with every key, for tests of properties."""
+
+import random
+
+
+def lines_of(seed):
+    """The lines without a rate and targets, a rate, and a bound in ms that takes some care to meet."""
+    pick = random.Random(seed).choice
+    web, read, wait = pick([2, 10, 40]), pick([0.5, 2, 6]), pick([0, 0, 20])
+    limits = pick(["", "", ", workers: 16", ", pool: 6", ", disk: 300GB"])
+    lines = [
+        f"zones: {pick([1, 1, 2, 3])}",
+        "requests:",
+        f"  get: {{share: 80, stale: {pick(['0s', '30s'])}, size: {pick(['0kB', '2kB'])},",
+        f"        steps: [web {web}ms, {{parallel: [read items {read}ms, wait {wait}ms]}}]}}",
+        f"  put: {{steps: [cart 3ms, write orders {pick([1, 4])}ms{pick(['', ', later mail 9ms'])}]}}",
+        f"data: {{items: {{keys: {pick([1000, 10**7])}, skew: {pick([0, 1])}, size: 400GB}}}}",
+        f"machine: {{cores: {pick([2, 4, [2, 4, 8, 16]])}{limits}}}",
+    ]
+    return lines, pick([60, 400, 1500]), pick([5.5, 7, 12]) * (web + max(read, wait)) + 5
