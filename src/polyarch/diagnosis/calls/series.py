@@ -266,7 +266,7 @@ class CallFaults(Series):
         earlier = [one.judgement for one in self.results if one.request is request and one.outcome == outcome]
         is_idle = not request.usual.later and not self.visitor.idle  # nothing could finish the work later
         is_known = any(one.wrong == first.first_sight.wrong for one in earlier)
-        if is_known and self.choice.quick and first.first_sight.wrong and not request.usual.workers:
+        if self.choice.quick and self._adds_nothing(first):
             first.repeated = outcome
             return first
         if is_known or (earlier and is_idle):
@@ -284,6 +284,25 @@ class CallFaults(Series):
         if outcome in ("twice", "stuck") or again.first_sight.outcome in WRONG:  # otherwise the work was slow
             again.doubt = f"the outcome was {outcome} once, but not when repeated"
         return again
+
+    def _adds_nothing(self, new: Result) -> bool:
+        """Whether a repeated finding will stand for this one, so that it needs no repetition of its own."""
+
+        def gist(one: Result) -> tuple[object, ...]:
+            aim = one.aims[0]
+            return (
+                one.request,
+                aim.part,
+                aim.way,
+                one.confirmed,
+                one.request.usual.is_awaited(aim.call),
+                one.is_retry,
+                _is_minor(one),
+            )
+
+        outcome = new.first_sight.outcome
+        is_known = any(one.outcome == outcome and gist(one) == gist(new) for one in self.results)
+        return is_known and outcome != "stuck" and not self.choice.has_baseline
 
     def is_ready(self, request: Request) -> bool:
         """Whether its visit works."""
@@ -376,7 +395,7 @@ class CallFaults(Series):
 def _is_minor(result: Result) -> bool:
     """Whether all that is wrong has neither the visit's own value nor an amount, as is usual for logs."""
     marked = {one.kind.place for one in result.request.usual.effect.patterns if one.is_marked}
-    kinds = [one.kind for one in result.judgement.wrong]
+    kinds = [one.kind for one in result.first_sight.wrong]
     return bool(kinds) and all(
         k.unit == "row" and k.place not in marked and k.verb in ("insert", "set") for k in kinds
     )

@@ -67,6 +67,7 @@ class Effect:
                 self.drowned.add(kind)
             if any(_best(own, fact) is None for facts in runs for fact in facts):
                 self.irregular.add(kind)
+        self.patterns.sort(key=lambda one: (one.kind.unit in ("file", "line"), not one.is_marked))
         self.places = {pattern.kind.place for pattern in self.patterns}
 
     def compare(self, facts: Iterable[Fact]) -> Comparison:
