@@ -2,7 +2,8 @@
 
 ``make real`` installs the applications and runs this.  Polyarch, the application and its user run in a
 network namespace without a route out.  It fails if a draft reaches no write, if no call is broken, or if a
-finding that is known to be true is missed."""
+finding that is known to be true is missed.  A kind of finding is decided unless it stands under "not tested";
+"more twice" means that one was found, and that others may have gone unnoticed."""
 
 import argparse
 import json
@@ -15,9 +16,12 @@ import sys
 import time
 from pathlib import Path
 
+import msgspec
 from rich.console import Console
 from rich.table import Table
 from users import PASSWORD
+
+from polyarch.diagnosis.calls.record import Calls
 
 HERE = Path(__file__).resolve().parent
 PROGRAMS = HERE.parents[1] / ".venv-real"
@@ -55,7 +59,7 @@ def measure(choice, keep):
     shutil.copytree(HERE / "projects" / name, folder)
     user = shlex.join([sys.executable, str(HERE / "users.py"), name])
     status, drafting = polyarch(folder, "init.txt", "init", *system, "--traffic", user, "-o", "draft.yaml")
-    if status:
+    if status or "--traffic ended" in (folder / "init.txt").read_text():
         return [choice, "no", "", "", "", "", str(drafting), ""], False
     draft = (folder / "draft.yaml").replace(folder / "polyarch.yaml")
     assert PASSWORD.split()[1] not in draft.read_text(), f"{draft} holds the user's password"
@@ -73,7 +77,10 @@ def measure(choice, keep):
         for kind, pattern in KNOWN.get(name, ())
     ]
     true = [one for one in findings if any(one in those for those in matches)]
-    untested = [*record.get("undecided", ()), *calls.get("unjudged", ())]
+    known = msgspec.convert(calls, Calls)
+    untested = [kind for kind in ("lost", "twice", "partial", "race") if known.unknown(kind)]
+    untested = [f"more {kind}" if kind in (one["kind"] for one in findings) else kind for kind in untested]
+    untested += record.get("undecided", ())
     lines = len((folder / "answer.txt").read_text().splitlines())
     row = [
         choice, "yes" if writes else "no", str(calls.get("hit", 0)), kinds(true),
