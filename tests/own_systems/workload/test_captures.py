@@ -71,6 +71,12 @@ def test_a_recording_sends_the_value_of_the_new_answer(tmp_path, first, answer, 
     assert sent == wanted
 
 
+def test_a_damaged_answer_still_gives_its_values(tmp_path):
+    page = entry("GET /", "<input name=csrf value=abcdef>", [(None, "a")])
+    page["response"]["status"] = None
+    assert recorded(tmp_path, page, entry("POST / csrf=abcdef"))[0].capture == {"csrf": "field:csrf"}
+
+
 def test_chance_and_what_the_user_has_typed_are_not_captured(tmp_path):
     steps = recorded(
         tmp_path,

@@ -24,7 +24,7 @@ from polyarch.own_systems.readers.located_yaml import Map, Place, Plain, place_o
 from polyarch.own_systems.workload.curl import Field
 from polyarch.own_systems.workload.documents import parsed
 from polyarch.own_systems.workload.har_and_logs import from_har, lines_of, own_entries
-from polyarch.own_systems.workload.recording.exchanges import Exchange, from_entry, numbered
+from polyarch.own_systems.workload.recording.exchanges import Exchange, from_entry, numbered, pairs_in
 from polyarch.own_systems.workload.recording.steps import with_captures
 from polyarch.own_systems.workload.sessions import check_capture
 from polyarch.own_systems.workload.sources import collection_in, requests
@@ -281,8 +281,8 @@ def _recorded(path: Path) -> Script:
 
 
 def _cookies(message: dict[str, Any], header: str) -> Iterator[tuple[str, str]]:
-    yield from ((str(one["name"]), str(one.get("value", ""))) for one in message.get("cookies") or ())
-    for line in (str(one["value"]) for one in message.get("headers") or () if one["name"].lower() == header):
+    yield from pairs_in(message, "cookies")
+    for line in (value for name, value in pairs_in(message, "headers") if name.lower() == header):
         for pair in line.split(";")[: None if header == "cookie" else 1]:
             name, _, value = pair.strip().partition("=")
             yield name, value

@@ -156,16 +156,25 @@ def polls(exchanges: Sequence[Exchange]) -> set[Exchange]:
     return {one for one in by_scripts if times[kind(one)] >= _POLLS}
 
 
+def pairs_in(message: Any, field: str) -> list[tuple[str, str]]:
+    """The headers or the cookies of a message in a HAR file, apart from those without a name."""
+    given = message.get(field) if isinstance(message, dict) else None
+    named = (
+        (one for one in given if isinstance(one, dict) and one.get("name")) if isinstance(given, list) else ()
+    )
+    return [(str(one["name"]), str(one.get("value", ""))) for one in named]
+
+
 def from_entry(entry: dict[str, Any], request: Template) -> Exchange:
     """An entry of a HAR file, whose request has been read.  Of its answer, what can be read is kept."""
     lines, body, status, kind = list[tuple[str, str]](), b"", 200, ""
     with contextlib.suppress(AttributeError, LookupError, TypeError, ValueError):
         given = entry["response"]
-        status = int(given["status"])
+        status = int(given["status"]) if str(given.get("status")).isdecimal() else status
         lines = [("location", str(given["redirectURL"]))] if given.get("redirectURL") else []
-        lines += [(str(one["name"]).lower(), str(one["value"])) for one in given.get("headers") or ()]
+        lines += [(name.lower(), value) for name, value in pairs_in(given, "headers")]
         if "set-cookie" not in dict(lines):
-            lines += [("set-cookie", f"{one['name']}={one['value']}") for one in given.get("cookies") or ()]
+            lines += [("set-cookie", f"{name}={value}") for name, value in pairs_in(given, "cookies")]
         content = given["content"]
         kind, text = str(content.get("mimeType") or ""), content["text"]
         body = (
