@@ -11,7 +11,7 @@ from polyarch.api.examining import draft_settings
 from polyarch.core import Random, Response
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.read_back import ReadBacks
-from polyarch.own_systems.workload.sessions import Session
+from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.statuses import Statuses
 from polyarch.own_systems.workload.visits import Manner, scripts_of
 

@@ -29,7 +29,6 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.settings import FILE, read_settings
-from polyarch.own_systems.workload.connections import Doors
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.recording.attempts import Attempts
 from polyarch.own_systems.workload.recording.exchanges import Exchange, meant
@@ -41,6 +40,7 @@ from polyarch.own_systems.workload.recording.replay import Replayed, replay_setu
 from polyarch.own_systems.workload.recording.steps import Steps
 from polyarch.own_systems.workload.recording.text import dumped, merged, settings_of
 from polyarch.own_systems.workload.secrets import SECRET, SECRETS, store, stored_in
+from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.own_systems.workload.visits import exchanges_in
 
 Browse = Callable[[Mapping[str, str]], Awaitable[None]]

@@ -35,7 +35,7 @@ from polyarch.own_systems.invariants import ignored_in, invariants_in
 from polyarch.own_systems.readers.detect import described, is_compose_file
 from polyarch.own_systems.settings import FILE
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.draft import draft
+from polyarch.own_systems.workload.guessing.draft import draft
 from polyarch.own_systems.workload.job import Requests
 from polyarch.report.for_ci import junit_xml, markdown
 from polyarch.runtimes.hints import say

@@ -12,7 +12,7 @@ from polyarch.diagnosis.first_aid import error_since, logs_of
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.users import Scripted
 from polyarch.own_systems.sandbox.interface import Sandbox
-from polyarch.own_systems.workload.discovery import Discovery
+from polyarch.own_systems.workload.guessing.discovery import Discovery
 from polyarch.own_systems.workload.job import is_confirmed
 from polyarch.own_systems.workload.visits import Script, label
 

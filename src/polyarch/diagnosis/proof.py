@@ -29,8 +29,8 @@ from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description import chosen_front, members_with, possible_fronts
+from polyarch.own_systems.workload.guessing.routes import guessed
 from polyarch.own_systems.workload.job import is_confirmed, label, refusal
-from polyarch.own_systems.workload.routes import guessed
 from polyarch.own_systems.workload.shapes import ERROR_ANSWER
 from polyarch.own_systems.workload.statuses import NO_VERDICT, NOT_HTTP
 from polyarch.own_systems.workload.templates import TCP

@@ -8,7 +8,7 @@ import yaml
 from polyarch.core import Response
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.workload.recording.text import merged
-from polyarch.own_systems.workload.sessions import Session
+from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.statuses import Statuses
 from polyarch.own_systems.workload.templates import template
 from polyarch.own_systems.workload.visits import scripts_in, scripts_of

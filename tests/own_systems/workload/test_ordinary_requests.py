@@ -12,14 +12,14 @@ from polyarch.core.redaction import redacted
 from polyarch.diagnosis.guessing import way_out
 from polyarch.diagnosis.traffic import _Connection
 from polyarch.own_systems.description import Description, Project, Service, Volume
-from polyarch.own_systems.workload.connections import Door
-from polyarch.own_systems.workload.discovery import Discovery
-from polyarch.own_systems.workload.draft import draft
+from polyarch.own_systems.workload.formats.sources import requests, template
+from polyarch.own_systems.workload.guessing.discovery import Discovery
+from polyarch.own_systems.workload.guessing.draft import draft
+from polyarch.own_systems.workload.guessing.proxies import mounts_of, through
+from polyarch.own_systems.workload.guessing.routes import guessed_writes
 from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.proxies import mounts_of, through
-from polyarch.own_systems.workload.routes import guessed_writes
+from polyarch.own_systems.workload.sending.connections import Door
 from polyarch.own_systems.workload.shapes import Shapes, shape_of
-from polyarch.own_systems.workload.sources import requests, template
 from polyarch.own_systems.workload.statuses import Statuses
 from polyarch.own_systems.workload.visits import label, scripts_of
 

@@ -9,7 +9,7 @@ import pytest
 
 from polyarch.core.randomness import Random
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.sources import arrivals, guessed, requests, template
+from polyarch.own_systems.workload.formats.sources import arrivals, guessed, requests, template
 
 
 def made(text: str, seed: int = 1, load: str = "a") -> str:

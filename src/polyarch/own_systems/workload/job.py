@@ -23,11 +23,11 @@ from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.located_yaml import Map
 from polyarch.own_systems.settings import read_settings
-from polyarch.own_systems.workload.postman_variables import environment_in
+from polyarch.own_systems.workload.formats.postman_variables import environment_in
+from polyarch.own_systems.workload.formats.sources import Template, arrivals, guessed
 from polyarch.own_systems.workload.read_back import key_of
 from polyarch.own_systems.workload.secrets import secrets_for
 from polyarch.own_systems.workload.setup import perform
-from polyarch.own_systems.workload.sources import Template, arrivals, guessed
 from polyarch.own_systems.workload.statuses import NO_VERDICT, words_of
 from polyarch.own_systems.workload.user import KEPT, Answer, Asking, User, confirms
 from polyarch.own_systems.workload.visits import (

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 
 from polyarch.core import Failure, Response
-from polyarch.own_systems.workload.sessions import Session
+from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.visits import Manner
 

@@ -15,7 +15,7 @@ from polyarch.core import Failure, Operation, Random
 from polyarch.core.errors import Refused
 from polyarch.core.redaction import redacted
 from polyarch.own_systems.logs import cause_in
-from polyarch.own_systems.workload.logins import LOGIN
+from polyarch.own_systems.workload.sending.logins import LOGIN
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.own_systems.workload.user import Answer
 from polyarch.own_systems.workload.visits import SETUP, Command, Script

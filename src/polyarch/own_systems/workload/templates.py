@@ -21,7 +21,7 @@ import msgspec
 from polyarch.core.http import Request
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
-from polyarch.own_systems.workload.curl import Field, Options
+from polyarch.own_systems.workload.formats.curl import Field, Options
 
 __all__ = ["KINDS", "TCP", "Asked", "Template", "template", "unique_value"]
 

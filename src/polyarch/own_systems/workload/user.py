@@ -10,10 +10,10 @@ import msgspec
 
 from polyarch.core import Failure, Http, Node, Record, Response, rpc
 from polyarch.core.errors import failure_from_wire
-from polyarch.own_systems.workload.client import Client
-from polyarch.own_systems.workload.logins import Logins, has_expired, is_login_page, wants_login
 from polyarch.own_systems.workload.read_back import ReadBacks
-from polyarch.own_systems.workload.sessions import Sent, Session
+from polyarch.own_systems.workload.sending.client import Client
+from polyarch.own_systems.workload.sending.logins import Logins, has_expired, is_login_page, wants_login
+from polyarch.own_systems.workload.sending.sessions import Sent, Session
 from polyarch.own_systems.workload.shapes import ERROR_ANSWER, Shapes, shape_of
 from polyarch.own_systems.workload.statuses import EVENTS, EXPIRED, RATE_LIMITED, Statuses, place_of, words_of
 from polyarch.own_systems.workload.templates import TIMEOUT

@@ -21,13 +21,13 @@ from polyarch.core.durations import parse_duration
 from polyarch.core.job import Visit
 from polyarch.core.limits import HAR
 from polyarch.own_systems.readers.located_yaml import Map, Place, Plain, place_of
-from polyarch.own_systems.workload.curl import Field
-from polyarch.own_systems.workload.documents import parsed
-from polyarch.own_systems.workload.har_and_logs import from_har, lines_of, own_entries
+from polyarch.own_systems.workload.formats.curl import Field
+from polyarch.own_systems.workload.formats.documents import parsed
+from polyarch.own_systems.workload.formats.har_and_logs import from_har, lines_of, own_entries
+from polyarch.own_systems.workload.formats.sources import collection_in, requests
 from polyarch.own_systems.workload.recording.exchanges import Exchange, from_entry, numbered, pairs_in
 from polyarch.own_systems.workload.recording.steps import with_captures
-from polyarch.own_systems.workload.sessions import check_capture
-from polyarch.own_systems.workload.sources import collection_in, requests
+from polyarch.own_systems.workload.sending.sessions import check_capture
 from polyarch.own_systems.workload.templates import KINDS, WEBSOCKET, Template, template, unique_value
 
 __all__ = ["SETUP", "USERS", "Manner", "Script", "Step", "label", "operation_of", "scripts_in", "scripts_of"]

@@ -9,8 +9,8 @@ from typing import Any
 
 from polyarch.core import Operation, Random, Response
 from polyarch.core.control import Experimenter
-from polyarch.own_systems.workload.logins import LOGIN
 from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.sending.logins import LOGIN
 from polyarch.own_systems.workload.setup import FOR_A_REQUEST
 from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.statuses import place_of, words_of

@@ -13,9 +13,9 @@ from typing import Any
 from urllib.parse import unquote, urljoin, urlsplit
 
 from polyarch.core import Response
-from polyarch.own_systems.workload.har_and_logs import OF_THE_BROWSER
-from polyarch.own_systems.workload.redirects import REDIRECTS
-from polyarch.own_systems.workload.sessions import Session, fields_of
+from polyarch.own_systems.workload.formats.har_and_logs import OF_THE_BROWSER
+from polyarch.own_systems.workload.sending.redirects import REDIRECTS
+from polyarch.own_systems.workload.sending.sessions import Session, fields_of
 from polyarch.own_systems.workload.templates import Template
 
 _ASSET_TYPE = re.compile(r"css|script|wasm|manifest|event-stream|^(image|font|audio|video)/")

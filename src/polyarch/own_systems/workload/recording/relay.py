@@ -15,8 +15,8 @@ import aiohttp
 from aiohttp import web
 
 from polyarch.core import Failure, Request, Response
-from polyarch.own_systems.workload.connections import Door
 from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.sending.connections import Door
 from polyarch.own_systems.workload.statuses import EVENTS
 
 MOST = 2000

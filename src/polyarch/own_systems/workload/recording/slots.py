@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Literal, NamedTuple
 from urllib.parse import parse_qsl, quote, quote_plus, unquote
 
-from polyarch.own_systems.workload.curl import FORM, basic
+from polyarch.own_systems.workload.formats.curl import FORM, basic
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 
 Part = Literal["path", "query", "field", "header", "referer", "login"]

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from polyarch.core.redaction import is_secret, remember
-from polyarch.own_systems.workload.curl import FORM, Field
+from polyarch.own_systems.workload.formats.curl import FORM, Field
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.links import Link, Links, unused
 from polyarch.own_systems.workload.recording.slots import Rewritten, Slot, Upload, placeholder, rewritten

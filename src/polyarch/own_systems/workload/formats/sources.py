@@ -11,12 +11,19 @@ from pathlib import Path
 from polyarch.core.limits import HAR, LOG, OPENAPI, decoded
 from polyarch.core.log_lines import FORMATS, logged
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.documents import parsed
-from polyarch.own_systems.workload.har_and_logs import arrivals, from_har, from_log, is_log, lines_of, tell
-from polyarch.own_systems.workload.openapi import from_openapi
-from polyarch.own_systems.workload.postman import from_postman, is_collection
-from polyarch.own_systems.workload.postman_variables import environment_in
-from polyarch.own_systems.workload.routes import guessed
+from polyarch.own_systems.workload.formats.documents import parsed
+from polyarch.own_systems.workload.formats.har_and_logs import (
+    arrivals,
+    from_har,
+    from_log,
+    is_log,
+    lines_of,
+    tell,
+)
+from polyarch.own_systems.workload.formats.openapi import from_openapi
+from polyarch.own_systems.workload.formats.postman import from_postman, is_collection
+from polyarch.own_systems.workload.formats.postman_variables import environment_in
+from polyarch.own_systems.workload.guessing.routes import guessed
 from polyarch.own_systems.workload.templates import Asked, Template, template
 
 __all__ = ["Asked", "Template", "arrivals", "guessed", "requests", "template"]

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from fractions import Fraction
 from typing import Any
 
-from polyarch.own_systems.workload.documents import Documents, LeftOut, as_written
-from polyarch.own_systems.workload.patterns import matching
+from polyarch.own_systems.workload.formats.documents import Documents, LeftOut, as_written
+from polyarch.own_systems.workload.formats.patterns import matching
 
 __all__ = ["Number", "Values", "Varying"]
 

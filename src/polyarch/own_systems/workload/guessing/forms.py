@@ -8,8 +8,8 @@ from html.parser import HTMLParser
 from typing import Any
 from urllib.parse import urljoin
 
-from polyarch.own_systems.workload.bodies import FILE, PASSWORD, Body, value_for
-from polyarch.own_systems.workload.writes import Write
+from polyarch.own_systems.workload.guessing.bodies import FILE, PASSWORD, Body, value_for
+from polyarch.own_systems.workload.guessing.writes import Write
 
 _PATH = re.compile(r"/(?!/)[\w./%=&?-]*")
 _BY_TYPE = {"password": PASSWORD, "file": FILE, "time": "12:00", "datetime-local": "2030-01-02T12:00"}

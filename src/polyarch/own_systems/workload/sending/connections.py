@@ -18,7 +18,7 @@ from yarl import URL
 
 from polyarch.core import BadArguments, Failure, Request, Response, Timeout, Unreachable
 from polyarch.core.errors import Broken, failure_from_wire
-from polyarch.own_systems.workload.connectors import ANY_CERTIFICATE, Attempt, connector_to
+from polyarch.own_systems.workload.sending.connectors import ANY_CERTIFICATE, Attempt, connector_to
 from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
 

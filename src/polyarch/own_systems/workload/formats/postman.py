@@ -11,9 +11,9 @@ from urllib.parse import quote, quote_plus
 
 from polyarch.core.redaction import is_secret, remember
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.curl import FORM, HEADER_NAME, Field, basic, sample_file, upload
-from polyarch.own_systems.workload.documents import LeftOut
-from polyarch.own_systems.workload.postman_variables import DYNAMIC, environment_in
+from polyarch.own_systems.workload.formats.curl import FORM, HEADER_NAME, Field, basic, sample_file, upload
+from polyarch.own_systems.workload.formats.documents import LeftOut
+from polyarch.own_systems.workload.formats.postman_variables import DYNAMIC, environment_in
 from polyarch.own_systems.workload.templates import KINDS, Template
 
 _VARIABLE = re.compile(r"\{\{([^{}]+)\}\}")

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from urllib.parse import quote, quote_plus, unquote
 
 from polyarch.core import Request, Response
-from polyarch.own_systems.workload.curl import Field
+from polyarch.own_systems.workload.formats.curl import Field
 from polyarch.own_systems.workload.statuses import words_of
 
 __all__ = ["Session", "check_capture"]

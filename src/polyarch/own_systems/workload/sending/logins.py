@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from polyarch.core import Failure, Response
-from polyarch.own_systems.workload.sessions import Sent, Session
+from polyarch.own_systems.workload.sending.sessions import Sent, Session
 from polyarch.own_systems.workload.shapes import shape_of
 
 LOGIN = re.compile(

@@ -12,14 +12,14 @@ import msgspec
 from polyarch.core import Failure, Http, Node, Request, Response, Unreachable
 from polyarch.core.errors import Broken
 from polyarch.core.tasks import running_task
-from polyarch.own_systems.workload.redirects import REDIRECTS, redirected
-from polyarch.own_systems.workload.sessions import Sent, Session
+from polyarch.own_systems.workload.sending.redirects import REDIRECTS, redirected
+from polyarch.own_systems.workload.sending.sessions import Sent, Session
 from polyarch.own_systems.workload.statuses import EVENTS, PATIENCE
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT
 from polyarch.runtimes.base import STALE
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.workload.connections import Doors, Until
+    from polyarch.own_systems.workload.sending.connections import Doors, Until
 
 _HOPS = 10
 _PLAIN = ("GET", "POST", "PUT", "PATCH", "DELETE")
@@ -37,7 +37,9 @@ class Client:
         members: Sequence[str],
         host_ports: Mapping[str, int] = {},
     ) -> None:
-        from polyarch.own_systems.workload.connections import Doors  # only a live run pays for aiohttp
+        from polyarch.own_systems.workload.sending.connections import (
+            Doors,
+        )  # only a live run pays for aiohttp
 
         self._node, self._addresses, self._open = node, addresses, Doors
         self._host_ports = host_ports

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from polyarch.own_systems.workload.bodies import Body, of_javascript, value_for
+from polyarch.own_systems.workload.guessing.bodies import Body, of_javascript, value_for
 
 _PATH = r"""\s*['"`](/[^'"`]*)['"`]\s*"""
 _CALL = re.compile(rf"\b(\w+)\s*\.(get|post|put|patch|delete|route|use)\({_PATH}[,)]")

@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator
 
 from polyarch.own_systems.description import Description, chosen_front, possible_fronts
-from polyarch.own_systems.workload.logins import LOGIN
-from polyarch.own_systems.workload.routes import guessed, guessed_writes, lookups
-from polyarch.own_systems.workload.writes import ID
+from polyarch.own_systems.workload.guessing.routes import guessed, guessed_writes, lookups
+from polyarch.own_systems.workload.guessing.writes import ID
+from polyarch.own_systems.workload.sending.logins import LOGIN
 
 __all__ = ["draft"]
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from urllib.parse import urljoin, urlsplit
 
 from polyarch.core import Response
-from polyarch.own_systems.workload.sessions import Sent
+from polyarch.own_systems.workload.sending.sessions import Sent
 from polyarch.own_systems.workload.templates import PORT, SCHEME
 
 REDIRECTS = (301, 302, 303, 307, 308)

@@ -21,7 +21,7 @@ from polyarch.core.log_lines import ASSUMED, Logged, logged
 from polyarch.core.printable import printable
 from polyarch.core.text_files import text_lines
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.curl import HEADER_NAME
+from polyarch.own_systems.workload.formats.curl import HEADER_NAME
 from polyarch.own_systems.workload.templates import Template
 from polyarch.runtimes.hints import say
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.core.limits import OPENAPI
-from polyarch.own_systems.workload.documents import parsed
+from polyarch.own_systems.workload.formats.documents import parsed
 
 _RANDOM = {
     "{uuid}": "UUID",

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, urlencode
 
-from polyarch.own_systems.workload.bodies import FILE, PASSWORD, Body, value_for
-from polyarch.own_systems.workload.curl import FORM, Field, sample_file
+from polyarch.own_systems.workload.formats.curl import FORM, Field, sample_file
+from polyarch.own_systems.workload.guessing.bodies import FILE, PASSWORD, Body, value_for
 from polyarch.own_systems.workload.templates import Template
 
 ID = "{1-100}"

@@ -18,17 +18,23 @@ import msgspec
 from polyarch.core import Operation, Random, Response
 from polyarch.core.limits import OPENAPI
 from polyarch.own_systems.description import WEB_SERVERS, Description, possible_fronts
-from polyarch.own_systems.workload.bodies import PASSWORD
-from polyarch.own_systems.workload.forms import Page
-from polyarch.own_systems.workload.logins import LOGIN, is_login_page, wants_login
-from polyarch.own_systems.workload.openapi import from_openapi
-from polyarch.own_systems.workload.proxies import mounts_of, through
-from polyarch.own_systems.workload.routes import documents_of, guessed, guessed_writes, has_effect, lookups
+from polyarch.own_systems.workload.formats.openapi import from_openapi
+from polyarch.own_systems.workload.guessing.bodies import PASSWORD
+from polyarch.own_systems.workload.guessing.forms import Page
+from polyarch.own_systems.workload.guessing.proxies import mounts_of, through
+from polyarch.own_systems.workload.guessing.routes import (
+    documents_of,
+    guessed,
+    guessed_writes,
+    has_effect,
+    lookups,
+)
+from polyarch.own_systems.workload.guessing.writes import ID, Write, write_from
+from polyarch.own_systems.workload.sending.logins import LOGIN, is_login_page, wants_login
 from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.own_systems.workload.templates import Template
 from polyarch.own_systems.workload.visits import SETUP, Script, Step
-from polyarch.own_systems.workload.writes import ID, Write, write_from
 
 _DOCUMENTS = (
     "/openapi.json", "/swagger.json", "/v3/api-docs", "/v2/api-docs", "/api/openapi.json",

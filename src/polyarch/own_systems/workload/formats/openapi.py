@@ -11,9 +11,9 @@ from typing import Any
 from urllib.parse import parse_qsl, quote, urlsplit
 
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.curl import HEADER_NAME, Field, sample_file
-from polyarch.own_systems.workload.documents import Documents, LeftOut
-from polyarch.own_systems.workload.schemas import Number, Values, Varying
+from polyarch.own_systems.workload.formats.curl import HEADER_NAME, Field, sample_file
+from polyarch.own_systems.workload.formats.documents import Documents, LeftOut
+from polyarch.own_systems.workload.formats.schemas import Number, Values, Varying
 from polyarch.own_systems.workload.templates import Template
 
 __all__ = ["from_openapi"]

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from polyarch.own_systems.description import WEB_SERVERS, Description, Service, front_of
-from polyarch.own_systems.workload import express
-from polyarch.own_systems.workload.bodies import Body, of_python, value_for
-from polyarch.own_systems.workload.proxies import configuration, mounts_of, through
-from polyarch.own_systems.workload.writes import ID, Write
+from polyarch.own_systems.workload.guessing import express
+from polyarch.own_systems.workload.guessing.bodies import Body, of_python, value_for
+from polyarch.own_systems.workload.guessing.proxies import configuration, mounts_of, through
+from polyarch.own_systems.workload.guessing.writes import ID, Write
 
 __all__ = ["guessed"]
 

@@ -1,0 +1,1 @@
+"""Guesses requests from a system's source code, its configuration and its pages."""

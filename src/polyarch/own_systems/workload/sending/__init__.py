@@ -1,0 +1,1 @@
+"""Sends requests as a browser does: connections, cookies, redirects and logins."""
