@@ -93,6 +93,12 @@ def test_calls_of_grpc_are_named_and_counted(examine: Examine):
     assert (call.what, call.count) == ("shop.Prices/Get", 1)
 
 
+@pytest.mark.parametrize("project", ["prices"], indirect=True)
+def test_a_front_that_speaks_grpc_is_named(examine: Examine):
+    seen = examine("Procfile", "--front", "prices", "--ask", "GET /", "--quick", code=1)
+    assert "speaks only gRPC or HTTP/2" in " ".join(seen.text.split())
+
+
 @pytest.mark.parametrize("project", ["echo"], indirect=True)
 def test_a_websocket_behind_a_page(examine: Examine):
     seen = examine("Procfile", "--ask", "GET /say/{word}", "--quick")

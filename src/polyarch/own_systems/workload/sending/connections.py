@@ -22,8 +22,7 @@ from polyarch.own_systems.workload.sending.connectors import ANY_CERTIFICATE, At
 from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
 
-_HTTP2 = re.compile(r"\\x00\\x00.{1,4}\\x0[47](\\x00){5}")
-"""In a parser's complaint: the frame with which a server of HTTP/2 begins, or refuses."""
+_PREFACE, _SETTINGS = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"\0\0\0\x04\0\0\0\0\0"
 _HTTP2_HINT = "the server speaks only gRPC or HTTP/2; name a service with HTTP/1.1 with --front"
 
 Until = Callable[[Response], bool] | None
@@ -111,6 +110,16 @@ class Door:
                     self.tls = True
         return bool(self.tls)
 
+    async def _speaks_http2(self) -> bool:
+        """Such a server may close the connection of a request in HTTP/1 without a word."""
+        reader = asyncio.StreamReader()
+        with contextlib.suppress(Unreachable, OSError, EOFError):
+            async with asyncio.timeout(_HANDSHAKE):
+                with contextlib.closing(await self.connect(asyncio.StreamReaderProtocol(reader))) as link:
+                    link.write(_PREFACE + _SETTINGS)  # type: ignore[attr-defined]
+                    return (await reader.readexactly(len(_SETTINGS)))[3:] == _SETTINGS[3:]
+        return False
+
     async def exchange(self, request: Request, until: Until) -> Response:
         """The answer to a request.  A server that cannot read it without TLS gets it with TLS."""
         if self.tls is not None or request.method == TCP:
@@ -123,7 +132,11 @@ class Door:
                 if not (is_misnamed and await self._turns_to_its_address()):
                     return response
         except Timeout as failure:
-            if failure.code == Timeout.code or not await self.speaks_tls(request):
+            if failure.code == Timeout.code:
+                raise
+            if not await self.speaks_tls(request):
+                if await self._speaks_http2():
+                    raise failure_from_wire(NOT_HTTP, _HTTP2_HINT, False) from None
                 raise
         return await self._attempt(request, until)
 
@@ -177,8 +190,6 @@ class Door:
         except (aiohttp.WSServerHandshakeError, aiohttp.TooManyRedirects) as error:
             return Response(error.status if error.status >= 400 else 400, b"no WebSocket was opened")
         except aiohttp.ClientResponseError as error:
-            if _HTTP2.search(error.message):
-                raise failure_from_wire(NOT_HTTP, _HTTP2_HINT, False) from None
             if self.tls is None and re.search("status line|HTTP/", error.message):
                 raise failure_from_wire(NOT_HTTP, TCP_HINT, False) from None
             raise Broken(f"the answer cannot be read: {' '.join(error.message.split())[:100]}") from None
