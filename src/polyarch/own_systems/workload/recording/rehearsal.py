@@ -309,12 +309,28 @@ class Rehearsal:
         return has_values and read.response.status < 300 and not _logs_out(read)
 
     def _choose(self) -> None:
-        """Drop the visits that are only the beginning of another, and those beyond the limit."""
+        """Drop the visits that show nothing, that only begin another, or that exceed the limit."""
+        if any(visit.read_back for visit in self.visits):
+            for visit in [visit for visit in self.visits if not visit.read_back]:
+                if why := self._why_idle(visit):
+                    self.notes.append(f"{visit.chain[-1]} is left out: {why}")
+                    self.visits.remove(visit)
         inner = {one for visit in self.visits for one in visit.chain[:-1]}
         self.visits = [visit for visit in self.visits if visit.read_back or visit.chain[-1] not in inner]
         for visit in sorted(self.visits, key=lambda visit: not visit.read_back)[_MOST_VISITS:]:
             self.notes.append(f"{visit.chain[-1]} is left out: a draft has at most {_MOST_VISITS} visits")
             self.visits.remove(visit)
+
+    def _why_idle(self, visit: Visit) -> str:
+        """Why repeating a write would show nothing.  Lacking ``{unique}`` is no reason: a payment may."""
+        write = visit.chain[-1]
+        method = write.headers.get("x-http-method-override", write.method)
+        if method == "PUT" and not visit.uniques and sum(one.writes for one in visit.chain) == 1:
+            return "it would store the same value again and again"
+        fields = [slot.value for slot in self.links.slots[write] if slot.part == "field"]
+        if fields == [write.response.headers.get("location")] and "redirect" in write.path:
+            return "it only redirects"
+        return ""
 
     async def _browse(self) -> None:
         """Add a visit of a few pages that need nothing but the setup.  The page to which a write leads
