@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from polyarch.diagnosis.calls.aims import Aim, Call
 from polyarch.diagnosis.checkers.accounting import account
@@ -177,3 +178,14 @@ def test_ignore_names_stores_tables_columns_and_keys():
     assert all(table.matches(one, "views") for one in ["db", "users", "users.views", "db.users", "*.views"])
     assert all(map(key.matches, ["stats:*", "stats:7", "stat*"]))
     assert not any(table.matches(one, "views") for one in ["users.credit", "user", "redis"])
+
+
+def test_the_work_of_the_page_after_a_redirection_is_not_missed_after_an_error():
+    def sample(n):
+        whole = seen(order("paid", n), debit(1, "views"), calls=CALLS[:2])
+        return replace(whole, calls=(whole.calls[0], replace(whole.calls[1], redirected=True)))
+
+    assert (
+        judge(usual(sample), seen(order("paid"), told="error", calls=CALLS[:1], struck=0)).outcome
+        == "unclear"
+    )

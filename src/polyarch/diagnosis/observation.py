@@ -34,6 +34,8 @@ class Timed(Record, frozen=True, omit_defaults=True):
     arrived: bool = True
     struck: bool = False
     http: Http | None = None
+    redirected: bool = False
+    """Whether it belongs to a page to which the request has redirected."""
 
     @property
     def ways(self) -> set[str]:

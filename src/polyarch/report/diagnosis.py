@@ -208,6 +208,12 @@ def diagnosis_document(found: Diagnosis) -> Document:
 
 def _gist(finding: Finding) -> tuple[str, ...]:
     """What findings have in common if one of them can stand for all."""
+    if (
+        finding.kind == "partial"
+        and (entry := finding.advice.partition(" set ignore: ")[2])
+        and not finding.new
+    ):
+        return finding.kind, entry  # the same data is affected, whichever request was hit
     if finding.cause == "not-atomic":  # the same damage, whichever call was hit
         return finding.request, finding.evidence.rpartition(", but the work ")[2], "new" * bool(finding.new)
     if finding.cause in ("no-restart-policy", "slow-recovery") and not finding.new:  # stuck implies down

@@ -209,6 +209,7 @@ def _of_work(usual: Usual, seen: Observation, work: Pattern, amount: float, time
         if not work.is_exact and not work.is_id and (is_resent or amount >= 2 * work.most):
             yield Item("repeated", kind, f"{name_of(kind)} is written again, with a value that varies", True)
     else:
+        doubtful = doubtful or usual.is_of_the_next_page(kind, only=not times)
         yield Item("left" if times else "missing", kind, clause, doubtful)
 
 
@@ -243,6 +244,7 @@ def _variant(usual: Usual, seen: Observation, work: Pattern, fact: Fact, rows: f
     if old in (None, "") or shown(column, old):
         clause += f" instead of {described(column, old)}"
     ratios = {c: b / a for c, a, b in unlike if isinstance(a, float) and isinstance(b, float) and a}
+    doubtful = doubtful or (rows <= work.most and usual.is_of_the_next_page(kind, only=False))
     is_recorded = bool(novel) and _has_reacted(usual, seen, kind)
     if rows > work.most and -1 in ratios.values():
         yield Item("added", kind, clause)
@@ -262,6 +264,8 @@ def _variant(usual: Usual, seen: Observation, work: Pattern, fact: Fact, rows: f
         yield Item("replaced", kind, clause, doubtful, f"{name}={word}" if word else name)
     else:
         yield Item("left", kind, clause, doubtful, name)
+        if doubtful and not usual.is_doubtful(fact):  # the row itself is there
+            yield Item("done", kind, told(kind, work.cells, 0, 1))
 
 
 def _stray(usual: Usual, seen: Observation, fact: Fact, matched: Sequence[Fact]) -> Item:

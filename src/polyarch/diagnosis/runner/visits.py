@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import math
 from collections.abc import Callable, Collection, Mapping
 
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from polyarch.diagnosis.stores import Stores
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.users import Scripted
 from polyarch.own_systems.feeds.feed import net
+from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.workload.job import is_expected, names_of
 from polyarch.own_systems.workload.visits import Script
 
@@ -50,6 +52,8 @@ class Visitor:
         self.faults: dict[Point, Action] = {}
         self.texts: dict[Point, bytes] = {}
         self.joining = False
+        self.asked: list[Message] = []
+        """The user's own requests."""
         self.active = 0.0
         """The time of the latest message."""
         self.ended: list[str] = []
@@ -83,14 +87,21 @@ class Visitor:
 
     async def watch(self, x: Experimenter, mark: str = "", faults: Mapping[Point, Action] = {}) -> None:
         """Begin to count messages."""
-        orders = Orders(services=self.services, idle=self.idle, mark=mark, faults=tuple(faults.items()))
+        orders = Orders(
+            services={**self.services, CLIENT: CLIENT},
+            idle=self.idle,
+            mark=mark,
+            faults=tuple(faults.items()),
+        )
         await awaited(self.subject.sandbox.calls("begin", orders))
+        self.asked = []
         self.messages, self.hits, self.faults, self.texts, self.active = [], [], {**faults}, {}, x.now
 
     async def look(self, x: Experimenter, step: str = "look") -> bool:
         """Fetch messages and hits, and start the processes that have ended.  True if there is news."""
         seen = await awaited(self.subject.sandbox.calls(step))
-        new = [one for one in seen.messages if one.point.caller not in self.stores.names]
+        new = [one for one in seen.messages if one.point.caller not in (*self.stores.names, CLIENT)]
+        self.asked += [one for one in seen.messages if one.point.caller == CLIENT and not one.point.reply]
         self.messages, self.hits, self.texts = self.messages + new, seen.hits, dict(seen.texts)
         self.joining = seen.joining
         ended = {one.process: one for one in await awaited(self.subject.sandbox.ended())}
@@ -107,7 +118,8 @@ class Visitor:
     def calls(self, request: str) -> tuple[Timed, ...]:
         """Those since ``watch``."""
         struck = {hit.point: self.faults[hit.point] for hit in self.hits}
-        return calls_in(request, self.messages, struck, self.texts)
+        pages = (one.time for one in self.asked[1:] if one.point.name.startswith("GET "))
+        return calls_in(request, self.messages, struck, self.texts, min(pages, default=math.inf))
 
     async def silence(self, x: Experimenter, seconds: float, answered: Collection[Call] = ()) -> None:
         """Wait until the wires are silent, and no call is open that is usually ``answered``."""

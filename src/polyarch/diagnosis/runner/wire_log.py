@@ -17,9 +17,14 @@ _KEY_FIELD = re.compile(rb"(?i)idempot|dedup|request.?id|client.?token")
 
 
 def calls_in(
-    request: str, messages: Sequence[Message], struck: Mapping[Point, str], texts: Mapping[Point, bytes]
+    request: str,
+    messages: Sequence[Message],
+    struck: Mapping[Point, str],
+    texts: Mapping[Point, bytes],
+    redirected: float,
 ) -> tuple[Timed, ...]:
-    """``struck``: the faults that have hit, with their actions."""
+    """``struck``: the faults that have hit, with their actions.  ``redirected``: when the user followed a
+    redirection."""
     found: dict[Call, Timed] = {}
     for message in messages:
         point, at = message.point, round(message.time - messages[0].time, 6)
@@ -33,7 +38,7 @@ def calls_in(
         ):  # the blocking read that follows a job has the name of the one that brought it
             found[call] = Timed(
                 call, at, at, asked=not point.reply, answered=point.reply, struck=point in struck,
-                arrived=point.reply or struck.get(point) != "drop",
+                arrived=point.reply or struck.get(point) != "drop", redirected=message.time >= redirected,
                 http=_http(texts[point], texts.get(call.point(reply=True), b"")) if point in texts else None,
             )  # fmt: skip
     return tuple(found.values())

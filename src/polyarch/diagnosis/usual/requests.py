@@ -140,6 +140,12 @@ class Usual:
             or (kind.unit == "file" and kind.verb == "set" and not kind.column)
         )
 
+    def is_of_the_next_page(self, kind: Kind, *, only: bool) -> bool:
+        """Whether the page to which the request redirects writes here.  After an error it is not fetched."""
+        own = [call for call in self.writes if kind.place.is_named_by(call)]
+        page = [call for call in own if self.calls[call].redirected and call.caller not in self.workers]
+        return bool(page) and (page == own or not only or kind.verb != "insert")
+
     def _is_log(self, kind: Kind) -> bool:
         return kind.unit in ("line", "file") and bool(re.search(r"\blogs?\b", kind.place.table))
 
