@@ -59,6 +59,12 @@ def test_a_description_reads_the_same_as_people_type_it(described, rate):
     assert [target_of(text, typed).value for text in typed.expect] == pytest.approx([1000, 0.999, 1500])
 
 
+def test_a_description_that_was_copied_from_a_page_reads_the_same(tmp_path):
+    text = f"```yaml\n{TICKETS.read_text()}```\n".replace(": ", ":\N{NO-BREAK SPACE}")
+    (saved := tmp_path / "saved.yaml").write_text(text, encoding="utf-8")
+    assert read(saved) == read(TICKETS)
+
+
 def test_estimated_distances_are_declared_and_within_their_stated_error(described):
     found = read(described("rate: 1", GET, "users: [us-west-2, london]"))
     assert found.defaults["distances"].endswith("Oregon")

@@ -110,6 +110,11 @@ def test_availability_in_series_and_in_parallel(described):
     assert [tier.name for tier in parallel.stops] == ["database"]
 
 
+def test_losses_are_simulated_also_if_a_step_takes_an_hour(described):
+    path = described("rate: 1/day", "requests: {get: {steps: [web 1ms, later encoder 1h]}}")
+    assert [tier.name for tier in availability_of(path, "replicated", servers=2).stops] == ["switch"]
+
+
 def test_two_of_three_servers_are_needed_if_one_is_overloaded(described):
     path = described(
         "rate: 300", "requests: {get: {steps: [web 10ms]}}", "machine: {cores: 2, repair: 10 days}"

@@ -58,7 +58,7 @@ def read(path: Path) -> Application:
     top, *others = documents(
         path, lambda text: text.replace(_COMMA, ","), limit=APPLICATION,
         holding="application, rate and requests",
-        prepare=lambda text: re.sub(r"(?<=\d),(?=\d)", _COMMA, text),
+        prepare=_as_yaml,
     )  # fmt: skip
     if others:
         raise ValueError(f"{others[0].place}: a file can describe only one application")
@@ -93,6 +93,12 @@ def read(path: Path) -> Application:
             target_of(text, application)
     _complete_defaults(application)
     return application
+
+
+def _as_yaml(text: str) -> str:
+    """Without the code fences and the fixed spaces that copying from a page leaves."""
+    text = re.sub(r"(?m)^```\w*", "", text).replace("\N{NO-BREAK SPACE}", " ")
+    return re.sub(r"(?<=\d),(?=\d)", _COMMA, text)
 
 
 def _complete_defaults(application: Application) -> None:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from polyarch.applications.generated import Deployed, job_for
-from polyarch.applications.layout import Layout, Tier
+from polyarch.applications.layout import CONSUMER, Layout, Tier
 from polyarch.applications.model.latency import unloaded
 from polyarch.applications.model.model import Model
 from polyarch.applications.model.queues import POOLED, queues_of
@@ -24,6 +24,8 @@ from polyarch.measure.histogram import values_needed
 
 _REQUESTS, _MOST_REQUESTS, _MOST_STEPS = 4000, 30_000, 120_000
 """The least and the most work of a load, unless its duration is given."""
+_MOST_POLLING = 200
+"""Each message wakes every consumer, for which the queue looks at all messages in progress."""
 _BRIEF = 2000
 _LONGER = 6
 """A close load is repeated so many times as long."""
@@ -68,10 +70,12 @@ def can_load(model: Model, layout: Layout) -> bool:
     machines = sum(
         math.ceil(layout.total(tier) * (1 if tier.kind == "cache" else part)) for tier in layout.counts
     )
+    deferred = sum(kind.share for kind in model.application.requests if kind.later)
     machines += int(2 * in_progress) if layout.style == "functions" else 0
     return (
         _most_requests(model) >= max(_REQUESTS, 3 * in_progress)
         and machines * (model.steps + 50) < _MOST_STEPS
+        and deferred * part * layout[CONSUMER] * (10 + in_progress) < _MOST_POLLING
     )
 
 
@@ -110,7 +114,8 @@ def _duration(model: Model, layout: Layout, latencies: Sequence[Target], rate: f
     """Seconds in which every percentile gets enough requests, and the queues forget that they began empty."""
     shares = {kind.name: kind.share for kind in model.application.requests} | {"": 1.0}
     samples = [1.3 * values_needed(percent_of(t.path) or 90) / shares[kind_of(t)] for t in latencies]
-    relaxation = [queue.relaxation for queue in queues_of(model, layout).values() if queue.busy < 1]
+    queues = (queue for resource, queue in queues_of(model, layout).items() if resource.tier != CONSUMER)
+    relaxation = [queue.relaxation for queue in queues if queue.busy < 1]
     settled = 10 * max([0.0, *relaxation]) + 3 * max(
         path.mean for path in model.demands(layout).paths.values()
     )

@@ -45,7 +45,9 @@ class Losses:
         rate = len(application.requests) * _DURING / application.machine.failover
         machine = replace(application.machine.with_sizes(1024), workers=0, pool=0)
         data = dict.fromkeys(application.data, Data())  # without popular keys, no lock is contended
-        self._model = model.changed(rate=rate, machine=machine, data=data, modules={})
+        # Long steps would only prolong the timeouts, during which health checks go on.
+        requests = application.slowed(2 / application.timeout).requests
+        self._model = model.changed(requests=requests, rate=rate, machine=machine, data=data, modules={})
         self._known: dict[Layout, dict[Tier, Effect]] = {}
 
     def of(self, layout: Layout) -> Mapping[Tier, Effect]:

@@ -32,7 +32,8 @@ def overload(assessment: Assessment) -> str:
             f"{amount} of the time{when}"
         )
     if kind == "disk":
-        return f"the disk of {role} would be {amount} full{when}"
+        shards = f"even with {MOST_SHARDS:,} shards, " if layout.shards == MOST_SHARDS else ""
+        return f"{shards}the disk of {role} would be {amount} full{when}"
     if kind in ("workers", "pool"):
         return f"the {f'{name} {kind}'.strip()} of {role} would be {amount} busy{when}"
     if tier.is_sharded and layout.shards == MOST_SHARDS:
