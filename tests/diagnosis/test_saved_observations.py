@@ -1,8 +1,10 @@
-"""Known bugs and their twins, judged without a process.  ``benchmarks/calls.py --save`` renews the files."""
+"""Known bugs and their twins, judged without a process.  The benchmarks renew the files with ``--save``."""
 
 import gzip
 import json
 import re
+import runpy
+from collections import Counter
 from pathlib import Path
 from random import Random
 
@@ -14,8 +16,12 @@ from polyarch.diagnosis.calls.record import WRONG
 from polyarch.diagnosis.checkers.accounting import account
 from polyarch.diagnosis.checkers.races import judge_race
 from polyarch.diagnosis.checkers.work import judge
+from polyarch.diagnosis.findings import Findings
 from polyarch.diagnosis.observation import Context, Observation
+from polyarch.diagnosis.outages import LiveOutage, Observed
+from polyarch.diagnosis.parts import Parts
 from polyarch.diagnosis.usual.requests import Usual
+from polyarch.own_systems.description import Service
 
 PROJECTS = Path(__file__).parents[1] / "systems/projects"
 KINDS = {
@@ -69,9 +75,9 @@ class Saved(msgspec.Struct):
         return {one.outcome for one in judged} & {*WRONG} | races & {"race"}, unknown
 
 
-def saved(name):
+def saved(name, kind=Saved):
     file = Path(__file__).with_name("observations") / f"{name}.json.gz"
-    return msgspec.json.decode(gzip.decompress(file.read_bytes()), type=Saved)
+    return msgspec.json.decode(gzip.decompress(file.read_bytes()), type=kind)
 
 
 @pytest.mark.parametrize("bug", KINDS)
@@ -122,3 +128,21 @@ def test_no_hidden_store_clears_a_bug(bug):
 
         blind = one.changed(change, replace(one.context, feeds=feeds, hidden={name: "it is locked"}))
         assert KINDS[bug] in set.union(*blind.verdict()), store
+
+
+@pytest.mark.parametrize(
+    ("bug", "shown"), runpy.run_path(PROJECTS.parent / "everyday_bugs.py")["BUGS"].items()
+)
+def test_the_bug_of_a_whole_part_is_found_and_its_twin_is_not_blamed(bug, shown):
+    def causes(name):
+        products, fronts, links, seen = saved(name, tuple[dict, list, set[tuple[str, str]], Observed])
+        seen.outage = LiveOutage(**vars(seen.outage))
+        services = {
+            name: Service(name=name, what=what, command=(), folder="") for name, what in products.items()
+        }
+        findings = Findings(Parts(services, [*services], {}), lambda *_: "", fronts, links)
+        return {one.cause for one in findings.of(seen, Counter(), 0) if one.surprises}
+
+    part, way, cause = shown
+    assert cause in causes(bug)
+    assert not causes(f"{way}-of-{part}-twin")

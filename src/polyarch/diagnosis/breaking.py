@@ -4,9 +4,8 @@ observe until everything works as before."""
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection
 from typing import cast
 
 from polyarch.components.base import ComponentError
@@ -14,16 +13,16 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import repeated_writes, service_of
+from polyarch.diagnosis.outages import BACKING_OFF, LiveOutage, Observed
 from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.reach import Call, call_of, delivered
-from polyarch.diagnosis.record import Wait
-from polyarch.diagnosis.stores import Contents, Loss, Stores, loss_of
+from polyarch.diagnosis.stores import Stores, loss_of
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.ways import POWER, WAYS, kills
-from polyarch.experiment.studies.outage import Outage, Repair, break_process, healing
+from polyarch.experiment.studies.outage import Repair, break_process, healing
 from polyarch.faults import spec
 from polyarch.own_systems.description import Service, members_with
-from polyarch.own_systems.sandbox.messages import Ended, PowerCut
+from polyarch.own_systems.sandbox.messages import Ended
 from polyarch.runtimes.local.session import LocalControl
 
 __all__ = ["Breaker", "Observed"]
@@ -43,99 +42,9 @@ _MEETING = 10.0
 """Seconds in which the replicas of a store catch up, and Sentinel learns of them."""
 _PATIENCE, _HOPE = 40.0, 3.0
 """Seconds for a recovery; the second value: if a service has ended that nothing restarts."""
-BACKING_OFF = 20.0
-"""Seconds within which a consumer must work again."""
 _JOINING = 330.0
 """Seconds for which it may wait for its group before that."""
-_LATE = 0.3
-"""Seconds by which a request must be late to count as slow."""
 _ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSHDB)\b")
-
-
-class _Outage(Outage):
-    """An outage on a machine that may be busy; ``usual`` has medians."""
-
-    balanced: Sequence[str] = ()
-    """The kinds that are spread over replicas.  Which of them go to the broken one is chance, so they are
-    judged together."""
-
-    @property
-    def kinds(self) -> dict[str, bool]:
-        kinds = super().kinds
-        served = any(kinds.get(kind) for kind in self.balanced)
-        return {kind: works or (served and kind in self.balanced) for kind, works in kinds.items()}
-
-    def stalled(self, done: Done) -> bool:
-        return done.end - done.intended > _LATE + 2 * self.usual.get(done.name, 0.0)
-
-
-@dataclasses.dataclass
-class Observed:
-    """What happened when a part was broken."""
-
-    part: str
-    process: str
-    way: str
-    outage: Outage
-    seconds: float = 0.0
-    """For which it was broken."""
-    reached: bool = False
-    """Whether requests reached the process just before."""
-    peers: Sequence[str] = ()
-    """The services that might take over, including its own if it has replicas."""
-    consumers: Sequence[str] = ()
-    """The services that fetch their work from a queue."""
-    exercised: Collection[str] = ()
-    """The services that requests reach."""
-    careless: str = ""
-    """If the part is a consumer that can lose a job: how it takes them."""
-    retried: str = ""
-    """A write between services that was sent again while answers were lost."""
-    recovered: bool = True
-    not_back: str = ""
-    """Why it did not start again."""
-    ended: dict[str, str] = dataclasses.field(default_factory=dict)
-    """The services that ended by themselves, with the causes."""
-    stay_down: tuple[str, ...] = ()
-    """Those of them that no restart policy starts again."""
-    idle: list[str] = dataclasses.field(default_factory=list)
-    """The consumers that still run, but no longer consume."""
-    waiting: dict[str, int] = dataclasses.field(default_factory=dict)
-    """The lengths of the queues, if a consumer has stopped."""
-    before: Contents | None = None
-    compared: bool = False
-    """Whether its contents were read before and after."""
-    loss: Loss | None = None
-    changed: dict[str, int] = dataclasses.field(default_factory=dict)
-    lasting: Sequence[str] = ()
-    faults: Sequence[Observed] = ()
-    """If it stands for a schedule of several faults: each of them."""
-    given: spec.Fault | None = None
-    """If the user chose its links and its amount: that fault."""
-    prolonged: bool = False
-    """Whether the fault stayed in place for the sake of timeouts."""
-    waits: Sequence[Wait] = ()
-    bystanders: Sequence[str] = ()
-    """The kinds of request that do not call the hanging part."""
-    piled_up: int = 0
-    """The number of requests that were waiting at the end of the hang."""
-    balanced: Sequence[str] = ()
-    """See ``_Outage``."""
-    together: Sequence[str] = ()
-    """The services of a deployment."""
-    interrupted: bool = False
-    """Whether a stop met any work."""
-    dropped: Done | None = None
-    """The request that a stop has cut off."""
-    killed: bool = False
-    """Whether a process outlasted its grace period."""
-    steady: bool = False
-    """Whether no request fails without a fault, so that a single failure is evidence."""
-    erasure: Call | None = dataclasses.field(default=None, kw_only=True)
-    """A call with which a restarted program has erased a table or a store."""
-    reaches: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict, kw_only=True)
-    """The services that each kind of request reaches before it is answered."""
-    cut: PowerCut | None = None
 
 
 class Breaker:
@@ -165,7 +74,7 @@ class Breaker:
     def broken(self, part: str, way: str) -> Observed:
         """Break a process of a service: one that gets requests, if there is one."""
         process = min((name for name in self.busy if service_of(name) == part), default=f"{part}-0")
-        outage = _Outage(frozenset(), self.usual)
+        outage = LiveOutage(frozenset(), self.usual)
         seen = Observed(part, process, way, outage, peers=self.peers(part), consumers=self.consumers)
         seen.balanced = outage.balanced = self._balanced(part)
         seen.careless = self.reach.careless(part) if part in self.consumers and kills(way) else ""
@@ -309,7 +218,7 @@ class Breaker:
 
     def _failing(self, since: float) -> set[str]:
         """The regular kinds of request without a success after that time and after the latest trouble."""
-        recent, outage = self._recent(), _Outage(frozenset(), self.usual)
+        recent, outage = self._recent(), LiveOutage(frozenset(), self.usual)
         bad = (
             d.intended
             for d in recent

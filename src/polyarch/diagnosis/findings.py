@@ -8,11 +8,10 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from polyarch.diagnosis.breaking import BACKING_OFF, Observed
 from polyarch.diagnosis.needs import blocked
+from polyarch.diagnosis.outages import BACKING_OFF, Observed, counted, held
+from polyarch.diagnosis.parts import Parts
 from polyarch.diagnosis.record import Finding, Kind, Need
-from polyarch.diagnosis.stores import counted, held
-from polyarch.diagnosis.subject import Subject
 from polyarch.diagnosis.ways import DEPLOY, EVENTS, IDLE_RESTART, LATE_START, WAYS, kills
 from polyarch.own_systems.products.known import REMEDIES
 from polyarch.own_systems.products.product import Contents
@@ -98,7 +97,7 @@ class Findings:
     """The findings about one system."""
 
     def __init__(
-        self, subject: Subject, repeat: Repeat, fronts: Sequence[str], links: set[tuple[str, str]]
+        self, subject: Parts, repeat: Repeat, fronts: Sequence[str], links: set[tuple[str, str]]
     ) -> None:
         self.subject, self.repeat, self.fronts, self.links = subject, repeat, fronts, links
         self.name = subject.name
@@ -349,7 +348,7 @@ class Findings:
 
     def of_store(self, part: str, contents: Contents) -> Iterator[Finding]:
         """The risk of data that is in no volume."""
-        inspection, folder = self.subject.system.inspections.get(part), (contents.folder or "").rstrip("/")
+        inspection, folder = self.subject.inspections.get(part), (contents.folder or "").rstrip("/")
         target = inspection.missing_volume(folder) if inspection and folder else ""
         if target and contents.sizes and contents.primary:
             yield Finding(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from polyarch.core import Done
-from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.record import Effect, Need
 
 _HELD_UP, _WINDOW = 0.7, 2.0

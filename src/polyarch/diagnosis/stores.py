@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import re
 import time
 from collections import defaultdict
@@ -11,6 +10,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from polyarch.diagnosis.key_names import key_prefix, queue_name
+from polyarch.diagnosis.outages import Loss, counted, held
 from polyarch.diagnosis.subject import Subject
 from polyarch.diagnosis.usual.facts import Place
 from polyarch.own_systems.description import Inspection, Service
@@ -29,16 +29,6 @@ __all__ = ["Contents", "Loss", "Stores", "counted", "held", "is_in_a_volume", "l
 
 _FEW = 5
 """Fewer entries of a durable store may have been removed by the application between two looks."""
-
-
-@dataclasses.dataclass(frozen=True)
-class Loss:
-    """Data that is gone."""
-
-    words: str
-    cause: str
-    names: Collection[str] = ()
-    """The keys or tables that have lost something."""
 
 
 class Stores:
@@ -210,18 +200,6 @@ def _told(names: list[str], before: Contents, after: Contents) -> str:
         for name in fell[:2]
     ]
     return ", and ".join(said)
-
-
-def held(contents: Contents) -> str:
-    """``12 keys``, ``100 rows``."""
-    return counted(
-        len(contents.sizes) if contents.unit == "key" else sum(contents.sizes.values()), contents.unit
-    )
-
-
-def counted(n: int, noun: str) -> str:
-    """``1 key``, ``2 keys``."""
-    return f"{n:,} {noun}{'s' * (n != 1)}"
 
 
 def _family(name: str) -> str:

@@ -11,6 +11,7 @@ from polyarch.components.base import ComponentError
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.costs import service_of
+from polyarch.diagnosis.parts import Parts
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description import Service, is_dashboard, possible_fronts
 from polyarch.own_systems.products.known import product_of
@@ -34,7 +35,7 @@ class _Services(dict[str, Service]):
         return Service(name=name, command=(name,), folder="/")
 
 
-class Subject:
+class Subject(Parts):
     """The parts of a trial, with the types that they have for a user's own system."""
 
     def __init__(self, trial: Trial) -> None:
@@ -54,7 +55,7 @@ class Subject:
             for name, service in self.services.items()
             if not service.completes and not self.programs[f"{name}-0"].started.completed
         ]
-        """The services that keep running."""
+        self.inspections = self.system.inspections
 
     @property
     def open_to_users(self) -> list[str]:
@@ -67,17 +68,6 @@ class Subject:
             for name in listening
             if not is_dashboard(self.services[name]) and not product_of("", self.services[name].command)
         ]
-
-    def name(self, service: str) -> str:
-        """``Redis``, or ``Redis (cache)`` if there are several, or its name in the file."""
-        what = self.services[service].what
-        several = sum(other.what == what for other in self.services.values()) > 1
-        return f"{what} ({service})" if what and several else what or service
-
-    def is_cache(self, service: str) -> bool:
-        """Whether it is memcached, or a Redis that is called a cache."""
-        what = self.services[service].what
-        return what == "memcached" or (what == "Redis" and "cache" in service)
 
     async def connections(self) -> list[Connection]:
         """The open connections, if the sandbox can list them."""
