@@ -28,7 +28,7 @@ from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.users import Scripted
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

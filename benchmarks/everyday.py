@@ -18,7 +18,7 @@ import msgspec
 
 from common import arguments, emit, environment
 from polyarch.diagnosis.diagnose import Examiner, Scope
-from polyarch.diagnosis.users import Scripted
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

@@ -387,7 +387,10 @@ def test_checkers_and_what_they_learn_from_need_no_sandbox_and_no_clock() -> Non
         "components.call_names",
         "own_systems.feeds.feed",
     )
-    allowed = (*pure, "polyarch.core.re", *(f"polyarch.{name}" for name in records))
+    records += "diagnosis.outages", "diagnosis.parts", "diagnosis.record", "diagnosis.ways"
+    records += "experiment.results", "experiment.studies.outage", "experiment.trial.spec"
+    records += "own_systems.products", "own_systems.workload.job"
+    allowed = (*pure, "polyarch.core", *(f"polyarch.{name}" for name in records))
     for path in (
         path for name in ("checkers", "usual") for path in (SOURCE / "diagnosis" / name).glob("*.py")
     ):

@@ -6,7 +6,7 @@ import pytest
 
 from polyarch.diagnosis.baseline import compared_timeout, is_new_need, was_examined
 from polyarch.diagnosis.record import Asked, Finding, Need, Proof, Wait
-from polyarch.diagnosis.timeouts import longest_timeout
+from polyarch.diagnosis.runner.timeouts import longest_timeout
 
 LOGIN, SAVED = ('POST /login {"password": "' + word + '"}' for word in ("example", "***"))
 

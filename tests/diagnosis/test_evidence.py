@@ -11,11 +11,11 @@ import pytest
 from polyarch.components.ledger import Exchange, told
 from polyarch.core import Done
 from polyarch.diagnosis.baseline import expectations, is_new, judged, unmeasured
-from polyarch.diagnosis.breaking import Observed
-from polyarch.diagnosis.findings import Findings
-from polyarch.diagnosis.needs import needs_of
-from polyarch.diagnosis.reach import Reach
+from polyarch.diagnosis.checkers.findings import Findings
+from polyarch.diagnosis.checkers.needs import needs_of
+from polyarch.diagnosis.load.reach import Reach
 from polyarch.diagnosis.record import Finding
+from polyarch.diagnosis.runner.breaking import Observed
 from polyarch.diagnosis.stores import loss_of
 from polyarch.experiment.studies.outage import Outage
 from polyarch.own_systems.products.product import Contents

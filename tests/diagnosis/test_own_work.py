@@ -3,7 +3,7 @@
 from rich.console import Console
 
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.reach import Reach
+from polyarch.diagnosis.load.reach import Reach
 from polyarch.report.document import Document, Grid
 from polyarch.report.table import shown
 from polyarch.report.two_screens import shortened

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.calls.record import WRONG
 from polyarch.diagnosis.checkers.accounting import account
+from polyarch.diagnosis.checkers.findings import Findings
 from polyarch.diagnosis.checkers.races import judge_race
 from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.findings import Findings
 from polyarch.diagnosis.observation import Context, Observation
 from polyarch.diagnosis.outages import LiveOutage, Observed
 from polyarch.diagnosis.parts import Parts

@@ -12,7 +12,7 @@ import polyarch as pa
 from polyarch.core.placement import Place, one_way
 from polyarch.diagnosis import calibrate as own_costs
 from polyarch.diagnosis.calibrate import _span
-from polyarch.diagnosis.costs import RequestCost, Step
+from polyarch.diagnosis.load.costs import RequestCost, Step
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span
 from polyarch.experiment.results.run import environment

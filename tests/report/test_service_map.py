@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.costs import Call, RequestCost, Step
+from polyarch.diagnosis.load.costs import Call, RequestCost, Step
 from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Part, Proof
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.diagnosis import diagnosis_document, outcome

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis import schedules
+from polyarch.diagnosis.runner import schedules
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.faults.kinds import FAULTS, OF_PROGRAMS

@@ -7,7 +7,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.api import stores
-from polyarch.diagnosis.schedules import draw
+from polyarch.diagnosis.runner.schedules import draw
 from polyarch.stores.subject import is_store
 
 SERVER = """

@@ -19,7 +19,7 @@ from polyarch.api.own_system import in_a_sandbox
 from polyarch.core.control import Experimenter
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import is_secret
-from polyarch.diagnosis.first_aid import MIGRATE, error_since, logs_of
+from polyarch.diagnosis.load.first_aid import MIGRATE, error_since, logs_of
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.files import write_file

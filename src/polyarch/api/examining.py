@@ -19,11 +19,11 @@ from polyarch.core.durations import parse_duration
 from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
 from polyarch.diagnosis.calls.aims import RACE, parse_call
+from polyarch.diagnosis.checkers.findings import REPLACE
 from polyarch.diagnosis.copies.shares import MOST
 from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
-from polyarch.diagnosis.findings import REPLACE
-from polyarch.diagnosis.fix import remedies, with_results
 from polyarch.diagnosis.record import Costs, Diagnosis, Fix
+from polyarch.diagnosis.remedies.fix import remedies, with_results
 from polyarch.diagnosis.ways import USUAL, WAYS
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import shown

@@ -91,7 +91,7 @@ def check_system(
 
     def of_a_system(where: str) -> SystemCheck:
         from polyarch.diagnosis.exploring import Plan
-        from polyarch.diagnosis.schedules import PROMISES, given_faults
+        from polyarch.diagnosis.runner.schedules import PROMISES, given_faults
 
         with one_line():
             options = dict(others)
@@ -166,7 +166,7 @@ def _replay_schedule(
 ) -> SystemCheck:
     from polyarch.api.own_system import in_a_sandbox
     from polyarch.diagnosis.exploring import Plan
-    from polyarch.diagnosis.schedules import load_schedule
+    from polyarch.diagnosis.runner.schedules import load_schedule
 
     with one_line():
         _refuse_others(options, (*_OF_SANDBOXES, "ask", "audit", "front"), "the replay of a schedule")

@@ -1,14 +1,11 @@
-"""Experiments on a user's own system.
+"""Experiments on a user's own system.  Each yields plain data, and findings are pure functions of that.
 
-``diagnose`` leads through them.  ``proof`` and ``reach`` show what the ``users`` (or the user's own tool,
-``traffic``) exercise, and ``costs`` what a request costs.  ``breaking`` breaks one part, ``stores`` and
-``consequences`` find lost data and changed answers, and ``findings`` says what follows.  ``baseline``
-compares with an earlier ``record``, and ``fix`` tries remedies (``upstreams``: those of nginx).
-``exploring`` is ``check`` for a system without an adapter; ``schedules`` draws and performs its faults.
+``diagnose`` leads through them.  ``load`` proves what the users' requests exercise.  ``runner`` performs the
+experiments: those on one visit yield an ``observation``, and those on a whole part one of the ``outages``.
+``usual`` learns from undisturbed observations, and ``checkers`` judge the others.  ``calls`` chooses the
+faults at single calls, the retries and the races; ``under_load``, ``power`` and ``invariants`` add totals,
+power cuts and what the user has declared.  Several ``copies`` of the system may share the work.
 
-``holding`` keeps a fault in place until the ``timeouts`` have fired, ``events`` adds deployments and
-restarts, and ``power`` adds power cuts.  The package ``calls`` breaks single calls, and ``invariants`` checks
-what the user has declared.  ``guessing`` finds requests if the user has named none.
-
-``calibrate`` learns a model for the simulator, which says what each kind of request makes the services do;
-nodes replace the programs (``own_systems/model.py``)."""
+``baseline`` compares with an earlier ``record``, and ``remedies`` tries changes of configuration.
+``single_load`` is ``run`` with ``--fault`` or ``--duration``, and ``exploring`` is ``check`` for a system
+without an adapter.  ``calibrate`` learns a model for the simulator."""

@@ -16,7 +16,7 @@ import psutil
 from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.costs import RequestCost, Step, cost_of, service_of
+from polyarch.diagnosis.load.costs import RequestCost, Step, cost_of, service_of
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.profile import Learned, Span

@@ -20,34 +20,34 @@ import psutil
 
 from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.audits import Auditor
 from polyarch.diagnosis.baseline import compared_timeout, is_new, is_new_need, was_examined, weaker_than
-from polyarch.diagnosis.breaking import Breaker, Observed
-from polyarch.diagnosis.caches import Caches
 from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
-from polyarch.diagnosis.cards import card_for
-from polyarch.diagnosis.caveats import Caveats
-from polyarch.diagnosis.consequences import Answers
+from polyarch.diagnosis.checkers.cards import card_for
+from polyarch.diagnosis.checkers.consequences import Answers
+from polyarch.diagnosis.checkers.findings import Findings
+from polyarch.diagnosis.checkers.needs import needs_of
 from polyarch.diagnosis.copies.merging import merged, ranked
 from polyarch.diagnosis.copies.shares import Contribution, Share, Start, affordable, shared
-from polyarch.diagnosis.costs import service_of
-from polyarch.diagnosis.findings import Findings
-from polyarch.diagnosis.guessing import way_out
 from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.needs import needs_of
-from polyarch.diagnosis.outside import OutsideOperator, gaps_outside
+from polyarch.diagnosis.load.caveats import Caveats
+from polyarch.diagnosis.load.costs import service_of
+from polyarch.diagnosis.load.guessing import way_out
+from polyarch.diagnosis.load.proof import Prover
+from polyarch.diagnosis.load.traffic import Traffic
+from polyarch.diagnosis.load.users import Scripted, Users
 from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
-from polyarch.diagnosis.proof import Prover
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
+from polyarch.diagnosis.runner.audits import Auditor
+from polyarch.diagnosis.runner.breaking import Breaker, Observed
+from polyarch.diagnosis.runner.caches import Caches
+from polyarch.diagnosis.runner.outside import OutsideOperator, gaps_outside
+from polyarch.diagnosis.runner.workers import needs_no_workers
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import held
-from polyarch.diagnosis.traffic import Traffic
 from polyarch.diagnosis.under_load import UnderLoad
-from polyarch.diagnosis.users import Scripted, Users
 from polyarch.diagnosis.ways import EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
-from polyarch.diagnosis.workers import needs_no_workers
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of
 from polyarch.experiment.trial.aggregate import never_done

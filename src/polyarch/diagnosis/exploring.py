@@ -22,22 +22,22 @@ import msgspec
 from polyarch.core import Done, Failure, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.core.records import Record
-from polyarch.diagnosis.breaking import Observed
-from polyarch.diagnosis.caches import Caches
 from polyarch.diagnosis.calls.aims import Aim, parse_call
 from polyarch.diagnosis.calls.combining import combined, is_first
 from polyarch.diagnosis.calls.findings import finding_of
 from polyarch.diagnosis.calls.record import UNJUDGED, Calls
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.series import CallFaults, Choice
-from polyarch.diagnosis.costs import service_of
 from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.invariants import Invariants
+from polyarch.diagnosis.load.costs import service_of
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.record import Diagnosis, Finding, Proof
-from polyarch.diagnosis.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache
+from polyarch.diagnosis.runner.breaking import Observed
+from polyarch.diagnosis.runner.caches import Caches
+from polyarch.diagnosis.runner.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache
 from polyarch.diagnosis.stores import counted, held
 from polyarch.diagnosis.under_load import UnderLoad
-from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.check.loop.target import Batch, Searched, Target

@@ -17,7 +17,7 @@ from polyarch.components.base import ComponentError
 from polyarch.core import Verdict
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted, redacted_field
-from polyarch.diagnosis.findings import Repeat
+from polyarch.diagnosis.checkers.findings import Repeat
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Stores, counted

@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from polyarch.core import Verdict
-from polyarch.diagnosis.breaking import Observed
-from polyarch.diagnosis.findings import Findings
+from polyarch.diagnosis.checkers.findings import Findings
 from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.runner.breaking import Observed
 from polyarch.diagnosis.stores import counted
 from polyarch.diagnosis.ways import POWER
 

@@ -6,9 +6,9 @@ import dataclasses
 import math
 from collections.abc import Sequence
 
-from polyarch.diagnosis.findings import Repeat
+from polyarch.diagnosis.checkers.findings import Repeat
 from polyarch.diagnosis.record import Diagnosis
-from polyarch.diagnosis.timeouts import longest_timeout
+from polyarch.diagnosis.runner.timeouts import longest_timeout
 from polyarch.diagnosis.ways import USUAL
 
 

@@ -13,15 +13,15 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.baseline import judged
 from polyarch.diagnosis.calls.coverage import accounted
 from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.loads import Loads
-from polyarch.diagnosis.outside import gaps_outside
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.learning import Learner, names_a_write
+from polyarch.diagnosis.runner.loads import Loads
+from polyarch.diagnosis.runner.outside import gaps_outside
 from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.stores import Stores, counted
 from polyarch.diagnosis.subject import Subject, awaited
-from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Trial

@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.breaking import Observed
 from polyarch.diagnosis.calls.record import PROMISED, Gap, ignoring
 from polyarch.diagnosis.calls.series import CallFaults
-from polyarch.diagnosis.findings import NOT_TRIED, PHRASES
-from polyarch.diagnosis.loads import Loads
+from polyarch.diagnosis.checkers.findings import NOT_TRIED, PHRASES
 from polyarch.diagnosis.record import Diagnosis, Finding, Kind
+from polyarch.diagnosis.runner.breaking import Observed
+from polyarch.diagnosis.runner.loads import Loads
 from polyarch.diagnosis.series import Series
 
 _CONTROL = 3.0

@@ -200,4 +200,24 @@ diagnosis.calls.striking -> diagnosis.runner.perform
 diagnosis.calls.visits -> diagnosis.runner.visits
 diagnosis.contents -> moved.adapters.contents
 architectures.hybrid.swarm:Neighbour -> architectures.hybrid.swarm.neighbour
+diagnosis.breaking -> diagnosis.runner.breaking
+diagnosis.holding -> diagnosis.runner.holding
+diagnosis.events -> diagnosis.runner.events
+diagnosis.schedules -> diagnosis.runner.schedules
+diagnosis.probes -> diagnosis.runner.probes
+diagnosis.timeouts -> diagnosis.runner.timeouts
+diagnosis.workers -> diagnosis.runner.workers
+diagnosis.caches -> diagnosis.runner.caches
+diagnosis.findings -> diagnosis.checkers.findings
+diagnosis.needs -> diagnosis.checkers.needs
+diagnosis.consequences -> diagnosis.checkers.consequences
+diagnosis.users -> diagnosis.load.users
+diagnosis.traffic -> diagnosis.load.traffic
+diagnosis.proof -> diagnosis.load.proof
+diagnosis.reach -> diagnosis.load.reach
+diagnosis.costs -> diagnosis.load.costs
+diagnosis.guessing -> diagnosis.load.guessing
+diagnosis.caveats -> diagnosis.load.caveats
+diagnosis.fix -> diagnosis.remedies.fix
+diagnosis.upstreams -> diagnosis.remedies.upstreams
 """

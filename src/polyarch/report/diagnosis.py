@@ -5,8 +5,8 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterator, Sequence
 
-from polyarch.diagnosis.costs import RequestCost
-from polyarch.diagnosis.findings import PHRASES
+from polyarch.diagnosis.checkers.findings import PHRASES
+from polyarch.diagnosis.load.costs import RequestCost
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
 from polyarch.diagnosis.ways import LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius

@@ -6,12 +6,12 @@ import sys
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.caveats import Caveats
-from polyarch.diagnosis.guessing import Guesser
-from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.load.caveats import Caveats
+from polyarch.diagnosis.load.guessing import Guesser
+from polyarch.diagnosis.load.proof import Prover
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.series import Experiment
 from polyarch.diagnosis.subject import Subject
-from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.system import OwnSystem

@@ -13,9 +13,9 @@ import pytest
 import urllib3
 import yaml
 
-from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.load.proof import Prover
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.subject import Subject
-from polyarch.diagnosis.users import Scripted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.system import OwnSystem

@@ -14,9 +14,9 @@ from polyarch.diagnosis.calls.aims import AT_A_CALL, RACE, Aim, Call
 from polyarch.diagnosis.calls.pairs import Pair
 from polyarch.diagnosis.calls.record import Race, ignoring
 from polyarch.diagnosis.calls.results import Result
+from polyarch.diagnosis.checkers.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.checkers.races import Overlap, accepted_in
 from polyarch.diagnosis.checkers.work import Item, differences
-from polyarch.diagnosis.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.runner.learning import Request

@@ -13,18 +13,19 @@ from polyarch.components.call_faults import DELIVERY
 from polyarch.components.call_names import OPAQUE, may_write
 from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.breaking import Breaker
 from polyarch.diagnosis.calls.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, Aim, parse_call
 from polyarch.diagnosis.calls.coverage import coverage, unmatched
 from polyarch.diagnosis.calls.findings import finding_of, mail_risk, premise
 from polyarch.diagnosis.calls.record import WRONG, Calls
 from polyarch.diagnosis.calls.results import Result
+from polyarch.diagnosis.checkers.findings import Repeat
 from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.costs import service_of
-from polyarch.diagnosis.findings import Repeat
 from polyarch.diagnosis.invariants import Invariants
+from polyarch.diagnosis.load.costs import service_of
+from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import CONFIRMED, Diagnosis, Finding
+from polyarch.diagnosis.runner.breaking import Breaker
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.learning import Learner, Request, name_of, names_a_write
 from polyarch.diagnosis.runner.perform import Plan, Runner, plan_of
@@ -32,7 +33,6 @@ from polyarch.diagnosis.runner.recovery import link_of
 from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.subject import awaited
-from polyarch.diagnosis.users import Scripted
 from polyarch.diagnosis.usual.requests import SAMPLES
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.workload.job import ONCE

@@ -6,12 +6,12 @@ from collections import Counter
 
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.breaking import Observed
-from polyarch.diagnosis.consequences import Work
+from polyarch.diagnosis.checkers.consequences import Work
+from polyarch.diagnosis.load.traffic import Traffic
+from polyarch.diagnosis.load.users import Users
+from polyarch.diagnosis.runner.breaking import Observed
 from polyarch.diagnosis.stores import Stores
 from polyarch.diagnosis.subject import Subject, awaited
-from polyarch.diagnosis.traffic import Traffic
-from polyarch.diagnosis.users import Users
 from polyarch.diagnosis.ways import EVENTS, kills
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.workload.job import Audit, is_confirmed

@@ -13,9 +13,9 @@ import msgspec
 from polyarch.core.control import Experimenter
 from polyarch.core.limits import SCHEDULE
 from polyarch.core.records import Record
-from polyarch.diagnosis.breaking import Breaker, Observed
 from polyarch.diagnosis.calls.aims import AT_A_CALL, parse_call
-from polyarch.diagnosis.costs import service_of
+from polyarch.diagnosis.load.costs import service_of
+from polyarch.diagnosis.runner.breaking import Breaker, Observed
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.ways import POWER, kills
 from polyarch.experiment.check.shrinking.reducer import rebased

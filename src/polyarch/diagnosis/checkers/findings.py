@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from polyarch.diagnosis.needs import blocked
+from polyarch.diagnosis.checkers.needs import blocked
 from polyarch.diagnosis.outages import BACKING_OFF, Observed, counted, held
 from polyarch.diagnosis.parts import Parts
 from polyarch.diagnosis.record import Finding, Kind, Need

@@ -14,9 +14,9 @@ from typing import Any
 import msgspec
 import yaml
 
-from polyarch.diagnosis.findings import NOT_TRIED
+from polyarch.diagnosis.checkers.findings import NOT_TRIED
 from polyarch.diagnosis.record import Finding
-from polyarch.diagnosis.upstreams import eager_files
+from polyarch.diagnosis.remedies.upstreams import eager_files
 from polyarch.own_systems.description import Description, Inspection
 from polyarch.own_systems.products.known import REMEDIES, STORES
 from polyarch.own_systems.readers.compose_merge import overrides_of

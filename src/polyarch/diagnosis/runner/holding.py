@@ -9,13 +9,13 @@ import msgspec
 
 from polyarch.core import Task
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.breaking import Breaker, Observed
-from polyarch.diagnosis.probes import prepared, shielded
-from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.record import Wait
+from polyarch.diagnosis.runner.breaking import Breaker, Observed
+from polyarch.diagnosis.runner.probes import prepared, shielded
+from polyarch.diagnosis.runner.timeouts import Stopwatch
 from polyarch.diagnosis.stores import Stores
 from polyarch.diagnosis.subject import awaited
-from polyarch.diagnosis.timeouts import Stopwatch
 from polyarch.diagnosis.ways import WAYS, kills
 from polyarch.own_systems.workload.statuses import CONNECTIONS
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 
 from polyarch.core import Done, Operation, Task
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.users import Scripted, Users
+from polyarch.diagnosis.load.users import Scripted, Users
 from polyarch.own_systems.workload.visits import label
 
 _MOST = 24

@@ -17,8 +17,8 @@ from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser, Htt
 
 from polyarch.core import Done, Response
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.load.users import Users
 from polyarch.diagnosis.subject import Subject, awaited
-from polyarch.diagnosis.users import Users
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.workload.shapes import ERROR_ANSWER, Shape, Shapes, shape_of
 from polyarch.own_systems.workload.statuses import EVENTS, Statuses, place_of, words_of

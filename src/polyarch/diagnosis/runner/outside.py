@@ -8,11 +8,11 @@ import msgspec
 
 from polyarch.components.call_names import may_write
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.breaking import Observed
 from polyarch.diagnosis.calls.record import PROMISED, Gap
-from polyarch.diagnosis.events import Operator
-from polyarch.diagnosis.findings import NOT_TRIED, Repeat
+from polyarch.diagnosis.checkers.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.record import Finding
+from polyarch.diagnosis.runner.breaking import Observed
+from polyarch.diagnosis.runner.events import Operator
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.ways import REFUSALS, USUAL, WAYS
 from polyarch.experiment.studies.outage import Repair

@@ -12,10 +12,10 @@ from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.costs import repeated_writes, service_of
+from polyarch.diagnosis.load.costs import repeated_writes, service_of
+from polyarch.diagnosis.load.proof import Prover
+from polyarch.diagnosis.load.reach import Call, call_of, delivered
 from polyarch.diagnosis.outages import BACKING_OFF, LiveOutage, Observed
-from polyarch.diagnosis.proof import Prover
-from polyarch.diagnosis.reach import Call, call_of, delivered
 from polyarch.diagnosis.stores import Stores, loss_of
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.ways import POWER, WAYS, kills

@@ -6,7 +6,7 @@ from collections import Counter
 
 import msgspec
 
-from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.ways import BACKLOG, DEPLOY, EVENTS
 from polyarch.experiment.results.run import BlastRadius, Consequences
 from polyarch.experiment.studies.outage import card_of

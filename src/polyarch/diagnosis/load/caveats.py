@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from polyarch.diagnosis.proof import Prover
+from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE

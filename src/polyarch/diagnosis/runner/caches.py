@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Collection, Sequence
 
 from polyarch.components.call_names import without_values
-from polyarch.diagnosis.breaking import Observed
+from polyarch.diagnosis.runner.breaking import Observed
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Contents, Stores
 

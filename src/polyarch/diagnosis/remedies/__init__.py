@@ -1,0 +1,1 @@
+"""Tries the remedies that only change configuration."""
