@@ -5,8 +5,8 @@ from rich.console import Console
 from polyarch.components.ledger import Exchange
 from polyarch.diagnosis.load.reach import Reach
 from polyarch.report.document import Document, Grid
+from polyarch.report.own_system.two_screens import shortened
 from polyarch.report.table import shown
-from polyarch.report.two_screens import shortened
 
 
 def call(source, target, what, seconds=0.03):

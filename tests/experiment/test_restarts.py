@@ -16,7 +16,7 @@ from polyarch.experiment.check.strategies.presets import attempt
 from polyarch.experiment.check.strategies.support.profile import routine
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv
-from polyarch.report import story
+from polyarch.report.counterexample import story
 
 sys.path.append(str(Path(__file__).parents[2] / "benchmarks"))
 from planted.failover import Failover

@@ -17,7 +17,7 @@ import calls
 from polyarch import moved
 from polyarch.cli.checking import check_
 from polyarch.own_systems.sandbox.engine.hub_client import HubClient
-from polyarch.report.story import Event
+from polyarch.report.counterexample.story import Event
 
 RELEASES = {file.stem: json.loads(file.read_text()) for file in Path(__file__).parent.glob("surface*.json")}
 each_release = pytest.mark.parametrize("pinned", [pytest.param(RELEASES[n], id=n) for n in sorted(RELEASES)])

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from polyarch.experiment.check.loop import search
 from polyarch.faults.spec import Fault
-from polyarch.report.closing_sentence import headlined, history
-from polyarch.report.fault_sentences import FaultSentences
+from polyarch.report.counterexample.closing_sentence import headlined, history
+from polyarch.report.counterexample.fault_sentences import FaultSentences
 from polyarch.report.view.telling import tell
 
 from .test_true_stories import crash, late, slow_disk

@@ -7,8 +7,8 @@ import pytest
 import polyarch as pa
 from polyarch.blocks.shop import services
 from polyarch.experiment.check.loop.search import remake
-from polyarch.report import story
-from polyarch.report.closing_sentence import headlined
+from polyarch.report.counterexample import story
+from polyarch.report.counterexample.closing_sentence import headlined
 from polyarch.report.view import telling
 
 STORE = Path(__file__).parents[2] / "examples" / "store.py"

@@ -8,11 +8,11 @@ from polyarch.core import Refused
 from polyarch.experiment.check.loop import search
 from polyarch.experiment.results.evidence import broken, readable
 from polyarch.faults.spec import Fault
-from polyarch.report import story
-from polyarch.report.fault_sentences import outages
-from polyarch.report.folding import Moment, chatter, prelude, repeats
-from polyarch.report.story_messages import lines, note_races
-from polyarch.report.story_watcher import Message
+from polyarch.report.counterexample import story
+from polyarch.report.counterexample.fault_sentences import outages
+from polyarch.report.counterexample.folding import Moment, chatter, prelude, repeats
+from polyarch.report.counterexample.story_messages import lines, note_races
+from polyarch.report.counterexample.story_watcher import Message
 
 SCHEDULES = Path(__file__).parent.parent / "architectures" / "schedules"
 

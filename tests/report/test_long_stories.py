@@ -11,7 +11,7 @@ from polyarch.experiment.check.loop.search import Example
 from polyarch.experiment.check.simulated.execute import SIMULATOR, Violation
 from polyarch.experiment.check.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.jobs.kv import KeyValue, Kv
-from polyarch.report import story
+from polyarch.report.counterexample import story
 
 COPIES = 5
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.report.story_losses import lost_writes
+from polyarch.report.counterexample.story_losses import lost_writes
 from polyarch.runtimes.sim.disk import SimDisk
 
 PART = "a part of its unsynced writes to"

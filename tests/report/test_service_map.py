@@ -9,9 +9,9 @@ import polyarch as pa
 from polyarch.diagnosis.load.costs import Call, RequestCost, Step
 from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Part, Proof
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.report.diagnosis import diagnosis_document, outcome
+from polyarch.report.own_system.diagnosis import diagnosis_document, outcome
+from polyarch.report.own_system.service_map import calls, service_map, state_of
 from polyarch.report.page import elements
-from polyarch.report.service_map import calls, service_map, state_of
 
 
 def finding(kind, part, service=""):

@@ -10,9 +10,9 @@ import pytest
 
 from polyarch.experiment.check.simulated.moments import tied
 from polyarch.faults.spec import KINDS, Fault
-from polyarch.report.checks import failing_at_most
-from polyarch.report.fault_sentences import FaultSentences, wrapped
-from polyarch.report.story import Event, Story, diagram, picture
+from polyarch.report.checking.checks import failing_at_most
+from polyarch.report.counterexample.fault_sentences import FaultSentences, wrapped
+from polyarch.report.counterexample.story import Event, Story, diagram, picture
 
 
 def test_a_diagram_is_not_wider_than_the_terminal() -> None:

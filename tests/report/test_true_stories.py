@@ -12,7 +12,7 @@ from polyarch.experiment.check.simulated.moments import tied
 from polyarch.experiment.check.simulated.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.faults.spec import Fault
 from polyarch.jobs.kv import KeyValue, Kv
-from polyarch.report import story
+from polyarch.report.counterexample import story
 
 
 class Sieve(pa.Node):

@@ -30,7 +30,7 @@ from polyarch.experiment.recording.format import (
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import run
-from polyarch.report.closing_sentence import headlined
+from polyarch.report.counterexample.closing_sentence import headlined
 from polyarch.report.view.page import page_of
 from polyarch.report.view.spans import otel, perfetto, spans
 from polyarch.report.view.telling import seconds, tell

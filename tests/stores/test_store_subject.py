@@ -13,7 +13,7 @@ import polyarch as pa
 from polyarch.own_systems.products.adapter import Layout
 from polyarch.own_systems.products.catalogue import redis
 from polyarch.own_systems.products.catalogue.redis import announcing
-from polyarch.report.stores import answer
+from polyarch.report.checking.stores import answer
 from polyarch.stores import search
 from polyarch.stores.nemesis import KINDS, Strike, draw
 from polyarch.stores.promises import Settings, unknown_guarantees

@@ -28,7 +28,7 @@ from polyarch.experiment.studies.application.choice import search_all
 from polyarch.experiment.studies.application.losses import Losses
 from polyarch.experiment.studies.application.search import Found, Needs
 from polyarch.experiment.studies.plans import contestants
-from polyarch.report.applications import application_answer
+from polyarch.report.choice.applications import application_answer
 from polyarch.report.wiring import wiring
 
 

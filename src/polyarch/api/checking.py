@@ -129,7 +129,7 @@ def _simulate(
     how = _exhaust if simulation.exhaustive or "exhaustive" in options.strategies else _explore
     found = how(setting, options, simulation, progress)
     if options.record is not None and found.violation is not None and (example := found.violation.example):
-        from polyarch.report.checks import recording
+        from polyarch.report.checking.checks import recording
 
         with writing("--record", found):
             recording(found.violation.file, example, {}).save(options.record)
@@ -220,7 +220,7 @@ def replay(
     example = examples.with_classes(example, named)
     result = examples.replay(example, made)
     if record is not None:
-        from polyarch.report.checks import recording
+        from polyarch.report.checking.checks import recording
 
         recording(str(file), example, parameters).save(record)
     return Replay(

@@ -28,7 +28,7 @@ from polyarch.experiment.studies.sizing import Wanted, search
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.system import is_system
-from polyarch.report.choosing import choice_answer
+from polyarch.report.choice.choosing import choice_answer
 
 
 class _Default(int):

@@ -37,7 +37,7 @@ from polyarch.own_systems.settings import FILE
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.guessing.draft import draft
 from polyarch.own_systems.workload.job import Requests
-from polyarch.report.for_ci import junit_xml, markdown
+from polyarch.report.own_system.for_ci import junit_xml, markdown
 from polyarch.runtimes.hints import say
 
 _SYSTEM_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Procfile")

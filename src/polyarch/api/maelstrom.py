@@ -46,8 +46,8 @@ from polyarch.foreign.tracer.process import obstacle
 from polyarch.foreign.workloads import WORKLOADS as WORKLOADS
 from polyarch.foreign.workloads.base import Workload
 from polyarch.foreign.workloads.lin_kv import KvClient
-from polyarch.report.closing_sentence import headlined
-from polyarch.report.programs import real_time_warning
+from polyarch.report.checking.programs import real_time_warning
+from polyarch.report.counterexample.closing_sentence import headlined
 from polyarch.runtimes.hints import say
 
 Command = str | Path | Sequence[str | Path]

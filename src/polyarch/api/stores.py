@@ -131,7 +131,8 @@ def _recorded(found: R, file: str | Path | None) -> R:
         say_unrecorded(file)
     elif file is not None:
         from polyarch.diagnosis.exploring import SystemCheck
-        from polyarch.report import schedules, stores
+        from polyarch.report.checking import stores
+        from polyarch.report.own_system import schedules
 
         masked: Any = shown(found)
         recording = schedules.recording if isinstance(found, SystemCheck) else stores.recording
@@ -192,7 +193,7 @@ def _question(file: str | Path, conditions: Conditions, options: Mapping[str, An
 
 def _explored(question: Question, plan: Plan, progress: Progress | None) -> SystemCheck:
     from polyarch.diagnosis.exploring import explore
-    from polyarch.report import schedules  # noqa: F401  (it registers the display)
+    from polyarch.report.own_system import schedules  # noqa: F401  (it registers the display)
 
     return performed(lambda tell: explore(reporting([question], tell)[0], plan), question.runtime, progress)
 

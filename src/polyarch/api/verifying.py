@@ -17,7 +17,7 @@ from polyarch.experiment.verify.transactions import (
     is_of_transactions,
     verify_transactions,
 )
-from polyarch.report import histories  # noqa: F401  (its display, without those of all other records)
+from polyarch.report.checking import histories  # noqa: F401  (its display, without those of all other records)
 
 
 def verify(

@@ -22,7 +22,7 @@ R = TypeVar("R", bound=Record)
 
 def diagnosed(result: Diagnosis) -> Diagnosis:
     """A diagnosis with its sentences."""
-    from polyarch.report.diagnosis import diagnosis_sentences
+    from polyarch.report.own_system.diagnosis import diagnosis_sentences
 
     return msgspec.structs.replace(result, sentences=diagnosis_sentences(result))
 

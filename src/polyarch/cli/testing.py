@@ -21,8 +21,8 @@ from polyarch.experiment.check.loop.search import (
 )
 from polyarch.experiment.check.simulated.fault_kinds import RANDOM_FAULTS
 from polyarch.experiment.check.simulated.schedule import Setting
-from polyarch.report.exhaustive import escapes
-from polyarch.report.story import diagram, tell
+from polyarch.report.checking.exhaustive import escapes
+from polyarch.report.counterexample.story import diagram, tell
 from polyarch.runtimes.loading import ImportPath
 
 

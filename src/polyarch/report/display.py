@@ -19,20 +19,22 @@ from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.experiment.studies.transparency import Transparency
-from polyarch.report import checks, histories, stores, transactions  # noqa: F401  (they register displays)
-from polyarch.report.choosing import choice_document
+from polyarch.report.checking import (
+    transactions,  # noqa: F401  (they register displays)
+)
+from polyarch.report.choice.choosing import choice_document
+from polyarch.report.choice.placing import placed_document
 from polyarch.report.comparison import comparison_document, environment, run_document
-from polyarch.report.diagnosis import costs_document, diagnosis_document
 from polyarch.report.document import Document
 from polyarch.report.exporting import exported_document
+from polyarch.report.own_system.diagnosis import costs_document, diagnosis_document
+from polyarch.report.own_system.two_screens import shortened
 from polyarch.report.page import elements, framed, write_page
-from polyarch.report.placing import placed_document
 from polyarch.report.predicting import profile_document
 from polyarch.report.scale import scale_document
 from polyarch.report.sweep import sweep_document
 from polyarch.report.table import Command, shown
 from polyarch.report.transparency import transparency_document
-from polyarch.report.two_screens import shortened
 
 _Command = Command
 """Its name in ``programs.py``."""

@@ -42,7 +42,7 @@ class FoundViolation(Record):
 class CheckRecord(ResultRecord):
     """The result of ``polyarch check``."""
 
-    shown_by: ClassVar[str] = "checks"
+    shown_by: ClassVar[str] = "checking.checks"
 
     architecture: str
     job: str
@@ -204,7 +204,7 @@ def hash_of(audit: Any) -> str:
 class Replay(ResultRecord):
     """The result of replaying a saved schedule."""
 
-    shown_by: ClassVar[str] = "checks"
+    shown_by: ClassVar[str] = "checking.checks"
 
     file: str
     architecture: str

@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator, Sequence
 
 from polyarch.experiment.results.choice import Choice, Sized
-from polyarch.report.advice import application_answer as application_answer
-from polyarch.report.advice import duration, money, named, price, rate, scarcest
-from polyarch.report.cost_charts import cost_by_availability, cost_by_rate, stages
-from polyarch.report.deployment import deployment
+from polyarch.report.choice.advice import application_answer as application_answer
+from polyarch.report.choice.advice import duration, money, named, price, rate, scarcest
+from polyarch.report.choice.cost_charts import cost_by_availability, cost_by_rate, stages
+from polyarch.report.choice.deployment import deployment
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import counted, number, percent, several
 from polyarch.report.wiring import boxes

@@ -23,12 +23,12 @@ from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.faults.kinds import FAULTS
 from polyarch.faults.programs import amount_of, not_injected
 from polyarch.faults.spec import CLIENT
-from polyarch.report.calls import call_grids, coverage_sentences
-from polyarch.report.diagnosis import costs_document
+from polyarch.report.checking.stores import as_given, repeated, verdicts_grid
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, several
+from polyarch.report.own_system.calls import call_grids, coverage_sentences
+from polyarch.report.own_system.diagnosis import costs_document
 from polyarch.report.page import write_page
-from polyarch.report.stores import as_given, repeated, verdicts_grid
 from polyarch.report.table import shown
 from polyarch.report.view.page import write_recording
 

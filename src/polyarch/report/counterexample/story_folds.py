@@ -7,8 +7,8 @@ import itertools
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 
-from polyarch.report import folding
-from polyarch.report.story_lines import Event
+from polyarch.report.counterexample import folding
+from polyarch.report.counterexample.story_lines import Event
 
 _SHORT = 30
 """A story of at most this many events is shown whole."""

@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from polyarch.report.story_lines import Story
+from polyarch.report.counterexample.story_lines import Story
 
 _MARKS = {"operation": "○", "answer": "●", "fault": "✗", "healed": "✓", "arrival": "▼", "exception": "!"}
 

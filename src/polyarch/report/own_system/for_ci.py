@@ -6,10 +6,10 @@ import re
 from collections.abc import Sequence
 
 from polyarch.diagnosis.record import Diagnosis, Finding
-from polyarch.report.dependencies import needs_grid, timeouts_grid
-from polyarch.report.diagnosis import conclusion, events_grid, failures_grid, outcome
 from polyarch.report.document import Cell
 from polyarch.report.junit import Case, printable, suite_xml, untested_images, whole_run
+from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid
+from polyarch.report.own_system.diagnosis import conclusion, events_grid, failures_grid, outcome
 
 __all__ = ["junit_xml", "markdown"]
 

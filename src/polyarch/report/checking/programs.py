@@ -23,12 +23,13 @@ from polyarch.faults.spec import LEADER, OTHERS, Fault
 from polyarch.foreign.fleet import NO_STORM
 from polyarch.foreign.protocol import printable
 from polyarch.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
-from polyarch.report import display, story
-from polyarch.report.checks import CUT_SHORT
-from polyarch.report.fault_sentences import FaultSentences, wrapped
+from polyarch.report import display
+from polyarch.report.checking.checks import CUT_SHORT
+from polyarch.report.counterexample import story
+from polyarch.report.counterexample.fault_sentences import FaultSentences, wrapped
+from polyarch.report.counterexample.story import Event
 from polyarch.report.figures import counted
 from polyarch.report.page import framed, whole_page
-from polyarch.report.story import Event
 
 _IN_TERMINAL, _ON_PAGE = 70, 800  # events
 _SLOW_TIMER = 0.5  # seconds

@@ -21,16 +21,21 @@ from polyarch.experiment.check.simulated.moments import LASTING, in_a_sentence, 
 from polyarch.experiment.check.simulated.revisions import Since
 from polyarch.experiment.results.evidence import readable
 from polyarch.faults.spec import Fault
-from polyarch.report import folding, story_messages, story_surges
-from polyarch.report.fault_sentences import FaultSentences, outages, sentences_for, slows_one_flush
-from polyarch.report.space_time import diagram as diagram
-from polyarch.report.space_time import natural
-from polyarch.report.space_time import picture as picture
-from polyarch.report.story_folds import folded
-from polyarch.report.story_lines import Event as Event
-from polyarch.report.story_lines import Story as Story
-from polyarch.report.story_suspects import bearings
-from polyarch.report.story_watcher import Message, Watcher
+from polyarch.report.counterexample import folding, story_messages, story_surges
+from polyarch.report.counterexample.fault_sentences import (
+    FaultSentences,
+    outages,
+    sentences_for,
+    slows_one_flush,
+)
+from polyarch.report.counterexample.space_time import diagram as diagram
+from polyarch.report.counterexample.space_time import natural
+from polyarch.report.counterexample.space_time import picture as picture
+from polyarch.report.counterexample.story_folds import folded
+from polyarch.report.counterexample.story_lines import Event as Event
+from polyarch.report.counterexample.story_lines import Story as Story
+from polyarch.report.counterexample.story_suspects import bearings
+from polyarch.report.counterexample.story_watcher import Message, Watcher
 
 _LINKS = ("partition", "loss", "delay", "duplicate", "reorder")
 _RANKS = {"arrival": 1, "operation": 2, "answer": 2, "message": 3, "several": 3, "exception": 3}

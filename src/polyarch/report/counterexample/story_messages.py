@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, in_words
-from polyarch.report import folding
-from polyarch.report.story_lines import Event
-from polyarch.report.story_watcher import Message, known_as
+from polyarch.report.counterexample import folding
+from polyarch.report.counterexample.story_lines import Event
+from polyarch.report.counterexample.story_watcher import Message, known_as
 
 _LATE = 0.025
 """A message that takes more seconds has a line for its arrival, and so has one that is overtaken."""

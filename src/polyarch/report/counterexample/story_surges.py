@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from polyarch.core import Done
 from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.script import Surge
+from polyarch.report.counterexample.story_lines import Event
+from polyarch.report.counterexample.story_watcher import Message
 from polyarch.report.figures import counted
-from polyarch.report.story_lines import Event
-from polyarch.report.story_watcher import Message
 
 _EDGE = 2  # operations that are shown at each end, and around each fault or suspect operation
 _LEAST = 10  # operations that are worth a line

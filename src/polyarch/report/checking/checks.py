@@ -31,9 +31,10 @@ from polyarch.experiment.recording.format import Recording
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.evidence import broken
 from polyarch.experiment.results.run import never
-from polyarch.report import exhaustive, story
-from polyarch.report.closing_sentence import headlined
-from polyarch.report.fault_sentences import wrapped
+from polyarch.report.checking import exhaustive
+from polyarch.report.counterexample import story
+from polyarch.report.counterexample.closing_sentence import headlined
+from polyarch.report.counterexample.fault_sentences import wrapped
 from polyarch.report.figures import counted, percent
 from polyarch.report.table import Command
 from polyarch.report.view.telling import tell

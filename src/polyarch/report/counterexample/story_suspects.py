@@ -9,9 +9,9 @@ from typing import Any
 
 from polyarch.core import Done, Job
 from polyarch.experiment.check.simulated.execute import Result
-from polyarch.report.folding import Bearing
-from polyarch.report.story_messages import is_client
-from polyarch.report.story_watcher import Message, known_as
+from polyarch.report.counterexample.folding import Bearing
+from polyarch.report.counterexample.story_messages import is_client
+from polyarch.report.counterexample.story_watcher import Message, known_as
 
 
 def bearings(

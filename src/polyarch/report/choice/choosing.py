@@ -6,8 +6,8 @@ import textwrap
 
 from polyarch.experiment.results.choice import Choice, Sized
 from polyarch.experiment.results.utilisation import fullest
-from polyarch.report.applications import application_document
 from polyarch.report.charts import Bar, bars
+from polyarch.report.choice.applications import application_document
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, number, percent, several
 from polyarch.report.predicting import errors_of

@@ -26,11 +26,11 @@ from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.faults.kinds import FAULTS
 from polyarch.faults.programs import amount_of, not_injected
 from polyarch.faults.spec import Fault
+from polyarch.report.checking.transactions import anomaly_lines
 from polyarch.report.document import Cell, Document, Grid
 from polyarch.report.figures import counted
 from polyarch.report.page import write_page
 from polyarch.report.table import grid_lines
-from polyarch.report.transactions import anomaly_lines
 from polyarch.report.view.page import write_recording
 from polyarch.stores.records import Injected, Operation, StoreCheck, StoreReplay, Violation
 

@@ -10,11 +10,11 @@ from polyarch.diagnosis.load.costs import RequestCost
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
 from polyarch.diagnosis.ways import LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.report.calls import account_sentences, call_grids, coverage_sentences
-from polyarch.report.dependencies import needs_grid, timeouts_grid
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
-from polyarch.report.service_map import service_map
+from polyarch.report.own_system.calls import account_sentences, call_grids, coverage_sentences
+from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid
+from polyarch.report.own_system.service_map import service_map
 from polyarch.report.verdict import targets
 
 _GRAVE = {"lost": "data lost", "twice": "done twice", "partial": "half done", "stuck": "stuck"}

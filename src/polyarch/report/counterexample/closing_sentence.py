@@ -21,9 +21,9 @@ from polyarch.experiment.check.simulated.moments import LASTING, is_of_one_messa
 from polyarch.experiment.recording.format import ANSWER, Run, in_words
 from polyarch.faults.kinds import FAULTS
 from polyarch.faults.spec import Fault
-from polyarch.report.fault_sentences import FaultSentences, sentences_for, slows_one_flush
+from polyarch.report.counterexample.fault_sentences import FaultSentences, sentences_for, slows_one_flush
+from polyarch.report.counterexample.story_watcher import Watcher
 from polyarch.report.figures import counted, several
-from polyarch.report.story_watcher import Watcher
 from polyarch.report.view.misreads import claim
 from polyarch.report.view.telling import process_names
 

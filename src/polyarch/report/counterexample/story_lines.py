@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 
 from polyarch.experiment.check.simulated.execute import Result
-from polyarch.report import folding
+from polyarch.report.counterexample import folding
 
 
 @dataclasses.dataclass

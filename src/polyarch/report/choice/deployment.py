@@ -6,8 +6,8 @@ import math
 from typing import NamedTuple
 
 from polyarch.experiment.results.choice import Choice, Sized
-from polyarch.report.advice import named, scarcest
 from polyarch.report.charts import colour, drawing, text
+from polyarch.report.choice.advice import named, scarcest
 from polyarch.report.document import Picture
 from polyarch.report.figures import counted
 

@@ -11,9 +11,9 @@ from polyarch.core.errors import in_words
 from polyarch.experiment.check.simulated.execute import Result
 from polyarch.experiment.check.simulated.moments import OF_ONE_MESSAGE, moment_of
 from polyarch.experiment.recording.sim import Recorder
-from polyarch.report.fault_sentences import outages
-from polyarch.report.story_lines import Event
-from polyarch.report.story_losses import lost_writes
+from polyarch.report.counterexample.fault_sentences import outages
+from polyarch.report.counterexample.story_lines import Event
+from polyarch.report.counterexample.story_losses import lost_writes
 
 
 @dataclasses.dataclass(eq=False)

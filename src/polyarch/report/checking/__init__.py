@@ -1,0 +1,1 @@
+"""Reports on checks of protocols, programs, stores and histories."""

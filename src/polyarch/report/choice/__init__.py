@@ -1,0 +1,1 @@
+"""Reports on the choice of an architecture or a placement."""
