@@ -22,3 +22,12 @@ def test_all_four_faults_strike_between_containers(tmp_path):
         "crash": ("once", False),
     }
     assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [True]
+
+
+def test_sqlite_in_a_volume_and_a_race_are_seen_in_containers(tmp_path, monkeypatch):
+    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    folder = shutil.copytree(ROOT / "tests/systems/projects/effects", tmp_path / "effects")
+    ask = ["POST /sqlite/{unique}", "POST /voucher/{unique}"]
+    found = pa.run(folder / "compose.yaml", on="docker", ask=ask, quick=True)
+    assert [(one.kind, one.request) for one in found.findings] == [("twice", ask[0]), ("race", ask[1])]
+    assert "points gains 2 rows instead of 1" in found.findings[0].evidence

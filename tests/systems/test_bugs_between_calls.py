@@ -178,3 +178,36 @@ def test_an_invariant_fails_the_run_although_its_data_is_ignored(namespaces, tmp
     )
     assert shlex.split(finding.repeat).count(call) == 1
     assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [False, True, None, None]
+
+
+def test_a_large_table_sqlite_and_a_retry_are_seen_live(namespaces, tmp_path, monkeypatch):
+    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    folder = shutil.copytree(PROJECT.with_name("effects"), tmp_path / "effects")
+    bugs = json.loads((folder / "bugs.json").read_text())
+    visits = {name: bugs[name][1] for name in ("large_table", "sqlite", "late_key")}
+    (folder / "polyarch.yaml").write_text(json.dumps({"visits": visits, "ignore": ["journal", "jurnal"]}))
+    found = pa.run(folder / "compose.yaml", on="local", fault_kinds="mute")
+    assert {(one.request.split("/")[1], one.kind) for one in found.findings} == {
+        (n, bugs[n][0]) for n in visits
+    }
+    assert [one.split()[2] for one in found.remarks if "matches nothing" in one] == ["'jurnal'"]
+    assert found.exit_code == 0
+
+
+def test_a_load_with_a_fault_is_judged_by_its_totals(namespaces):
+    found = pa.run(
+        PROJECT / "compose.yaml", on="local", ask="POST /retried_counter/1", faults="mute:redis@0.5-1.5",
+        duration=2, rate=10, expect="twice=0",
+    )  # fmt: skip
+    (broken,) = (one for one in found.verdicts if one.broken)
+    assert (found.exit_code, found.targets[0].met) == (1, False)
+    assert broken.detail.endswith(f"instead of {5 * found.operations.attempted}")
+
+
+def test_copies_share_the_experiments_and_give_one_record(namespaces):
+    ask = "POST /ticket/{unique} => GET /ticket/{unique}"
+    found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, fault_kinds="crash", workers=2)
+    assert found.copies == 2
+    assert [card.role for card in found.failures] == ["web", "bank", "worker", "redis"]
+    assert {card.role for card in found.failures if card.stopped} == {"web", "redis"}
+    assert (found.undecided, found.writes_lost) == ((), 0)
