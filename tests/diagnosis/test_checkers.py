@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.calls.aims import Aim, Call
 from polyarch.diagnosis.checkers.accounting import account
+from polyarch.diagnosis.checkers.races import repeated_work
 from polyarch.diagnosis.checkers.totals import Rates, Step
 from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Timed
@@ -189,3 +190,28 @@ def test_the_work_of_the_page_after_a_redirection_is_not_missed_after_an_error()
         judge(usual(sample), seen(order("paid"), told="error", calls=CALLS[:1], struck=0)).outcome
         == "unclear"
     )
+
+
+@pytest.mark.parametrize(
+    "values", [(2_000_000_000, 1_999_999_960, 1_999_999_920), [f"2027-01-01 10:{n}0:00" for n in "012"]]
+)
+def test_a_large_balance_and_a_short_extension_are_not_taken_for_the_clock(values):
+    old, once, twice = values
+    assert (
+        judge(usual(lambda _: seen(update("t", n=(old, once)))), seen(update("t", n=(old, twice)))).outcome
+        == "twice"
+    )
+
+
+def test_a_counter_that_keeps_in_step_with_the_ids_of_another_store_is_work():
+    def sold(n):
+        return Change("redis", "sold", "key", "", str(n - 1), str(n))
+
+    assert judge(usual(lambda n: seen(order("paid", n), sold(n))), seen(order("paid"))).outcome == "partial"
+
+
+def test_a_log_that_every_repetition_writes_hides_no_unsafe_retry():
+    logs = new("log", id=1), new("log", id=2)
+    once = usual(lambda n: seen(debit(), new("log", id=n)))
+    retried = once.without(repeated_work(once, usual(lambda _: seen(debit(), *logs))))
+    assert [judge(retried, seen(debit(n), *logs)).outcome for n in (5, 10)] == ["once", "twice"]

@@ -12,7 +12,7 @@ from polyarch.diagnosis.calls.findings import race_finding, race_premise, race_r
 from polyarch.diagnosis.calls.pairs import FARTHEST, Pair, pairs_of, points_of, stock_of
 from polyarch.diagnosis.calls.record import WRONG, Gap, Race
 from polyarch.diagnosis.calls.series import CallFaults
-from polyarch.diagnosis.checkers.races import Overlap, judge_race, repeats_its_work
+from polyarch.diagnosis.checkers.races import Overlap, judge_race, repeated_work
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.runner.learning import Request
@@ -80,11 +80,14 @@ class Races(Series):
         left.pop(frozenset(), None)
         if not left or not calls.is_ready(request) or (usual := self._usual(twice.plan(twice.sent))) is None:
             return
-        if repeats_its_work(request.usual, usual):
+        anew = repeated_work(request.usual, usual)
+        if anew and all(
+            one.kind in anew or one.kind.verb in ("set", "delete") for one in request.usual.effect.patterns
+        ):
             self.repeating.append(request.name)
             return
         for one in reversed(left.values()):
-            if calls.examine(request, one.aims, times=2).outcome in WRONG and one.outcome not in WRONG:
+            if calls.examine(request, one.aims, retry=anew).outcome in WRONG and one.outcome not in WRONG:
                 return
 
     # -- races --------------------------------------------------------------------------------------------
@@ -112,7 +115,7 @@ class Races(Series):
         both = self.serial[pair.plan(pair.sent)][0]
         if request.usual.is_read or not both.hit or not all(one.accepted for one in both.answers):
             return 0
-        if not repeats_its_work(request.usual, Usual(self.calls.visitor.context, [both])):
+        if not repeated_work(request.usual, Usual(self.calls.visitor.context, [both])):
             return 0
         is_own = all(
             one.is_marked or not one.cells for one in request.usual.effect.patterns if one.kind.verb == "fall"

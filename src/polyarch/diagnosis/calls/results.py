@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Collection
 
 from polyarch.core import Done
 from polyarch.diagnosis.calls.aims import Aim, Call
@@ -10,6 +11,7 @@ from polyarch.diagnosis.calls.record import PROMISED, WRONG, Outcome
 from polyarch.diagnosis.checkers.work import Judgement, judge
 from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.runner.learning import Request
+from polyarch.diagnosis.usual.facts import Kind
 from polyarch.diagnosis.usual.requests import Usual
 
 
@@ -20,6 +22,8 @@ class Result:
     request: Request
     seen: Observation
     done: Done | None = None
+    anew: Collection[Kind] = ()
+    """For a retry: what any repetition does again, such as a line in a log."""
     doubt: str = ""
     """Why other experiments leave its outcome open."""
     repeated: Outcome | None = None
@@ -31,7 +35,7 @@ class Result:
         """The judgement of this observation alone."""
         usual, known = self.request.usual, self._judged
         if known is None or known[0] is not usual or known[1] is not self.seen:
-            known = self._judged = usual, self.seen, judge(usual, self.seen)
+            known = self._judged = usual, self.seen, judge(usual.without(self.anew), self.seen)
         return known[2]
 
     @property

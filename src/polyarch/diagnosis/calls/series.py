@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import itertools
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import NamedTuple, cast
 
 from msgspec.structs import replace
@@ -19,7 +19,6 @@ from polyarch.diagnosis.calls.findings import finding_of, mail_risk, premise
 from polyarch.diagnosis.calls.record import WRONG, Calls
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.checkers.findings import Repeat
-from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
@@ -33,6 +32,7 @@ from polyarch.diagnosis.runner.recovery import link_of
 from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.facts import Kind
 from polyarch.diagnosis.usual.requests import SAMPLES
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.workload.job import ONCE
@@ -208,12 +208,14 @@ class CallFaults(Series):
         """See ``Runner.perform``."""
         return self.trial.perform(lambda x: self.runner.perform(x, plan, patience))
 
-    def examine(self, request: Request, aims: Sequence[Aim], number: int = 0, times: int = 1) -> Result:
+    def examine(
+        self, request: Request, aims: Sequence[Aim], number: int = 0, retry: Collection[Kind] | None = None
+    ) -> Result:
         """Strike, and again if the outcome is wrong.  ``number``: that of the experiment, for invariants.
-        ``times``: how often the user sends the request."""
+        ``retry``: if the user tries again, what any repetition does anew."""
         self.trial.phase(f"{AT_A_CALL[aims[0].way].label} at {aims[0].call}")
-        plan = plan_of(request, aims, times)
-        result = self._struck(plan, _BRIEF)
+        plan = plan_of(request, aims, 1 if retry is None else 2)
+        result = self._struck(plan, _BRIEF, retry or ())
         if result.first_sight.wrong and request.route.works:
             self._learn_more(result)
         outcome, recovery = result.first_sight.outcome, result.seen.recovery
@@ -241,11 +243,11 @@ class CallFaults(Series):
             self._has_rested = True
             self._perform(lambda x: self.learner.idle(x, _PATIENT))
 
-    def _struck(self, plan: Plan, seconds: float) -> Result:
+    def _struck(self, plan: Plan, seconds: float, anew: Collection[Kind]) -> Result:
         request, recoverer = plan.sent[0].request, self.runner.recoverer
 
         def patience(seen: Observation) -> float:
-            found = judge(request.usual, seen)
+            found = Result(request, seen, anew=anew).first_sight
             if found.outcome == "late":
                 return recoverer.patience(link_of(seen))
             is_short = found.outcome in ("lost", "partial") or (
@@ -256,7 +258,7 @@ class CallFaults(Series):
         result = Result(request, Observation(aims=plan.aims, hit=False, gap="its visit no longer works"))
         for _ in range(1 if plan.aims[1:] else _ATTEMPTS):
             if request.route.works and result.first_sight.outcome == "missed":
-                result = Result(request, self.perform(plan, patience), self.runner.latest)
+                result = Result(request, self.perform(plan, patience), self.runner.latest, anew)
         if result.first_sight.outcome == "late":
             recoverer.in_vain.add(link_of(result.seen))
         return result
@@ -277,7 +279,7 @@ class CallFaults(Series):
         ):
             patience = _REDELIVERY
         for _ in range(2):
-            again = self._struck(plan, patience)
+            again = self._struck(plan, patience, first.anew)
             if again.first_sight.outcome == outcome:
                 again.repeated = outcome
                 return again

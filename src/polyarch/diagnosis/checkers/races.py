@@ -10,7 +10,7 @@ from polyarch.diagnosis.checkers.wording import described, name_of, told
 from polyarch.diagnosis.checkers.work import Item
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.usual.effects import Comparison, Pattern
-from polyarch.diagnosis.usual.facts import KEY, Fact
+from polyarch.diagnosis.usual.facts import KEY, Fact, Kind
 from polyarch.diagnosis.usual.requests import Usual
 
 
@@ -87,11 +87,10 @@ def _swapped(work: Pattern, compared: Comparison) -> str:
     return f"two new {work.kind.unit}s have the same {name_of(work.kind, column)}"
 
 
-def repeats_its_work(once: Usual, twice: Usual) -> bool:
-    """Whether the same request does something new when it is sent again without any fault."""
+def repeated_work(once: Usual, twice: Usual) -> set[Kind]:
+    """What the same request does anew when it is sent again without any fault."""
+    more: list[Pattern | Fact] = []
     for compared in map(once.compare, twice.samples):
-        more: list[Pattern | Fact] = [work for work, times in compared.times.items() if times != 1]
+        more += [work for work, times in compared.times.items() if times != 1]
         more += compared.strays
-        if any(not once.is_optional(one) and not one.expires for one in more):
-            return True
-    return False
+    return {one.kind for one in more if not once.is_optional(one)}

@@ -25,6 +25,8 @@ _CLOCK = re.compile(
 )
 _NUMBER = re.compile(r"-?\$?\d[\d,]{0,12}(\.\d+)?")
 _HOUR, _DEEPEST = 3600.0, 6
+_ROUND = 300
+"""A time that moves by a multiple of so many seconds was computed, and not read from a clock."""
 
 Value = str | float | None
 Cells = frozenset[tuple[str, Value]]
@@ -96,10 +98,10 @@ def place_of(change: Change) -> Place:
 
 
 def facts_of(changes: Iterable[Change], marks: Sequence[str], ignored: Sequence[str]) -> list[Fact]:
-    """The facts that the user has not ignored.  A time that moves by less than an hour is none."""
+    """The facts that the user has not ignored.  A time that follows the clock is none."""
     rows, found = net(changes), []
     ids = {
-        word
+        (row.store, word)
         for row in rows
         if row.before is None
         for word in (re.findall(r"\d+", row.table) if row.unit == "key" else [row.key])
@@ -129,7 +131,7 @@ class _Reader:
     def __init__(self, marks: Sequence[str], *, is_table: bool) -> None:
         self.marks, self.is_table = marks, is_table
 
-    def facts(self, row: Change, place: Place, ids: set[str]) -> Iterator[Fact]:
+    def facts(self, row: Change, place: Place, ids: set[tuple[str, str]]) -> Iterator[Fact]:
         key = KEY, self.plain(row.key if place.table == row.table else f"{row.table} {row.key}".strip())
         old, new = (json.loads(text) if text else None for text in (row.before, row.after))
         if row.unit == "line":
@@ -144,7 +146,7 @@ class _Reader:
             step, value = self.step(before, after), self.plain(after)
             if step:
                 kind = Kind(place, "rise" if step > 0 else "fall", column, row.unit)
-                yield Fact(kind, frozenset([key]), abs(step), row.expires, str(after) in ids)
+                yield Fact(kind, frozenset([key]), abs(step), row.expires, (row.store, str(after)) in ids)
             elif step is None and self.plain(before) != value:
                 yield Fact(
                     Kind(place, "set", column, row.unit), frozenset([key, (column, value)]), 1.0, row.expires
@@ -189,6 +191,10 @@ class _Reader:
         old, new = self.plain(before), self.plain(after)
         if old == new == TIME:
             seconds = (_seconds(after) or 0.0) - (_seconds(before) or 0.0)
+            if isinstance(before, int) and isinstance(after, int) and after < before:  # clocks do not fall
+                return float(after - before)
+            if seconds % _ROUND == 0:
+                return round(seconds / _HOUR / 24, 6) if abs(seconds) >= _HOUR else seconds
             return round(seconds / _HOUR) / 24 if abs(seconds) >= _HOUR else 0.0
         return round(new - old, 6) if isinstance(old, float) and isinstance(new, float) else None
 

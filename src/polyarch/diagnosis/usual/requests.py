@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import functools
+import glob
 import itertools
 import re
 import statistics
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+
+from msgspec.structs import replace
 
 from polyarch.components.call_names import MAIL
 from polyarch.diagnosis.calls.aims import Call
@@ -44,6 +47,14 @@ class Usual:
         """Its effect without what only the wires show."""
         self.blind = {(call.callee, call.name): self._is_blind(call) for call in self.writes}
         self.effect = Effect([self.facts(one) for one in samples], background)
+
+    def without(self, kinds: Collection[Kind]) -> Usual:
+        """The same, as if the user had ignored these changes."""
+        entries = sorted(
+            f"{one.place.store}:{one.place.table}.{one.column}".removesuffix(".") for one in kinds
+        )
+        ignored = *self.context.ignored, *map(glob.escape, entries)
+        return Usual(replace(self.context, ignored=ignored), self.samples) if kinds else self
 
     def is_awaited(self, call: Call) -> bool:
         """Whether the user waits for this call, unlike those of a worker."""
@@ -123,7 +134,9 @@ class Usual:
     def is_optional(self, work: Pattern | Fact) -> bool:
         """Whether it is a key that reads bring back, or a counter that hands out ids."""
         kind = work.kind
-        return kind.unit == "key" and (work.is_id or (kind.verb == "insert" and kind.place in self.refilled))
+        # If two counters keep in step with the ids, one of them counts something else.
+        is_id = work.is_id and sum(one.is_id and one.kind.unit == "key" for one in self.stored.patterns) == 1
+        return kind.unit == "key" and (is_id or (kind.verb == "insert" and kind.place in self.refilled))
 
     def is_doubtful(self, work: Pattern | Fact) -> bool:
         """Whether it may be something other than work, so that a difference in it is never a finding."""
