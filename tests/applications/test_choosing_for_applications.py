@@ -138,6 +138,12 @@ def test_a_cache_hides_a_lost_database_only_until_its_entries_expire(described):
     assert 90 < run.operations.ok < 170
 
 
+def test_a_silent_primary_does_not_hold_the_pools_beyond_its_failover():
+    run = pa.run("replicated", EXAMPLES / "tickets.yaml", rate=100, duration=15, faults="power:database-0@2")
+    assert run.latency_ms.max < 10_000
+    assert run.latency_ms.p50 < 200
+
+
 def test_compare_finds_the_single_point_of_failure_of_a_rarely_used_tool():
     (card,) = pa.compare(EXAMPLES / "tool.yaml", "one_server", saturate=False, workers=1).blast_radius
     assert card.stopped == ("convert",)

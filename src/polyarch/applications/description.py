@@ -220,6 +220,14 @@ class Application(Record, frozen=True, kw_only=True):
         steps = (steps for kind in self.requests for steps in (kind.steps, kind.later))
         return max(2.0, *(sum(map(longest, leaves(some))) for some in steps))
 
+    @property
+    def query_timeout(self) -> float:
+        """The same for one query.  It is shorter, so that a silent database soon frees the connections."""
+        queries = (s for kind in self.requests for s in kind.all_steps if s.action in ("read", "write"))
+        return max(
+            [2.0, *(s.mean * (1000 if s.distribution == "hyperexponential" else 200) for s in queries)]
+        )
+
     def with_costs(self, costs: WorkCosts) -> Application:
         """The same application, with these costs for the overheads that its file leaves out."""
         both = {"request": costs.request, "call": costs.query}

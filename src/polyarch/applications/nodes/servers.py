@@ -79,7 +79,7 @@ class Server(Host, Http):
         self.limited: dict[tuple[str, str], Slots] = {}
         self.loops = Slots(self, self.cores)
         self.health = Health(self, self.application.machine.failover, asks_first=self.is_function)
-        self.limit = self.application.timeout
+        self.limit, self.query_limit = self.application.timeout, self.application.query_timeout
         self.primaries = [list(members) for members in self.databases]
         """The members of each shard, beginning with the last one that answered as its primary."""
         self.keys = {name: keys_of(data) for name, data in self.application.data.items()}
@@ -202,7 +202,7 @@ class Server(Host, Http):
         if not stale or kind.name in self.uncached or not (caches := self.health.usable(self.caches)):
             return await self.ask_database(module, step, key, seconds, stale)
         cache, partition = self.random.choice(caches), f"{step.subject}/{key % len(self.readers)}"
-        to, reads = self.at(cache, Cache, timeout=self.limit / 4), chance * self.cached[step.subject]
+        to, reads = self.at(cache, Cache, timeout=self.query_limit / 4), chance * self.cached[step.subject]
         with contextlib.suppress(Failure):
             if await self.health.call([cache], lambda _: to.get(partition, stale, reads), safe=True):
                 return
@@ -231,7 +231,7 @@ class Server(Host, Http):
         members = self.primaries[shard]
 
         async def send(address: str) -> None:
-            to = self.at(address, Database, timeout=self.limit)
+            to = self.at(address, Database, timeout=self.query_limit)
             await (to.update(seconds, written) if written else to.select(seconds, True))
             if address != members[0]:
                 members.sort(key=address.__ne__)
@@ -244,7 +244,7 @@ class Server(Host, Http):
         others = self.health.shuffled(self.readers[shard])
         await self.health.call(
             (*primary, *others) if self.random.chance(self.primary_share) else (*others, *primary),
-            lambda address: self.at(address, ReadReplica, timeout=self.limit).select(seconds, False),
+            lambda address: self.at(address, ReadReplica, timeout=self.query_limit).select(seconds, False),
             safe=True,
         )
 
