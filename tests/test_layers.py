@@ -158,6 +158,7 @@ MAY_IMPORT = {
         "experiment",
         "diagnosis",
     ],
+    "traces": ["core", "applications", "components.protocols.names", "experiment.results", "traces"],
     "deploy": ["core", "own_systems", "runtimes", "experiment", "diagnosis", "deploy"],
     "laws": [
         "core",
@@ -191,6 +192,7 @@ MAY_IMPORT = {
     ],
     # L5
     "api": [
+        "traces",
         "core",
         "applications",
         "faults",

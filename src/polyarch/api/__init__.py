@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from polyarch.experiment.results.choice import Choice
     from polyarch.experiment.results.profile import Profile
     from polyarch.experiment.results.run import Comparison, RunRecord
+    from polyarch.experiment.results.traced import Traced
     from polyarch.experiment.studies.placement import Placed
     from polyarch.experiment.studies.scale import Scale
     from polyarch.experiment.studies.sweep import Sweep
@@ -60,6 +61,7 @@ __all__ = [
     "RunRecord",
     "Scale",
     "Sweep",
+    "Traced",
     "Transparency",
     "Verified",
     "acalibrate",
@@ -105,6 +107,7 @@ _HOMES = {
     "Diagnosis": "diagnosis.record",
     "Exported": "deploy.plan",
     "Placed": "experiment.studies.placement",
+    "Traced": "experiment.results.traced",
     "Profile": "experiment.results.profile",
     "Replay": "experiment.check.loop.records",
     "RunRecord": "experiment.results.run",

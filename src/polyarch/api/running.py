@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.diagnosis_options import DiagnosisOptions
 from polyarch.api.sandbox import choosing_the_sandbox
+from polyarch.api.traces import describe_traces, traces_in
 from polyarch.api.watching import recorded, say_where
 from polyarch.api.wording import held_against, in_words
 from polyarch.core.job import Job
@@ -19,6 +20,7 @@ from polyarch.experiment.recording.format import command_line
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import RunRecord
+from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.paths import check_file
@@ -167,7 +169,7 @@ def _warning_of_escapes(question: Question) -> Iterator[None]:
 
 
 def calibrate(
-    architecture: str | Path | type[Architecture] | Architecture | None = None,
+    architecture: str | Path | type[Architecture] | Architecture | list[str | Path] | None = None,
     job: str | Path | type[Job] | Job | None = None,
     *,
     seed: int = 0,
@@ -176,14 +178,17 @@ def calibrate(
     describe: str | Path | None = None,
     progress: Progress | None = None,
     **parameters: Any,
-) -> Profile:
+) -> Profile | Traced:
     """Measure a system's costs live on this machine: a profile with which simulations predict live runs.
 
     Without a system, it measures each kind of work, and the profile serves all architectures.
     It takes about a minute, and should run alone on the machine: ``busy`` allows other programs.
     ``Profile.save`` writes the profile; ``run``, ``compare`` and ``scale`` accept it as ``profile``.
     ``describe``: a new YAML file that describes your own system as an application, for ``choose``.
+    It can also be drafted from traces: give a file, a folder or a list of them in place of the system.
     """
+    if traces := traces_in(architecture, job):
+        return describe_traces(traces, describe, parameters)
     from polyarch.diagnosis.calibrate import OwnCalibration
     from polyarch.diagnosis.describe import check_describable, write_description
     from polyarch.experiment.studies import calibration

@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 from cyclopts import Parameter as Option
 
 from polyarch import api
+from polyarch.api.traces import traces_in
 from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.serve import serve as serve_
@@ -167,7 +168,7 @@ def calibrate_(
     architecture: options.Arch | None = None,
     job: options.JobName | None = None,
     /,
-    *,
+    *more: Annotated[str, Option(show=False)],
     output: Annotated[
         Path | None,
         Option(alias="-o", help="The file to write.  [default: the names, as in raft-kv.profile.json]"),
@@ -184,7 +185,15 @@ def calibrate_(
     Without arguments, it measures each kind of work, such as an HTTP request or a query, and writes
     costs.profile.json.  That profile serves all architectures.  Given a system, it measures that one more
     precisely, and its profile applies only to that system.  Either runs live for up to a minute.
+
+    Given files or a folder of traces (OTLP JSON, Jaeger or Zipkin), it only drafts a description.
     """
+    if traces := traces_in(architecture, job, more):
+        if output is not None:
+            raise BadUse("traces give a description, not a profile: leave out --output")
+        return answer(api.calibrate, traces, options={"describe": describe}, parameters=parameters)
+    if more:
+        raise BadUse(f"calibrate takes one system and one job, so {more[0]!r} is too much")
     called = "costs"
     if architecture is not None:
         chosen = resolve.architecture(architecture, job)

@@ -15,6 +15,7 @@ from polyarch.experiment.results.base import ResultRecord, page, parts, write
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Comparison, RunRecord
+from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
@@ -30,7 +31,7 @@ from polyarch.report.exporting import exported_document
 from polyarch.report.own_system.diagnosis import costs_document, diagnosis_document
 from polyarch.report.own_system.two_screens import shortened
 from polyarch.report.page import elements, framed, write_page
-from polyarch.report.predicting import profile_document
+from polyarch.report.predicting import profile_document, traced_document
 from polyarch.report.scale import scale_document
 from polyarch.report.sweep import sweep_document
 from polyarch.report.table import Command, shown
@@ -56,6 +57,7 @@ document.register(Scale, scale_document)
 document.register(Placed, placed_document)
 document.register(Transparency, transparency_document)
 document.register(Exported, exported_document)
+document.register(Traced, traced_document)
 document.register(Profile, profile_document)
 
 

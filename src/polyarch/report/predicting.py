@@ -7,9 +7,10 @@ from collections.abc import Iterable, Sequence
 
 from polyarch.experiment.results.profile import Profile, default_costs
 from polyarch.experiment.results.run import Prediction, RunRecord
+from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
-from polyarch.report.figures import number, percent, several
+from polyarch.report.figures import counted, number, percent, several
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 _WORK = {
@@ -85,6 +86,21 @@ def _tail(targets: Iterable[str]) -> str:
 def _basis(made: Sequence[Prediction]) -> str:
     notes = [f"with costs of {one.measured}, measured on {one.date}" for one in made]
     return "; ".join(dict.fromkeys([*notes, *(beyond for one in made for beyond in one.beyond)]))
+
+
+def traced_document(found: Traced) -> Document:
+    """The requests in traces, and what the draft cannot know."""
+    used = found.traces - sum(found.left_out.values())
+    rows = [(one.request, f"{one.count:,}", number(one.mean_ms)) for one in found.requests]
+    return Document(
+        title=f"{found.file}: drafted from traces",
+        about=f"{counted(found.spans, 'span')}; {used:,} of {counted(found.traces, 'trace')} used",
+        answer=[
+            f"Put your rate and your targets into {found.file}, and give it to polyarch choose.",
+            *found.notes,
+        ],
+        brief=[Grid("Requests", ["request", "traced", "mean (ms)"], rows)],
+    )
 
 
 def _work_document(made: Profile) -> Document:
