@@ -45,7 +45,7 @@ Recorded = Annotated[
 ]
 Time = Annotated[str | None, Option(help="Start no schedule after this much real time, such as 90 or 2min.")]
 Allow = Annotated[
-    str | None, Option(help="Containers: allow any of privileged,network,processes,devices,socket,mounts.")
+    str | None, Option(help="Let your system use any of privileged,network,processes,devices,socket,mounts.")
 ]
 AsJson = Annotated[bool, Option(help="Print JSON.", negative=())]
 Report = Annotated[str | None, Option(help="Write an HTML report to a folder.")]
