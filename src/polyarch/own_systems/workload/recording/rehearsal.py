@@ -17,6 +17,7 @@ from polyarch.own_systems.workload.recording.reading_back import ReadBack, Trial
 from polyarch.own_systems.workload.recording.slots import Slot
 from polyarch.own_systems.workload.recording.steps import UUID, Steps
 from polyarch.own_systems.workload.sending.logins import LOGIN
+from polyarch.own_systems.workload.sending.sessions import fields_of
 from polyarch.own_systems.workload.setup import STARTING
 from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.statuses import words_of
@@ -247,9 +248,10 @@ class Rehearsal:
             inherited = {
                 value for one in chain if one in self._repeatable for value in self._repeatable[one].uniques
             }
-            best = None
+            inputs = {name for one in chain if not one.writes for name in fields_of(one.page)}
+            best, in_forms = None, {slot.value for slot in typed if slot.name in inputs}
             for own in _choices(typed):
-                if best and not own and best.uniques & _likely(typed):
+                if best and not own and best.uniques & (_likely(typed) | in_forms):
                     break
                 try:
                     visit = await self._tried_as(Visit(chain, inherited | own), own)
