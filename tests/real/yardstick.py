@@ -27,7 +27,11 @@ HERE = Path(__file__).resolve().parent
 PROGRAMS = HERE.parents[1] / ".venv-real"
 NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())
 
-KNOWN = {"wordpress": [("twice", "wp_posts"), ("twice", "wp_comments")]}  # see double_post.py
+KNOWN = {
+    "wordpress": [("twice", "wp_posts"), ("twice", "wp_comments")],  # see double_post.py
+    "oscar": [("race", "second POST /checkout/preview/")],  # see double_click.py
+    "gitea": [("partial", "action gains no row")],
+}
 """The kind of each finding that has been reproduced without Polyarch, and a pattern for its evidence."""
 
 

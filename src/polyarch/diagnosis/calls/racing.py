@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import HELD, RACE, Call, parse_call
 from polyarch.diagnosis.calls.findings import race_finding, race_premise, race_record
 from polyarch.diagnosis.calls.pairs import FARTHEST, Pair, pairs_of, points_of, stock_of
@@ -23,7 +24,7 @@ from polyarch.diagnosis.usual.requests import Usual
 
 _SAMPLES, _CONFIRMED = 2, 5
 """Undisturbed runs of each order: at first, and before a finding."""
-_QUICK_PAIRS = 3
+_QUICK_PAIRS = _CONTROLS = 3
 _PATIENT, _SOON = 1.0, 6
 """Seconds for which a worker's result is awaited, and the repetitions within which any limit is sought."""
 
@@ -102,10 +103,10 @@ class Races(Series):
     def _race_all(self, request: Request) -> None:
         pairs = [pair for pair in pairs_of(request, self.calls.requests) if self._points(pair)]
         pairs = pairs[:_QUICK_PAIRS] if self.choice.quick else pairs
-        if pairs and not self.calls.is_ready(request):
-            self._doubt(pairs[0], "its visit no longer works")
-            return
         for pair in pairs:
+            if not self.calls.is_ready(request):
+                self._doubt(pair, "its visit no longer works")
+                return
             if not self._race(pair) and pair.second == Sent(request) and (repeats := self._edge(pair)):
                 self._race(pair._replace(repeats=repeats))
 
@@ -150,7 +151,7 @@ class Races(Series):
         return [usual] if usual else []
 
     def _race(self, pair: Pair) -> bool:
-        """Try each point until one shows a race.  Returns whether one did."""
+        """Try each point until one shows a race.  Returns whether the search has ended early."""
         self.calls.trial.phase(f"{pair.first.name} in a race with {pair.other}")
         for call in self._points(pair):
             if not (orders := self.orders(pair, _SAMPLES)):
@@ -158,6 +159,9 @@ class Races(Series):
                 return False
             seen = self._held(pair, call, orders, 0.0)
             found = judge_race(orders, (), seen)
+            if found.outcome != "serial" and seen.hit and not self._still_works(pair.first):
+                self._ends_with(pair, orders, seen)
+                return True
             if found.outcome != "serial" and seen.hit and (orders := self.orders(pair, _CONFIRMED)):
                 found = judge_race(orders, self.alone(pair, seen, _CONFIRMED), seen)
             if found.outcome == "race" and self._confirms(pair, call, orders, found):
@@ -167,6 +171,31 @@ class Races(Series):
                 shown = f"{' and '.join(one.clause for one in found.wrong[:2])}, which may be intended"
                 self._doubt(pair, why.get(found.outcome, shown), [one.ignore for one in found.wrong])
         return False
+
+    def _still_works(self, request: Request) -> bool:
+        controls = (self.calls.perform(plan_of(request), lambda _: 0.0) for _ in range(_CONTROLS))
+        return any(answer.accepted for one in controls for answer in one.answers)
+
+    def _ends_with(self, pair: Pair, orders: Sequence[Usual], seen: Observation) -> None:
+        """Judge an overlap after which the request keeps failing, and which therefore cannot be repeated."""
+        found = judge_race(orders, [one.request.usual for one in pair.sent], seen)
+        if found.outcome == "race":
+            finding = race_finding(pair, seen, found, self.choice.repeat)
+            said = (
+                f"{finding.evidence} Afterwards {pair.first.name} keeps failing, so this was seen only once."
+            )
+            self.found.append((replace(finding, evidence=said), race_record(pair, seen, found)))
+        else:
+            self._doubt(pair, "afterwards its visit no longer works")
+        pair.first.route.works, self.calls.is_disturbed = False, True
+        self.calls.trial.perform(self._give_up)
+
+    async def _give_up(self, x: Experimenter) -> None:
+        """Keep later faults from being blamed for the requests that fail already."""
+        breaker, users = self.calls.breaker, self.calls.visitor.users
+        made = [done for script in users.scripts * 2 for done in await users.visit(x, script)]
+        working = {done.name for done in made if done.outcome == "ok"}
+        breaker.usual = {kind: took for kind, took in breaker.usual.items() if kind in working}
 
     def _confirms(self, pair: Pair, call: Call, orders: Sequence[Usual], first: Overlap) -> bool:
         if not orders:
