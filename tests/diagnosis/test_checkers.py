@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.calls.aims import Aim, Call
 from polyarch.diagnosis.checkers.accounting import account
-from polyarch.diagnosis.checkers.races import repeated_work
+from polyarch.diagnosis.checkers.races import judge_race, repeated_work
 from polyarch.diagnosis.checkers.totals import Rates, Step
 from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Timed
@@ -215,3 +215,19 @@ def test_a_log_that_every_repetition_writes_hides_no_unsafe_retry():
     once = usual(lambda n: seen(debit(), new("log", id=n)))
     retried = once.without(repeated_work(once, usual(lambda _: seen(debit(), *logs))))
     assert [judge(retried, seen(debit(n), *logs)).outcome for n in (5, 10)] == ["once", "twice"]
+
+
+def test_an_expiry_that_is_set_from_the_clock_is_not_cleared():
+    calls = ["UPDATE users", "UPDATE plans"]
+    expiry = update("plans", until=("2027-01-31 10:00:00", "2027-01-31 10:00:01"))
+    learned = usual(lambda _: seen(debit(), expiry, calls=calls))
+    assert judge(learned, seen(debit(), told="error", calls=calls[:1], struck=0)).unknown == {"partial"}
+    assert judge(learned, seen(debit(), told="error", calls=calls)).outcome == "once"  # in the same second
+
+
+def test_two_rows_with_one_invoice_number_are_a_race():
+    def invoices(*numbers):
+        return seen(*(new("invoices", id=10 * n + at, number=n) for at, n in enumerate(numbers)))
+
+    serial = [usual(lambda n: invoices(2 * n, 2 * n + 1))]
+    assert [judge_race(serial, (), invoices(20, n)).outcome for n in (21, 20)] == ["serial", "race"]

@@ -28,7 +28,10 @@ class DiagnosisOptions:
 
     def refuse(self) -> None:
         """``BadUse`` if one is given, for a run without a diagnosis."""
-        if given := next((name for name, value in vars(self).items() if value and name != "quick"), None):
+        harmless = ("quick", "workers") if str(self.workers) == "1" else ("quick",)
+        if given := next(
+            (name for name, value in vars(self).items() if value and name not in harmless), None
+        ):
             raise BadUse(
                 f"--{given.replace('_', '-')} needs your own system, and cannot be combined with "
                 "--duration, --clients, --fault, --trace, --record or --view"

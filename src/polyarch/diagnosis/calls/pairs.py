@@ -64,9 +64,9 @@ def pairs_of(request: Request, requests: Sequence[Request]) -> Iterator[Pair]:
         needs_value = any(name in other.label for one in between for name in one.step.capture)
         if is_next and not needs_value and _tables(other.usual.writes) & _tables(_reads(request)):
             yield Pair(request, Sent(other))
-        elif _shared_rows(request) & _shared_rows(other) and (
-            other is not request or request.samples[0].marks
-        ):
+        elif (
+            _shared_rows(request) & _shared_rows(other) and (other is not request or request.samples[0].marks)
+        ) or (other is request and request.samples[0].marks and _numbers_its_rows(request)):
             yield Pair(request, Sent(other, 1))
 
 
@@ -105,6 +105,15 @@ def stock_of(request: Request) -> int | None:
             if {type(a), type(b)} <= {int, float} and 0 <= b < a:
                 left.append(int(a // (a - b)))
     return min(left, default=None)
+
+
+def _numbers_its_rows(request: Request) -> bool:
+    """Whether it reads a table before it inserts into it, perhaps for the next number."""
+    calls = [*request.calls]
+    inserts = ((at, call) for at, call in enumerate(calls) if verb_of(call).upper() == "INSERT")
+    return any(
+        _tables([call]) & _tables([c for c in calls[:at] if not may_write(c.name)]) for at, call in inserts
+    )
 
 
 def _reads(request: Request) -> list[Call]:

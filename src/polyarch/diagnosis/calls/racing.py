@@ -128,8 +128,9 @@ class Races(Series):
             accepted = [one.accepted for one in usual.samples[0].answers] if usual else []
             if False in accepted[2:] and all(accepted[:2]):
                 return accepted.index(False) - 1
-        self.without_edge.append(request.name)
-        if stock is not None:
+        if stock is None:
+            self.without_edge.append(request.name)
+        else:
             why = f"No edge was reached: {request.name} lowers a number, but was not raced for the last item."
             self.gaps.append(
                 Gap(request.name, (RACE,), f"{why} Let its visit create a small stock of its own.")

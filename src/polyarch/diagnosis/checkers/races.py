@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from polyarch.diagnosis.checkers.wording import described, name_of, told
 from polyarch.diagnosis.checkers.work import Item
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.usual.effects import Comparison, Pattern
-from polyarch.diagnosis.usual.facts import KEY, Fact, Kind
+from polyarch.diagnosis.usual.facts import KEY, Fact, Kind, Value
 from polyarch.diagnosis.usual.requests import Usual
 
 
@@ -67,6 +67,7 @@ def _beside(usual: Usual, seen: Observation) -> Overlap:
                 clause = swapped
             doubtful = usual.is_doubtful(work) and work.kind.verb not in ("rise", "fall")
             wrong.append(Item("repeated" if times > 1 else "missing", work.kind, clause, doubtful))
+    wrong += _duplicates(usual, compared.matched)
     steady = [same[0] for same in zip(*(one.probes for one in usual.samples)) if len({*same}) == 1]
     reads = [probe.request for probe in steady if probe not in seen.probes]
     if any(one.state == "queued" for one in wrong):
@@ -75,6 +76,21 @@ def _beside(usual: Usual, seen: Observation) -> Overlap:
     if (firm := [one for one in wrong if not one.doubtful]) or reads or is_generous:
         return Overlap("race", usual, sorted(firm, key=lambda one: one.state != "repeated"), reads)
     return Overlap("unclear" if wrong else "serial", usual, wrong)
+
+
+def _duplicates(usual: Usual, facts: Sequence[Fact]) -> Iterator[Item]:
+    """New rows with the same value in a column that never repeats in serial runs."""
+
+    def values(those: Iterable[Fact]) -> Counter[tuple[Kind, str, Value]]:
+        return Counter((one.kind, *cell) for one in those if one.kind.verb == "insert" for cell in one.cells)
+
+    serial = values(fact for one in usual.samples for fact in usual.facts(one))
+    rows = Counter(cell[:2] for cell in serial)
+    unique = {column for column, n in rows.items() if n >= 2 * len(usual.samples)}
+    unique -= {cell[:2] for cell, n in serial.items() if n > 1}
+    for kind, column in sorted({cell[:2] for cell, n in values(facts).items() if n > 1} & unique):
+        name = name_of(kind, column)
+        yield Item("repeated", kind, f"two new {kind.unit}s have the same {name}", entry=name)
 
 
 def _swapped(work: Pattern, compared: Comparison) -> str:

@@ -9,13 +9,13 @@ from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
-from polyarch.components.call_names import MAIL
+from polyarch.components.call_names import MAIL, may_write
 from polyarch.diagnosis.calls.aims import HELD, KILLED
 from polyarch.diagnosis.calls.record import PROMISED, WRONG, Difference, Outcome
 from polyarch.diagnosis.checkers.wording import described, figure, ignore_entry, name_of, shown, signed, told
 from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.usual.effects import Comparison, Pattern
-from polyarch.diagnosis.usual.facts import KEY, MARK, TIME, Fact, Kind, Place, facts_of
+from polyarch.diagnosis.usual.facts import KEY, MARK, TIME, Fact, Kind, Place, clocks_of, facts_of
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.diagnosis.usual.sent import is_write
 
@@ -94,7 +94,7 @@ def _of_the_data(usual: Usual, seen: Observation) -> Judgement:
     compared, answer = usual.compare(seen), seen.answers[-1]
     if any(fact.kind.verb == "delete" and usual.is_queued(fact) for fact in compared.strays):
         return Judgement("missed", unknown=frozenset(PROMISED), note="earlier work was still under way")
-    items = [*_items(usual, seen, compared)]
+    items = [*_items(usual, seen, compared), *_of_clocks(usual, seen)]
     if usual.is_read_back and answer.found is not None:
         items = _with_read_back(items, answer.found, accepted=answer.accepted)
 
@@ -192,6 +192,22 @@ def _items(usual: Usual, seen: Observation, compared: Comparison) -> Iterator[It
     for work in (one for one in times if not usual.is_optional(one)):
         if amounts[work] or not varied[work]:
             yield from _of_work(usual, seen, work, amounts[work], max(times[work], float(work in varied)))
+
+
+def _of_clocks(usual: Usual, seen: Observation) -> Iterator[Item]:
+    """A time that has not moved is missed only if some write or commit did not arrive."""
+    moved = clocks_of(seen.changes, ()) if usual.clocks else ()
+    arrived = Counter(one.call.name for one in seen.calls if one.arrived)
+    for kind in usual.clocks:
+        is_cut = any(
+            arrived[call.name] < call.occurrence
+            for call in usual.calls
+            if usual.may_touch(call, kind.place) and may_write(call.name)
+        )
+        if kind in moved or is_cut:
+            yield Item(
+                "done" if kind in moved else "missing", kind, told(kind, frozenset(), 1, kind in moved), True
+            )
 
 
 def _of_work(usual: Usual, seen: Observation, work: Pattern, amount: float, times: float) -> Iterator[Item]:

@@ -117,6 +117,22 @@ def facts_of(changes: Iterable[Change], marks: Sequence[str], ignored: Sequence[
     return found
 
 
+def clocks_of(changes: Iterable[Change], ignored: Sequence[str]) -> set[Kind]:
+    """The columns whose times have followed the clock.  Such a time may be an expiry."""
+    found = set()
+    for row in net(changes):
+        if row.before is not None and row.after is not None:
+            place, reader = place_of(row), _Reader((), is_table=row.unit == "row")
+            for column, old, new in reader.pairs("", json.loads(row.before), json.loads(row.after), 0):
+                if (
+                    old != new
+                    and reader.step(old, new) == 0
+                    and not any(place.matches(e, column) for e in ignored)
+                ):
+                    found.add(Kind(place, "set", column, row.unit))
+    return found
+
+
 def is_row_ignored(fact: Fact, entry: str) -> bool:
     """Whether an entry such as ``orders.status=cancelled`` names a value of this row."""
     name, _, wanted = map(str.strip, entry.partition("="))

@@ -16,7 +16,7 @@ from polyarch.components.call_names import MAIL
 from polyarch.diagnosis.calls.aims import Call
 from polyarch.diagnosis.observation import Context, Observation, Timed
 from polyarch.diagnosis.usual.effects import Comparison, Effect, Pattern
-from polyarch.diagnosis.usual.facts import Fact, Kind, Place, facts_of, place_of
+from polyarch.diagnosis.usual.facts import Fact, Kind, Place, clocks_of, facts_of, place_of
 from polyarch.diagnosis.usual.sent import APPENDS, PUBLISHES, as_changes, is_write, verb_of
 from polyarch.own_systems.feeds.feed import WAITING
 
@@ -74,6 +74,12 @@ class Usual:
             elif link in begun and call in self.writes:
                 begun[link].append(call)
         return found
+
+    @functools.cached_property
+    def clocks(self) -> list[Kind]:
+        """The times that its calls set from the clock.  Two visits within a second may set the same."""
+        kinds = {kind for one in self.samples for kind in clocks_of(one.changes, self.context.ignored)}
+        return sorted(kind for kind in kinds if any(self.may_touch(call, kind.place) for call in self.writes))
 
     def is_ignored(self, call: Call) -> bool:
         """Whether the user has ignored what a call writes."""
