@@ -1,9 +1,12 @@
-"""Shows without Polyarch that WordPress publishes a post twice if the database's reply is lost.
+"""Shows without Polyarch that WordPress publishes a post twice if the database's reply is lost, and what
+it does when a second process sends the same post or comment just before the first stores its own.
 
 unshare --map-root-user --net python tests/real/double_post.py
 """
 
 import contextlib
+import os
+import shlex
 import socket
 import socketserver
 import subprocess
@@ -17,8 +20,15 @@ foreach (['DB_HOST' => '127.0.0.1:3307', 'DB_NAME' => 'test', 'DB_USER' => 'root
           'ABSPATH' => '/usr/share/wordpress/', 'WP_HTTP_BLOCK_EXTERNAL' => true, 'WP_INSTALLING' => true,
           'WP_SITEURL' => 'http://localhost'] as $name => $value) define($name, $value);
 $table_prefix = 'wp_';
+$_SERVER['REMOTE_ADDR'] = '127.0.0.1';
 require ABSPATH . 'wp-settings.php';
 require ABSPATH . 'wp-admin/includes/upgrade.php';
+function send($table, $text) {
+    wp_set_current_user(1);
+    if ($table == 'posts') wp_insert_post(['post_title' => $text, 'post_status' => 'publish']);
+    else wp_handle_comment_submission(['comment_post_ID' => 1, 'comment' => $text]);
+}
+if (isset($argv[1])) { send($argv[1], 'Overlapping'); exit; }
 wp_install('Notes', 'ada', 'ada@example.com', false);
 foreach (['Answered', 'Unanswered'] as $title) {
     $post = wp_insert_post(['post_title' => $title, 'post_status' => 'publish']);
@@ -26,6 +36,18 @@ foreach (['Answered', 'Unanswered'] as $title) {
     $posts = count(get_posts(['title' => $title]));
     $comments = count(get_comments(['post_id' => $post]));
     echo "$title: $posts published, $comments commented\\n";
+}
+add_filter('query', function ($sql) {
+    if (preg_match('/^INSERT INTO `wp_(posts|comments)`.*Overlapping/', $sql, $found))
+        system(getenv('AGAIN') . " $found[1]");
+    return $sql;
+});
+foreach (['posts', 'comments'] as $table)
+    foreach (['Serial', 'Serial', 'Overlapping'] as $text) send($table, $text);
+foreach (['Serial', 'Overlapping'] as $text) {
+    $slugs = join(' and ', $wpdb->get_col("SELECT post_name FROM wp_posts WHERE post_title = '$text'"));
+    $comments = $wpdb->get_var("SELECT count(*) FROM wp_comments WHERE comment_content = '$text'");
+    echo "$text: the slugs $slugs, $comments commented\\n";
 }
 """
 lost = set()
@@ -62,8 +84,7 @@ with tempfile.TemporaryDirectory() as folder:
                 time.sleep(0.1)
             proxy = socketserver.ThreadingTCPServer(("127.0.0.1", 3307), Proxy)
             threading.Thread(target=proxy.serve_forever, daemon=True).start()
-            subprocess.run(
-                ["php", "-d", "sendmail_path=/bin/true", "-d", "error_reporting=1", "-r", PROGRAM], check=True
-            )
+            php = ["php", "-d", "sendmail_path=/bin/true", "-d", "error_reporting=1", "-r", PROGRAM]
+            subprocess.run(php, check=True, env={**os.environ, "AGAIN": shlex.join(php)})
         finally:
             server.terminate()

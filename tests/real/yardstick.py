@@ -28,7 +28,13 @@ PROGRAMS = HERE.parents[1] / ".venv-real"
 NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())
 
 KNOWN = {
-    "wordpress": [("twice", "wp_posts"), ("twice", "wp_comments")],  # see double_post.py
+    # See double_post.py.
+    "wordpress": [
+        ("twice", "wp_posts"),
+        ("twice", "wp_comments"),
+        ("race", "post_name"),
+        ("race", "wp_comments"),
+    ],
     "oscar": [("race", "second POST /checkout/preview/")],  # see double_click.py
     "gitea": [("partial", "action gains no row")],
 }
