@@ -1,13 +1,13 @@
 """How far simulated figures are from live ones, for arrangements that were never measured.
 
-One arrangement of each family is calibrated (``polyarch calibrate``).  Others, with more or fewer servers or
-in another region, are then simulated with its costs, and run live twice.  The last columns tell what
+One arrangement of each family is calibrated (``polyarch calibrate``).  Others, with more or fewer servers,
+are then simulated with its costs, and run live twice.  The last columns tell what
 the two live runs differ by, and which error the prediction stated.
 
     python benchmarks/fidelity.py --json out/benchmarks/fidelity.json
-    python benchmarks/fidelity.py --only raft,Procfile
+    python benchmarks/fidelity.py --only raft,chain
 
-``Procfile`` stands for users' own systems: a service that asks another one.
+``predictions.py`` does the same for users' own systems.
 
 The model was developed without ``quorum`` and ``session_store``.  These are their results on a virtual
 machine with two AMD EPYC cores.  Throughput is that of 32 clients, and latency is measured at 30 % of it.
@@ -24,7 +24,6 @@ machine with two AMD EPYC cores.  Throughput is that of 32 clients, and latency 
 from __future__ import annotations
 
 import statistics
-import sys
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -33,20 +32,17 @@ import polyarch as pa
 from common import arguments, emit, environment
 from polyarch.report.figures import number
 
-OWN = f"{sys.executable} {Path(__file__).parents[1] / 'tests/own_systems/server.py'} 0.0.0.0"
-ASKED = {"ask": "GET /ask/users:81/"}
 FAMILIES: dict[tuple[str, str | None], list[tuple[str, dict[str, Any]]]] = {
     ("raft", "kv"): [("raft", {"servers": 3}), ("raft", {"servers": 7})],
     ("chain", "kv"): [("chain", {"servers": 2}), ("chain", {"servers": 5})],
     ("sharded", "kv"): [("sharded", {"shards": 2}), ("sharded", {"shards": 6})],
     ("replicated", "shop"): [("replicated", {"servers": 2})],
     ("microservices", "shop"): [("microservices", {"instances": 2})],
-    ("Procfile", None): [("Procfile", {"replicas": 2}), ("Procfile", {"place": "users=frankfurt"})],
     ("quorum", "kv"): [("quorum", {"servers": 3}), ("quorum", {"servers": 9})],
     ("session_store", "session"): [("session_store", {"servers": 6})],
 }
 """What is calibrated, and which other arrangements are predicted from that.  The model was developed on the
-first six; the others validate it, so never adjust it to them."""
+first five; the others validate it, so never adjust it to them."""
 CLIENTS = 32
 """Of a closed loop that shows the capacity."""
 LIGHT = 0.3
@@ -75,13 +71,11 @@ def main() -> None:
     found: list[dict[str, Any]] = []
     chosen = [one for one in FAMILIES if not options.only or one[0] in options.only.split(",")]
     with tempfile.TemporaryDirectory() as folder:
-        own, file = Path(folder) / "Procfile", Path(folder) / "profile.json"
-        own.write_text(f"web: {OWN} 80\nusers: {OWN} 81\n")
+        file = Path(folder) / "profile.json"
         for learned, job in chosen[: 1 if options.quick else None]:
-            of, more = (str(own), ASKED) if job is None else (learned, {})
-            pa.calibrate(of, job, busy=options.busy, **more).save(file)
+            pa.calibrate(learned, job, busy=options.busy).save(file)
             for name, values in FAMILIES[learned, job]:
-                asked = (of if job is None else name, job, {**values, **more}, seconds)
+                asked = (name, job, values, seconds)
                 first = measured(*asked, 0.0, on="local")
                 second = measured(*asked, first["rate"], on="local")
                 simulated = measured(*asked, first["rate"], on="sim", profile=file)

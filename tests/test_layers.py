@@ -98,6 +98,8 @@ MAY_IMPORT = {
         "components.call_faults",
         "components.protocols",
         "components.wires",
+        "blocks.traffic.slots",
+        "experiment.results.limits",
         "experiment.results.profile",  # the records from which a model is built
         "runtimes.base",
         "runtimes.loading",

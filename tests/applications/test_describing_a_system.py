@@ -4,14 +4,15 @@ import os
 import subprocess
 import sys
 
-import msgspec
 import pytest
 
 from polyarch.applications.reader import read
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.calibrate import _span, _ways
 from polyarch.diagnosis.describe import check_describable, write_description
-from polyarch.experiment.results.profile import Learned, Profile
+from polyarch.diagnosis.limits.sampling import learned, tree_of
+from polyarch.diagnosis.limits.survey import with_work
+from polyarch.experiment.results.limits import Capacity, Limit
+from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import environment
 from polyarch.runtimes.local.usage import measured
 from polyarch.runtimes.sim.calibrated import Machine
@@ -26,18 +27,19 @@ def sample(server):
 
 
 def test_the_servers_behind_a_balancer_are_alternatives(tmp_path):
-    processor = {"front": 0.5, "a": 3.0, "wait": 1.0, "db": 0.2}
-    ways = _ways("GET /", [sample("a-0")] * 3 + [sample("wait-0")], processor)
-    (_, usual), *others = ((share, _span(cost, set(), ["db"])) for share, cost in ways)
-    span = msgspec.structs.replace(usual, alternatives=tuple(others))
-    assert {name: 1e3 * work for name, work, _ in span.parts()} == pytest.approx(processor)
+    processor = {"front": 0.0005, "a": 0.0006, "wait": 0.0002, "db": 0.0002, "queue": 0.001}
+    samples = [tree_of(*sample(server), set(), ["db"]) for server in ("a-0", "a-0", "a-0", "wait-0")]
+    workers = Limit(service="a", kind="workers", slots=3, evidence="count")
     profile = Profile(
         architecture="Procfile", job="requests", parameters={}, nodes={}, checked=(), date="2026-12-24",
         machine=Machine(cores=2, latency=0, flush=0, roles={}), environment=environment(),
-        requests=(Learned(request="GET /", weight=1, span=span),),
+        requests=tuple(with_work([learned("GET /", 1, samples)], processor)),
+        capacity=Capacity(per_s=1, clients=1, saturated=True, curve=(), limit=workers),
     )  # fmt: skip
     write_description(profile, file := tmp_path / "app.yaml")
-    assert "get: {share: 75, steps: [front 0.5ms, a 4ms, write db 0.2ms]}" in file.read_text()
+    steps = "share: 75 steps: - front 0.5ms - a 0.8ms - write db 0.2ms - later queue 1ms"
+    assert steps in " ".join(file.read_text().split())
+    assert read(file).modules["a"].workers == 3
     assert [(kind.share, kind.steps[1].subject) for kind in read(file).requests] == [
         (0.75, "a"),
         (0.25, "the-wait"),

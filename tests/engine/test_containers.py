@@ -273,6 +273,7 @@ def test_a_service_is_scaled(tmp_path):
     _, out, err = polyarch("scale", project(tmp_path, PAIR), *CALL, *options)
     record = json.loads(out or json.dumps(err))
     assert (record["runtime"], len(record["points"])) == ("docker", 3)
+    assert record["capacity"]["calls"] == [["client", "a"], ["a", "b"]]
 
 
 def test_the_shop_has_the_same_weaknesses_on_both_sandboxes():

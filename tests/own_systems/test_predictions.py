@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
-from polyarch.diagnosis import calibrate as own_costs
-from polyarch.diagnosis.calibrate import _span
-from polyarch.diagnosis.load.costs import RequestCost, Step
-from polyarch.experiment.load.generator import Load
-from polyarch.experiment.results.profile import Checked, Learned, Profile, Span
+from polyarch.diagnosis.limits import loading, sampling
+from polyarch.experiment.results.limits import Capacity, Limit
+from polyarch.experiment.results.profile import Checked, Learned, Profile, Span, read
 from polyarch.experiment.results.run import environment
-from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.options import Conditions
-from polyarch.experiment.studies import calibration
+from polyarch.own_systems.fingerprints import fingerprints
+from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine
 
 SERVER = Path(__file__).with_name("server.py")
+THREAD = Limit(service="web", kind="thread", slots=1, evidence="processor")
+CAPACITY = Capacity(per_s=100, clients=8, saturated=True, curve=(), limit=THREAD)
+CHECKS = tuple(
+    Checked(figure=figure, load="", simulated=1.0, live=1.0, setup=setup, replicated=service)
+    for figure in ("p50", "capacity")
+    for setup, service in (("users 10 ms away", ""), ("2 x web", "web"))
+)
 
 
 @pytest.fixture
@@ -33,10 +39,9 @@ def project(tmp_path: Path) -> Path:
     request = Learned(request="GET /", weight=1.0, span=Span(service="web", work=0.01, calls=((users,),)))
     roles = {"web": Costs(), "users": Costs(), "idle": Costs(), "client": GUESS}
     Profile(
-        architecture="Procfile", job="requests", parameters={"setup": "as-is"}, nodes={"web": 1, "users": 1},
+        architecture="Procfile", job="requests", parameters={"setup": "as-is"},
         machine=Machine(cores=4, latency=0.0001, flush=0.001, roles=roles), requests=(request,),
-        checked=(Checked(figure="p50", load="", simulated=1.0, live=1.0),
-                 Checked(figure="capacity", load="", simulated=1.0, live=1.0)),
+        nodes={"web": 1, "users": 1, "idle": 1}, checked=CHECKS, capacity=CAPACITY,
         date="2026-12-24", environment=environment(),
     ).save(tmp_path / "profile.json")  # fmt: skip
     return tmp_path
@@ -67,9 +72,11 @@ def test_distance_counts_for_each_round_trip_and_for_new_connections(project: Pa
     assert far.latency_ms.p50 - near.latency_ms.p50 == pytest.approx(4 * one, rel=0.05)
 
 
-def test_the_latency_of_a_system_that_is_full_is_not_predicted(project: Path) -> None:
-    run = predicted(project, rate=1000)
-    assert "Predicted: it is overloaded" in " ".join(run.text().split())
+@pytest.mark.parametrize("rate", [80, 1000])
+def test_the_latency_of_a_system_that_is_full_is_not_predicted(project: Path, rate: int) -> None:
+    run = predicted(project, rate=rate)
+    assert (run.exit_code, run.latency_ms) == (3, None)
+    assert "may be saturated, or nearly so" in " ".join(run.text().split())
 
 
 @pytest.mark.parametrize(
@@ -94,43 +101,87 @@ def test_what_was_not_measured_is_one_line(project: Path, options: dict[str, Any
     assert "\n" not in str(error.value)
 
 
-@pytest.mark.slow
-def test_a_service_that_requests_do_not_need_is_known_too(project: Path) -> None:
-    given = Conditions(profile=project / "profile.json")
-    question = resolve.question(project / "Procfile", None, given, {})
-    machine = question.options.pop("profile").machine
-    loads = [Load(duration=1.0, rate=50.0, name="some"), Load(duration=0.3, clients=4, account=0)]
-    seen = list(calibration._simulated(question, machine, loads))
-    assert not seen[0].spent["idle"]
-    assert calibration._better(machine, [(one, one) for one in seen]).roles["idle"] == Costs()
+def change(project, **fields):
+    replace(read(project / "profile.json"), **fields).save(project / "profile.json")
 
 
-def test_calls_are_told_apart_by_time() -> None:
-    def step(depth: int, target: str, begin: float, latency: float, own: float) -> Step:
-        return Step(depth=depth, target=target, what="", begin_ms=begin, latency_ms=latency, own_ms=own)
+@pytest.mark.parametrize(
+    ("target", "met"),
+    [("p50<30ms", True), ("p50<10ms", False), ("p50<19ms", None), ("p90<1s", None), ("lost=0", None)],
+)
+def test_a_target_is_decided_only_by_a_prediction_and_beyond_its_error(project, target, met):
+    assert predicted(project, rate=10, expect=target).targets[0].met is met
 
-    steps = (step(0, "web", 0, 20, 8), step(1, "a", 1, 5, 5), step(1, "b", 2, 5, 5), step(1, "a", 9, 5, 5))
-    cost = RequestCost(
-        request="GET /", samples=1, latency_ms=20, round_trips=4, bytes=0, calls=(), steps=steps,
-        processor_ms={"web": 6.0, "a": 4.0, "queue": 1.0},
-    )  # fmt: skip
-    span = _span(cost, {("web", "b")})
-    assert (span.work, span.wait) == (0.006, 0.002)
-    a, b = Span(service="a", work=0.002, wait=0.003), Span(service="b", wait=0.005, connects=True)
-    assert span.calls == ((a, b), (a,), (Span(service="queue", work=0.001),))
+
+def test_a_profile_of_an_earlier_release_simulates_but_vouches_for_nothing(project):
+    change(project, capacity=None, checked=(Checked(figure="p50", load="", simulated=1.0, live=1.0),))
+    run = predicted(project, rate=10, expect="p50<1s")
+    assert (run.exit_code, run.predicted.errors, round(run.latency_ms.p50)) == (3, {}, 18)
+    assert "±" not in run.text()
+
+
+def test_a_model_that_failed_its_check_or_had_none_gives_no_figure(project):
+    assert (
+        "another number of users"
+        in predicted(project, rate=10, replicas=2, replicated="users").predicted.doubt
+    )
+    change(
+        project, checked=(*CHECKS, Checked(figure="capacity", load="", simulated=2, live=1, setup="2 x web"))
+    )
+    run = predicted(project, clients=8)
+    assert (run.exit_code, run.throughput_per_s) == (3, None)
+    assert "capacity was off by 100 %. To measure it, run: polyarch run" in " ".join(run.text().split())
+    with pytest.raises(ValueError, match="there is no prediction"):
+        pa.scale(project / "Procfile", profile=project / "profile.json")
+
+
+@pytest.mark.parametrize("file", ["Procfile", "app.py"])
+def test_a_changed_system_is_noticed_and_a_moved_one_is_not(project, tmp_path_factory, file):
+    (project / "Procfile").write_text("web: python3 app.py 8\nusers: python3 -m http.server\nidle: sleep 9\n")
+    (project / "app.py").write_text("WORKERS = 8")
+    change(project, fingerprints=fingerprints(OwnSystem(file=str(project / "Procfile")).description))
+    moved = shutil.copytree(project, tmp_path_factory.mktemp("moved") / "elsewhere")
+    assert predicted(moved, rate=10, replicas=2).exit_code == 0
+    (project / file).write_text((project / file).read_text().replace("8", "2"))
+    with pytest.raises(ValueError, match="web has changed since it was measured"):
+        predicted(project, rate=10)
+
+
+LINK = {"caller": "web", "callee": "users", "evidence": "count"}
+
+
+@pytest.mark.parametrize(
+    ("limit", "one", "two"),
+    [
+        (Limit(service="web", kind="workers", slots=2, evidence="count"), 20, 40),
+        (Limit(service="web", kind="pool", slots=2, **LINK), 40, 80),
+        (Limit(service="users", kind="lock", slots=1, first="UPDATE", last="COMMIT", **LINK), 25, 25),
+        (Limit(service="users", kind="dependency", slots=1, evidence="little"), 33.3, 33.3),
+    ],
+)
+def test_requests_wait_for_slots(project, limit, one, two):
+    calls = tuple((Span(service="users", call=name, wait=0.01),) for name in ("BEGIN", "UPDATE", "COMMIT"))
+    web = Span(service="web", wait=0.07, calls=calls, gaps=(5 / 7, 0, 2 / 7, 0))
+    request = Learned(request="GET /", weight=1, span=web, samples=(Span(service="client", calls=((web,),)),))
+    change(project, requests=(request,), capacity=replace(CAPACITY, limit=limit))
+    found = [predicted(project, clients=12, replicas=n).throughput_per_s for n in (1, 2)]
+    assert found == pytest.approx([one, two], rel=0.06)
 
 
 @pytest.mark.slow
 @pytest.mark.local
 def test_a_live_run_tells_what_requests_cost(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(calibration, "SECONDS", 0.3)
-    monkeypatch.setattr(calibration, "TURNS", 2)
-    monkeypatch.setattr(calibration, "ROUNDS", 1)
-    monkeypatch.setattr(own_costs, "_ALONE", 0.2)
-    found = pa.calibrate(project / "Procfile", ask="GET /ask/users:81/", busy=True)
+    monkeypatch.setattr(loading, "SECONDS", 0.5)
+    monkeypatch.setattr(loading, "MOST_CLIENTS", 4)
+    monkeypatch.setattr(sampling, "SECONDS", 0.2)
+    found = pa.calibrate(
+        project / "Procfile", ask="GET /ask/users:81/", busy=True, describe=project / "a.yaml"
+    )
     (learned,) = found.requests
     ((asked,),) = learned.span.calls
     assert (learned.span.service, asked.service) == ("web", "users")
     assert learned.span.work > 0
     assert asked.connects
     assert "computes (ms)" in found.text()
+    assert {one.setup for one in found.checked} >= {"users 10 ms away", "2 x web"}
+    assert "- users " in (project / "a.yaml").read_text()

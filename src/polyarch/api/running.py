@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
@@ -168,10 +169,12 @@ def _warning_of_escapes(question: Question) -> Iterator[None]:
         say(warning)
 
 
+@choosing_the_sandbox
 def calibrate(
     architecture: str | Path | type[Architecture] | Architecture | list[str | Path] | None = None,
     job: str | Path | type[Job] | Job | None = None,
     *,
+    on: Literal["local", "docker"] | None = None,
     seed: int = 0,
     per_process: int = 1,
     busy: bool = False,
@@ -189,13 +192,15 @@ def calibrate(
     """
     if traces := traces_in(architecture, job):
         return describe_traces(traces, describe, parameters)
-    from polyarch.diagnosis.calibrate import OwnCalibration
+    from polyarch.diagnosis.calibrate import calibrate_own
     from polyarch.diagnosis.describe import check_describable, write_description
     from polyarch.experiment.studies import calibration
     from polyarch.experiment.studies.work_costs import measure_costs
 
     with one_line():
-        conditions = Conditions(on="local", seed=seed, per_process=per_process)
+        conditions = Conditions(on=on or "local", seed=seed, per_process=per_process)
+        if on not in (None, "local", "docker") or (on == "docker" and architecture is None):
+            raise ValueError("--on takes local, or docker for a Compose file")
     if architecture is None:
         with one_line():
             if job or describe or parameters or per_process != 1:
@@ -207,14 +212,14 @@ def calibrate(
         question = resolve.question(architecture, job, conditions, parameters)
         if describe is not None:
             check_describable(describe, is_own=resolve.is_own(question.architecture))
-        if not busy:
+        if not busy and (on != "docker" or sys.platform == "linux"):
             calibration.check_quiet()
 
     def work(tell: Progress | None) -> Profile:
-        steps = OwnCalibration if resolve.is_own(question.architecture) else calibration.Calibration
-        return calibration.calibrate(reporting([question], tell)[0], steps)
+        measure = calibrate_own if resolve.is_own(question.architecture) else calibration.calibrate
+        return measure(reporting([question], tell)[0])
 
-    profile = performed(work, "local", progress)
+    profile = performed(work, on or "local", progress)
     if describe is not None:
         write_description(profile, describe)
     return profile

@@ -173,6 +173,10 @@ def calibrate_(
         Path | None,
         Option(alias="-o", help="The file to write.  [default: the names, as in raft-kv.profile.json]"),
     ] = None,
+    on: Annotated[
+        Literal["local", "docker"] | None,
+        Option(help="Where your own system runs.  [default: in its containers, if it can]"),
+    ] = None,
     seed: options.Seed = 0,
     busy: Annotated[bool, Option(help="Measure even if the machine is busy.", negative=())] = False,
     describe: Annotated[
@@ -184,7 +188,7 @@ def calibrate_(
 
     Without arguments, it measures each kind of work, such as an HTTP request or a query, and writes
     costs.profile.json.  That profile serves all architectures.  Given a system, it measures that one more
-    precisely, and its profile applies only to that system.  Either runs live for up to a minute.
+    precisely, and its profile applies only to that system.  Either runs live for about a minute.
 
     Given files or a folder of traces (OTLP JSON, Jaeger or Zipkin), it only drafts a description.
     """
@@ -202,7 +206,7 @@ def calibrate_(
     file = output or Path(f"{called}.profile.json")
     if file.exists():
         read_profile(file)  # replace an existing file only if it is a profile
-    given = {"seed": seed, "busy": busy, "describe": describe}
+    given = {"on": on, "seed": seed, "busy": busy, "describe": describe}
     return answer(api.calibrate, architecture, job, options=given, parameters=parameters, json=str(file))
 
 

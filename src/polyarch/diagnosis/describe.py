@@ -2,30 +2,23 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
-from polyarch.applications.reader import MOST
+from polyarch.applications.description import Step
+from polyarch.applications.drafts import draft
+from polyarch.applications.fitting import Observed, Sample, in_parallel
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.files import write_file
-from polyarch.experiment.results.profile import Profile, Span
+from polyarch.experiment.results.profile import Learned, Profile, Span
 from polyarch.experiment.settings.paths import check_file
 from polyarch.measure.machine import BUSY
+from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.runtimes.hints import say
 
 _SHORT_WAIT = 0.002
 """Shorter waits are mostly the network's, which a simulation adds itself."""
-_HEADER = """\
-# Measured by polyarch calibrate on {date}.
-# Parallel calls appear one after another. Check which steps read and which write,
-# and add stale where a request may see old data.
-application: {name}
-rate: 100  # not measured: put your own here
-overheads: {{request: 0, call: 0}}  # the measured times include them
-requests:
-"""
 
 
 def check_describable(file: str | Path, *, is_own: bool) -> None:
@@ -46,41 +39,45 @@ def write_description(profile: Profile, file: str | Path) -> None:
 
 
 def description_of(profile: Profile, name: str) -> str:
-    """The YAML text.  Each way that a request can take becomes a kind of its own."""
-    ways = [
-        (one.request, one.weight * share, span) for one in profile.requests for share, span in one.span.ways()
-    ]
-    total = sum(weight for _, weight, _ in ways)
-    lines: dict[str, str] = {}
-    for request, weight, span in sorted(ways, key=lambda way: -way[1])[:MOST]:
-        kind = stem = _name(" ".join(request.partition("?")[0].split()[:2]))  # without a query or a body
-        for number in range(2, MOST + 2):
-            kind = f"{stem}-{number}" if kind in lines else kind
-        steps = list(_steps(span))
-        if len(steps) > MOST:
-            sums: defaultdict[str, float] = defaultdict(float)
-            for what, seconds in steps:
-                sums[what] += seconds
-            steps = list(sums.items())
-        listed = ", ".join(f"{what} {round(1e3 * seconds, 3):g}ms" for what, seconds in steps)
-        lines[kind] = f"  {kind}: {{share: {100 * weight / total:.3g}, steps: [{listed}]}}\n"
-    rest = f"# The {len(ways) - MOST} rarest kinds of request are left out.\n" * (len(ways) > MOST)
+    """The YAML text."""
+    notes = [f"Measured by polyarch calibrate on {profile.date}."]
     if (busy := profile.other_programs_percent or 0.0) > BUSY:
-        rest += f"# Other programs used {busy:.0f} % of the processors, so the waits are too long.\n"
-    return _HEADER.format(date=profile.date, name=_name(name)) + "".join(lines.values()) + rest
+        notes.append(f"Other programs used {busy:.0f} % of the processors, so the waits are too long.")
+    stores = {span.service for one in profile.requests for span in one.span.walk() if span.access}
+    modules: dict[str, dict[str, int]] = defaultdict(dict)
+    for limit in profile.capacity.limits if profile.capacity else ():
+        if limit.kind == "lock" or (limit.service in stores and limit.kind != "cores"):
+            notes.append(
+                f"choose does not know this limit: {limit.service} ({limit.kind}, {limit.slots} at a time)."
+            )
+        elif limit.kind == "thread":
+            notes.append(f"{limit.service} computes on one core at a time: run a process for each core.")
+        elif limit.kind != "cores":
+            key, slots = (
+                ("pool", limit.slots) if limit.callee in stores else ("workers", limit.slots // limit.each)
+            )
+            modules[limit.service].setdefault(key, max(1, slots))
+    return draft(name, [_observed(one, stores) for one in profile.requests], notes, modules=modules)
 
 
-def _steps(span: Span) -> Iterator[tuple[str, float]]:
-    yield f"{span.access} {_name(span.service)}".strip(), span.work
-    if span.wait >= _SHORT_WAIT:
-        yield "wait", span.wait
-    for group in span.calls:
-        for call in group:
-            yield from _steps(call)
+def _observed(learned: Learned, stores: Collection[str]) -> Observed:
+    waits: dict[str, float] = defaultdict(float)
+    for span in (span for sample in learned.samples for span in sample.walk()):
+        waits[span.service] += span.wait / len(learned.samples)
 
+    def steps(span: Span) -> Iterator[Step]:
+        if span.service != CLIENT and (span.work or "." not in span.service):  # no outside host
+            yield Step(span.access or "compute", span.service, span.work)
+        if span.service != CLIENT and waits[span.service] >= _SHORT_WAIT:
+            yield Step("wait", "", span.wait)
+        for group in span.calls:
+            yield from in_parallel(list(steps(call)) for call in group)
 
-def _name(text: str) -> str:
-    """A name that the reader accepts, and that is neither a word of steps nor one of YAML."""
-    name = re.sub(r"[^a-z0-9]+", "-", text.lower())[:30].strip("-")
-    is_taken = name in ("read", "write", "wait", "later", "true", "false", "null")
-    return f"the-{name}".rstrip("-") if is_taken or not name[:1].isalpha() else name
+    later = tuple(
+        Step("read" if name in stores else "compute", name, seconds)
+        for name, seconds in learned.later.items()
+        if name != CLIENT
+    )
+    samples = [Sample(tuple(steps(sample)), later) for sample in learned.samples]
+    name = " ".join(learned.request.partition("?")[0].split()[:2])  # without a query or a body
+    return Observed(name, learned.weight, samples)

@@ -30,6 +30,7 @@ from polyarch.own_systems.description import (
     front_of,
     members_with,
 )
+from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system
@@ -119,7 +120,15 @@ class OwnSystem(Architecture):
     def modelled(self, job: Job, profile: Profile | None) -> tuple[Architecture, Job]:
         if profile is None:
             raise ValueError(f"{self.name} can be simulated only after it was measured: {_calibration(self)}")
-        return modelled(self, cast("Requests", job), profile.requests, profile.parameters)
+        own = OwnSystem(**{**self.values, "engine": True}) if profile.parameters.get("engine") else self
+        model, requests = modelled(own, cast("Requests", job), profile.requests, profile.parameters)
+        now = fingerprints(own.description) if profile.fingerprints else {}
+        if changed := [name for name in now if now[name] != profile.fingerprints.get(name)]:
+            raise ValueError(
+                f"--profile: {changed[0]} has changed since it was measured: {_calibration(self)}"
+            )
+        cast("Modelled", model).profile = profile
+        return model, requests
 
 
 class Modelled(OwnSystem):
@@ -128,16 +137,25 @@ class Modelled(OwnSystem):
     def __init__(self, own: OwnSystem, learned: Sequence[Learned]) -> None:
         super().__init__(**own.values)
         self.learned = learned
+        self.profile: Profile | None = None
+        self.delays: dict[str, float] = {}
+        """By service, the seconds that are added to its round trips."""
 
     def modelled(self, job: Job, profile: Profile | None) -> tuple[Architecture, Job]:
         return self, job
 
     def build(self, system: System) -> None:
         processes = {s.name: s.replicas for s in self.description.services if not s.completes}
+        common: dict[str, Any] = {"processes": processes, "delays": self.delays}
+        pacing: dict[str, Any] = {}
+        if self.profile and (capacity := self.profile.capacity):
+            common["limits"] = capacity.limits
+            pacing = {"pace": self.profile.pace, "crowd": min(2 * capacity.knee, capacity.clients - 1)}
         for name, count in processes.items():
-            system.role(name, ModelledService(processes=processes), count=count)
+            system.role(name, ModelledService(**common), count=count)
         spans = {one.request: one.span for one in self.learned}
-        system.clients(ModelledUser(processes=processes, spans=spans))
+        learned = {one.request: one for one in self.learned if one.samples}
+        system.clients(ModelledUser(**common, **pacing, spans=spans, learned=learned))
 
 
 def modelled(
@@ -157,12 +175,10 @@ def modelled(
             asked[name] = asked.get(name, 0.0) + template.weight
         if unknown := next((name for name in asked if name not in known), None):
             raise ValueError(f"--profile: {unknown!r} was not measured: {_calibration(own, ask=job.ask)}")
-        wanted = [
-            Learned(request=name, weight=weight, span=known[name].span) for name, weight in asked.items()
-        ]
+        wanted = [msgspec.structs.replace(known[name], weight=weight) for name, weight in asked.items()]
     there = {service.name for service in own.description.services}
     for name, *_ in (part for one in wanted for part in one.span.parts()):
-        if name not in there:
+        if name not in there and "." not in name:  # the latter is an outside host
             raise ValueError(f"--profile: {own.name} has no service {name}, which was measured")
     ask = "\n".join(f"{one.weight:g} {one.request}" for one in wanted)
     return Modelled(own, wanted), ModelledRequests(file=job.file, ask=ask)

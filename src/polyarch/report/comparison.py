@@ -44,7 +44,7 @@ from polyarch.report.figures import (
     write,
 )
 from polyarch.report.predicting import predictions
-from polyarch.report.verdict import answer, in_own_words, run_answer, stop, weaknesses
+from polyarch.report.verdict import answer, in_own_words, run_answer, stop, targets, weaknesses
 
 
 def run_document(run: RunRecord) -> Document:
@@ -68,7 +68,7 @@ def run_document(run: RunRecord) -> Document:
         ", ".join(nodes),
     ]  # fmt: skip
     alone = Comparison(job=run.job, runtime=run.runtime, runs=(run,), blast_radius=())
-    return Document(
+    whole = Document(
         title=f"{run.architecture}: {run.job} on {run.runtime}",
         about=", ".join(filter(None, conditions)),
         answer=[*run_answer(run), *predictions([run])],
@@ -85,6 +85,12 @@ def run_document(run: RunRecord) -> Document:
         pictures=pictures(alone),
         details=[_about(run), *_checks([run])],
     )
+    if run.predicted is None or not run.predicted.live:
+        return whole
+    said = [*targets({run.architecture: run.targets}), *predictions([run])]  # a model's checks prove nothing
+    if run.predicted.refused:
+        return Document(title=whole.title, about=whole.about, answer=said)
+    return dataclasses.replace(whole, answer=said)
 
 
 def _known(value: float | None) -> str:

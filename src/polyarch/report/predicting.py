@@ -11,6 +11,7 @@ from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, number, percent, several
+from polyarch.report.limits import limit_sentences
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 _WORK = {
@@ -36,7 +37,7 @@ def predictions(runs: Sequence[RunRecord]) -> list[str]:
     """The expected figures of live runs, with their errors; otherwise the ``sources``."""
     told, made = [], [run.predicted for run in runs if run.predicted is not None]
     for run in runs:
-        if run.predicted is None:
+        if run.predicted is None or run.predicted.doubt:
             continue
         errors, figures = run.predicted.errors, []
         busiest = fullest(run.utilisation)
@@ -56,7 +57,22 @@ def predictions(runs: Sequence[RunRecord]) -> list[str]:
             figures = figures or [UNKNOWN]
             told.append((f"{run.architecture}: " if len(runs) > 1 else "") + ", ".join(figures))
     targets = (one.target for run in runs for one in run.targets)
-    return [f"Predicted: {'; '.join(told)} ({_basis(made)}).", _tail(targets)] if told else sources(runs)
+    said = (
+        [f"Predicted: {'; '.join(told)} ({_basis(made)}).", _tail(targets, made)] if told else sources(runs)
+    )
+    return [*said, *_doubts(made, any(one.met is None for run in runs for one in run.targets))]
+
+
+def _doubts(made: Sequence[Prediction], undecided: bool = False) -> list[str]:
+    """Why figures of a user's own system are no predictions, and how to measure them."""
+    doubted = [one for one in made if one.doubt]
+    some = " for some of these" if len(doubted) < len(made) else ""
+    said = [
+        f"There is no prediction{some}{'' if one.refused else ', only a simulation'}: {one.doubt}."
+        for one in doubted
+    ]
+    commands = [one.live for one in doubted or (made if undecided else ()) if one.live]
+    return [*dict.fromkeys(said), *(f"To measure it, run: {command}" for command in commands[:1])]
 
 
 def errors_of(made: Sequence[Prediction], targets: Iterable[str] = ()) -> list[str]:
@@ -64,18 +80,24 @@ def errors_of(made: Sequence[Prediction], targets: Iterable[str] = ()) -> list[s
     if not made:
         return []
     known = [one.errors for one in made if one.errors]
-    errors = [f"{words} ± {percent(known[0][name])}" for name, words in _FIGURES.items() if known]
-    return [f"Predicted: {', '.join(errors) or UNKNOWN} ({_basis(made)}).", _tail(targets)]
+    if all(one.doubt for one in made):
+        return _doubts(made)
+    errors = [f"{words} ± {percent(known[0][n])}" for n, words in _FIGURES.items() if known and n in known[0]]
+    return [
+        f"Predicted: {', '.join(errors) or UNKNOWN} ({_basis(made)}).",
+        _tail(targets, made),
+        *_doubts(made),
+    ]
 
 
-def _tail(targets: Iterable[str]) -> str:
+def _tail(targets: Iterable[str], made: Sequence[Prediction]) -> str:
     """What the profile says about slow operations, and so about the targets for them."""
     slow = [
         target
         for target in dict.fromkeys(targets)
         if re.search(r"(?i)(^|\.)\s*(p[6-9]\d+|p100|max)\b", target)
     ]
-    if not slow:
+    if not slow or made[0].live:
         return UNPREDICTED
     return (
         f"The simulation alone decided {several(slow)}: confirm a close result live, "
@@ -142,19 +164,32 @@ def profile_document(made: Profile) -> Document:
             ],
         )  # fmt: skip
     checked = [
-        (_FIGURES[one.figure], one.load, number(one.simulated), number(one.live), f"{100 * one.error:+.0f} %")
+        (
+            _FIGURES[one.figure],
+            one.setup or one.load,
+            number(one.simulated),
+            number(one.live),
+            f"{100 * one.error:+.0f} %",
+        )
         for one in made.checked
     ]
-    busy = made.other_programs_percent
+    busy, tried = made.other_programs_percent, "setup" if made.capacity else "load"
+    answer = [limit_sentences(made.capacity, made.capacity.per_s)] if made.capacity else []
+    if errors:
+        answer += [f"Simulations with it predict {' and '.join(errors)}.", UNPREDICTED]
+    if made.requests and (lacking := [words for name, words in _FIGURES.items() if name not in made.errors]):
+        answer.append(f"Live runs did not confirm the model, so it predicts no {' and no '.join(lacking)}.")
     return Document(
         title=f"{made.architecture}: what it costs on this machine",
         about=f"{made.job}, {made.date}; other programs used {number(busy or 0)} % of the processors",
-        answer=[f"Simulations with it predict {' and '.join(errors)}.", UNPREDICTED],
+        answer=answer,
         brief=[
             costs,
-            Grid("Simulated and live", ["validated figure", "load", "simulated", "live", "error"], checked),
+            Grid("Simulated and live", ["validated figure", tried, "simulated", "live", "error"], checked),
         ],
-        notes=[
+        notes=[]
+        if made.capacity
+        else [
             f"A message takes {number(1e6 * machine.latency)} µs, a flush {number(1e3 * machine.flush)} ms."
         ],
     )

@@ -6,6 +6,7 @@ import math
 from collections.abc import Sequence
 
 from polyarch.experiment.results.backlog import grows
+from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.run import Spread
 from polyarch.experiment.results.utilisation import in_words
 from polyarch.experiment.studies.scale import Coefficient, Scale, ScaleLaw
@@ -13,6 +14,8 @@ from polyarch.measure.scalability import usl
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture
 from polyarch.report.figures import counted, number, percent
+from polyarch.report.limits import disturbances, limit_name, limit_sentences, load_picture, replica_sentence
+from polyarch.report.own_system.service_map import limit_map
 from polyarch.report.predicting import errors_of
 from polyarch.report.verdict import targets
 
@@ -27,6 +30,8 @@ _MORE = 1.1
 
 def scale_sentence(scale: Scale) -> str:
     """``replicated scales linearly to 3 servers, then stays at 5,300/s: the cores of data limit it.``"""
+    if scale.capacity is not None:
+        return _own_sentences(scale, scale.capacity)
     if short := [p for p in scale.points if not p.saturated]:
         needed = max((p.clients_needed or 0 for p in short), default=0)
         would = f"about {number(float(f'{needed:.1g}'))} clients are needed to saturate it" if needed else ""
@@ -40,7 +45,15 @@ def scale_sentence(scale: Scale) -> str:
     law, notes = scale.law, []
     if scale.bottleneck is None and law.error > _BADLY:
         notes.append(f"The fitted law is off by {percent(law.error)} on average.")
-    worst = max(scale.points, key=lambda p: p.unsuccessful)
+    notes += _overloads(scale)
+    if law.one_per_s.low is None:
+        notes.append("One round of three sizes cannot show how certain this is.")
+    found = _level(scale) if scale.bottleneck is not None else _curve(scale)
+    return " ".join([f"{scale.architecture} {found}{_limit(scale)}.", *notes])
+
+
+def _overloads(scale: Scale) -> list[str]:
+    worst, notes = max(scale.points, key=lambda p: p.unsuccessful), []
     if worst.unsuccessful > _FAILS:
         notes.append(
             f"With {_counted(worst.size, scale)} {percent(worst.unsuccessful, 1)} of the operations failed."
@@ -48,10 +61,20 @@ def scale_sentence(scale: Scale) -> str:
     if behind := [p for p in scale.points if grows(p.backlog)]:
         sizes = ", ".join(str(p.size) for p in behind)
         notes.append(f"At {_name(scale)} = {sizes} it cannot sustain that load: accepted work piles up.")
-    if law.one_per_s.low is None:
-        notes.append("One round of three sizes cannot show how certain this is.")
-    found = _level(scale) if scale.bottleneck is not None else _curve(scale)
-    return " ".join([f"{scale.architecture} {found}{_limit(scale)}.", *notes])
+    return notes
+
+
+def _own_sentences(scale: Scale, capacity: Capacity) -> str:
+    """For a user's own system: its limit, and the remedies that were tried."""
+    least, following = scale.points[:2]
+    per_s, tried = least.throughput_per_s.median, []
+    if capacity.saturated and following.unsuccessful <= _FAILS:
+        sizes = least.size, following.size
+        tried.append(replica_sentence(scale.service, sizes, per_s, following.throughput_per_s.median))
+    if capacity.limit and capacity.doubled_per_s:
+        count = least.nodes[service := capacity.limit.service]
+        tried.append(replica_sentence(service, (count, 2 * count), capacity.per_s, capacity.doubled_per_s))
+    return " ".join([limit_sentences(capacity, per_s, tried), *_overloads(scale)])
 
 
 def _law(scale: Scale) -> ScaleLaw:
@@ -114,6 +137,8 @@ def _limit(scale: Scale) -> str:
         return f", limited by {in_words(full.role, full.part, most.nodes)}"
     contention = law.contention.value * (most.size - 1)
     coherence = law.coherence.value * most.size * (most.size - 1)
+    if scale.limit is not None:
+        return f"; when it was measured, the limit was {limit_name(scale.limit)}"
     if scale.bottleneck is not None:
         return "; none of the observed parts is saturated"
     if contention + coherence < _NOTHING:
@@ -165,7 +190,9 @@ def scale_document(scale: Scale) -> Document:
             *errors_of(scale.predicted, (one.target for p in scale.points for one in p.targets)),
         ],
         brief=[Grid("Throughput by size", names, rows, texts=0)],
-        pictures=scale_pictures(scale),
+        warnings=disturbances(scale.capacity),
+        opening=limit_map(scale.capacity, scale.points[0].nodes) if scale.capacity else None,
+        pictures=[*([load_picture(scale.capacity)] if scale.capacity else []), *scale_pictures(scale)],
         details=[_coefficients(law)] if law else [],
     )
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-from polyarch.core import Failure, Future, Node, Overloaded, Refused, Timeout, Unreachable, rpc
+from polyarch.blocks.traffic.slots import Slots
+from polyarch.core import Failure, Node, Refused, Timeout, Unreachable, rpc
 from polyarch.core.threads import Thread
 
 T = TypeVar("T")
@@ -60,36 +60,6 @@ class Host(Node):
         """Make a write durable."""
         self.disk.put("written", self.now)
         await self.disk.sync()
-
-
-class Slots:
-    """Workers, connections or a lock: a fixed number of places, given out in the order of arrival."""
-
-    def __init__(self, node: Node, count: int, patience: float = 0.0) -> None:
-        """``patience``: the longest wait, if there is one."""
-        self.node, self.free, self.patience = node, count, patience
-        self.waiting: deque[Future[None]] = deque()
-
-    async def acquire(self) -> None:
-        """Take a place, when one is free."""
-        if self.free:
-            self.free -= 1
-            return
-        turn: Future[None] = self.node.future()
-        self.waiting.append(turn)
-        try:
-            await (turn.within(self.patience) if self.patience else turn)
-        except Timeout:
-            if not turn.done:
-                self.waiting.remove(turn)
-                raise Overloaded("no worker or connection became free") from None
-
-    def release(self) -> None:
-        """Hand a place to the next in line."""
-        if self.waiting:
-            self.waiting.popleft().set(None)
-        else:
-            self.free += 1
 
 
 class Health:

@@ -12,9 +12,10 @@ from msgspec.structs import replace
 
 from polyarch.applications.description import Application, RequestKind, Step, first_module
 from polyarch.applications.keys import keys_of
-from polyarch.applications.nodes.base import Health, Host, Slots
+from polyarch.applications.nodes.base import Health, Host
 from polyarch.applications.nodes.stores import Cache, Database, ReadReplica, Shards
 from polyarch.blocks.ports.queue import Delivery, Queue
+from polyarch.blocks.traffic.slots import Slots
 from polyarch.core import Broken, Failure, Future, Http, Record, Request, Response, gather
 from polyarch.core.http import failure_of, failure_response
 from polyarch.core.retry import backoff, retry

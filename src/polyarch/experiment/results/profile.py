@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, ClassVar, Literal
 
@@ -12,6 +12,7 @@ import msgspec
 from polyarch.core.records import Record
 from polyarch.core.system import System
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.run import Environment, Prediction
 from polyarch.experiment.results.stored import PROFILE, Format
 from polyarch.measure.machine import BUSY
@@ -21,6 +22,8 @@ from polyarch.runtimes.sim.costs import default_costs as default_costs
 
 LIVE = 0.12
 """Median difference between two identical live runs: no prediction claims a smaller error."""
+TOLERATED = 0.3
+"""If the model of a user's own system is further off in a changed setup, that figure is not predicted."""
 
 
 class Span(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -39,6 +42,38 @@ class Span(Record, frozen=True, kw_only=True, omit_defaults=True):
     """What it does, if the service is a known store."""
     alternatives: tuple[tuple[float, Span], ...] = ()
     """What some requests do instead, with their fractions: a balancer's other server, or a cache miss."""
+    call: str = ""
+    """Its name on the wires, such as ``UPDATE stock``."""
+    gaps: tuple[float, ...] = ()
+    """The fractions of its own time that pass before each group of calls, and after the last."""
+
+    @property
+    def pieces(self) -> tuple[float, ...]:
+        """The ``gaps``.  If they are unknown, all its own time comes first."""
+        return self.gaps if len(self.gaps) == len(self.calls) + 1 else (1.0, *[0.0] * len(self.calls))
+
+    @property
+    def elapsed(self) -> float:
+        """Its seconds, including those of its calls."""
+        return self.work + self.wait + sum(max(call.elapsed for call in group) for group in self.calls)
+
+    def walk(self) -> Iterator[Span]:
+        """Itself and all nested calls."""
+        yield self
+        for group in self.calls:
+            for call in group:
+                yield from call.walk()
+
+    def holding(self, limit: Limit, request: str) -> range:
+        """The groups of its calls during which it holds a pool's connection or a lock."""
+        if limit.caller != self.service or (limit.requests and request not in limit.requests):
+            return range(0)
+        calls = [(at, call) for at, group in enumerate(self.calls) for call in group]
+        own = [at for at, call in calls if call.service == limit.callee and limit.first in ("", call.call)]
+        if not own or limit.kind == "pool":
+            return range(own[0], own[-1] + 1) if own else range(0)
+        ends = (at for at, c in calls if at >= own[0] and (c.service, c.call) == (limit.callee, limit.last))
+        return range(own[0], next(ends, own[0]) + 1)
 
     def ways(self) -> list[tuple[float, Span]]:
         """Itself and its alternatives, with their fractions."""
@@ -62,6 +97,10 @@ class Learned(Record, frozen=True, kw_only=True):
     weight: float
     """Its frequency relative to the other kinds."""
     span: Span
+    samples: tuple[Span, ...] = ()
+    """Single requests, each as the span of its client."""
+    later: dict[str, float] = {}
+    """By service, the core seconds for which the answer does not wait."""
 
 
 class Checked(Record, frozen=True, kw_only=True):
@@ -74,6 +113,10 @@ class Checked(Record, frozen=True, kw_only=True):
     live: float
     spread: float = 0.0
     """The median relative difference between two live rounds."""
+    setup: str = ""
+    """How the setup differed from the one that was measured."""
+    replicated: str = ""
+    """The service that had more processes in it."""
 
     @property
     def error(self) -> float:
@@ -100,6 +143,12 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
     other_programs_percent: float | None = None
     date: str
     environment: Environment
+    capacity: Capacity | None = None
+    """For a user's own system: its limits."""
+    pace: float = 1.0
+    """The factor of its times under saturation, when threads wait for each other, but need no waking."""
+    fingerprints: dict[str, str] = {}
+    """By service, what it was when it was measured."""
 
     @property
     def exit_code(self) -> int:
@@ -113,6 +162,10 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
         worst: dict[str, float] = {}
         for figure in dict.fromkeys(one.figure for one in self.checked):
             seen = [one for one in self.checked if one.figure == figure]
+            if self.requests and not all(one.setup and abs(one.error) <= TOLERATED for one in seen):
+                continue
+            if figure == "capacity" and self.capacity and not self.capacity.limit:
+                continue
             noise = max(LIVE, *(one.spread for one in seen))
             worst[figure] = math.hypot(max(abs(one.error) for one in seen), noise)
         return {figure: round(error, 2) for figure, error in worst.items()}

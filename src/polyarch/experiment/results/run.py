@@ -250,6 +250,12 @@ class Prediction(Record, frozen=True, kw_only=True, omit_defaults=True):
     some role was never measured."""
     beyond: tuple[str, ...] = ()
     """The roles that were never measured."""
+    live: str = ""
+    """For a user's own system: the command that measures the same."""
+    doubt: str = ""
+    """Why there are no ``errors`` for it."""
+    refused: bool = False
+    """Whether the doubt is so strong that no figure is given."""
 
 
 class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
@@ -390,6 +396,8 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
             return 130
         if self.targets and not any(verdict.broken for verdict in self.verdicts):
             return decided(self.targets)
+        if self.predicted and self.predicted.refused:
+            return 3
         return exit_code(self.verdicts, self.operations_by_kind)
 
     @property

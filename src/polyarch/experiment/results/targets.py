@@ -179,12 +179,32 @@ def judge(targets: Sequence[Target], record: Any) -> tuple[Judged, ...]:
         if target.part and value is not None:
             attempted = _value(record, f"{target.path.rpartition('.')[0]}.attempted")
             value = value / attempted if attempted else None
+        if doubt := _doubt(target, value, record):
+            judged.append(Judged(target.text, None, None, target.unit, doubt))
+            continue
         met = None if value is None else bool(_RELATIONS[target.relation](value, target.value))
         shown = value * 100 if value is not None and target.unit == "%" else value
         measured = None if shown is None else float(f"{shown:.6g}")
         reason = _reason(target.path, record) if met is None else ""
         judged.append(Judged(target.text, met, measured, target.unit, reason))
     return tuple(judged)
+
+
+def _doubt(target: Target, value: float | None, record: Any) -> str:
+    """Why the model of a user's own system cannot decide a target; empty if it can, or if there is none."""
+    made = getattr(record, "predicted", None)
+    if made is None or not made.live:
+        return ""
+    is_open = getattr(record, "rate_per_s", None) is not None
+    if is_open and target.path == "throughput_per_s" and made.errors:
+        return ""  # far from saturation, that is the rate
+    figure = "p50" if is_open and target.path == "latency_ms.p50" else ""
+    if (error := made.errors.get("capacity" if "throughput" in target.path else figure)) is None:
+        return "the model does not predict it"
+    ends = () if value is None else (value * (1 - error), value / (1 - error))
+    if len({_RELATIONS[target.relation](end, target.value) for end in ends}) > 1:
+        return "it lies within the error of the prediction"
+    return ""
 
 
 def _reason(path: str, record: Any) -> str:

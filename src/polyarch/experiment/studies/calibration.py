@@ -27,7 +27,7 @@ import msgspec
 from polyarch.core.control import Experimenter
 from polyarch.core.placement import Placement
 from polyarch.experiment.load.generator import Load
-from polyarch.experiment.results.profile import Checked, Learned, Profile
+from polyarch.experiment.results.profile import Checked, Profile
 from polyarch.experiment.results.run import environment
 from polyarch.experiment.studies.saturation import Effort, Saturated, saturated, throughput
 from polyarch.experiment.trial.aggregate import latency_of
@@ -73,49 +73,14 @@ def check_quiet() -> None:
         )
 
 
-class Calibration:
-    """The steps of a calibration that depend on the kind of system; here, for one made of nodes."""
-
-    most_clients = 256
-
-    def __init__(self, question: Question) -> None:
-        self.question = question
-        self.requests: tuple[Learned, ...] = ()
-        self.roles: dict[str, Costs] = {}
-        """What is known about the roles' costs before the fit."""
-
-    def prepare(self, trial: Trial) -> None:
-        """Called before the first load."""
-
-    def watching(self, trial: Trial) -> contextlib.AbstractContextManager[None]:
-        """The context in which the loads are measured."""
-        return contextlib.nullcontext()
-
-    def overhead(self, trial: Trial) -> dict[str, float]:
-        """Core seconds that helper programs have used so far, by name; they count as the clients'."""
-        return {}
-
-    def restarts(self, trial: Trial) -> dict[str, float]:
-        """Seconds that a restart takes, by role."""
-        return _restarts(trial)
-
-    def simulated(self) -> Question:
-        """The settings of the simulations whose costs are fitted."""
-        return self.question
-
-
-def calibrate(question: Question, kind: type[Calibration] = Calibration) -> Profile:
+def calibrate(question: Question) -> Profile:
     """Measure a system live (the ``question`` is on ``local``), and determine its costs."""
-    elsewhere, steps = Elsewhere(), kind(question)
+    elsewhere = Elsewhere()
     with elsewhere.watch(), contextlib.closing(Trial(question)) as trial:
-        steps.prepare(trial)
-        capacity = saturated(trial, Effort(seconds=1.0, most_clients=steps.most_clients))
+        capacity = saturated(trial, Effort(seconds=1.0, most_clients=256))
         learned, checked = _loads(capacity, *LEARNED), _loads(capacity, *CHECKED)
-        with steps.watching(trial):
-            rounds = [
-                [observe(trial, load, steps.overhead) for load in (*learned, *checked)] for _ in range(ROUNDS)
-            ]
-        restarts = steps.restarts(trial)
+        rounds = [[observe(trial, load) for load in (*learned, *checked)] for _ in range(ROUNDS)]
+        restarts = _restarts(trial)
     live = list(map(_median, zip(*rounds)))
     flush, flush_work = asyncio.run(_flush_seconds())
     machine = Machine(
@@ -123,11 +88,10 @@ def calibrate(question: Question, kind: type[Calibration] = Calibration) -> Prof
         latency=LOOPBACK,
         flush=flush,
         flush_work=flush_work,
-        roles=steps.roles,
+        roles={},
         restarts=restarts,
     )
-    simulated = steps.simulated()
-    machine = learn(simulated, machine, learned, live[: len(learned)])
+    machine = learn(question, machine, learned, live[: len(learned)])
     again = list(zip(*rounds))[len(learned) :]
     return Profile(
         architecture=question.called,
@@ -135,8 +99,7 @@ def calibrate(question: Question, kind: type[Calibration] = Calibration) -> Prof
         parameters={**question.architecture.values, **question.job.values},
         nodes=trial.nodes(),
         machine=machine,
-        requests=steps.requests,
-        checked=tuple(_compared(checked, again, _simulated(simulated, machine, checked))),
+        checked=tuple(_compared(checked, again, _simulated(question, machine, checked))),
         other_programs_percent=elsewhere.percent,
         date=datetime.date.today().isoformat(),
         environment=environment(),
@@ -217,7 +180,7 @@ def _compared(
             )
 
 
-def observe(trial: Trial, load: Load, overhead: Callable[[Trial], dict[str, float]] = lambda _: {}) -> _Seen:
+def observe(trial: Trial, load: Load) -> _Seen:
     """Put a system under load, and measure its roles' processor time."""
     roles = {name: role.name for role in trial.system.roles.values() for name in role.process_names()}
     kernel = getattr(trial.session, "kernel", None)
@@ -229,7 +192,7 @@ def observe(trial: Trial, load: Load, overhead: Callable[[Trial], dict[str, floa
     def look() -> tuple[dict[str, float], ...]:
         known = {name: p for name, p in processes.items() if isinstance(p, CalibratedProcess)}
         counts = [{name: getattr(p, what) for name, p in known.items()} for what in ("events", "wakes")]
-        return trial.perform(ask) | overhead(trial), *counts
+        return trial.perform(ask), *counts
 
     def of_roles(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, float]:
         found: dict[str, float] = {}
@@ -271,14 +234,6 @@ def _better(machine: Machine, pairs: Sequence[tuple[_Seen, _Seen]]) -> Machine:
                 now = msgspec.structs.replace(now, work=now.work * statistics.median(ratios))
             roles[role] = now
             continue
-        if role in machine.roles and not now.event:  # a user's own program: only its work is known
-            rows = []
-            for live, seen in pairs:
-                wakes = seen.wakes[role]
-                rows.append(((seen.spent[role] - wakes * now.wake) / now.work, wakes, live.spent[role]))
-            work, wake = fitted(rows)
-            roles[role] = Costs(work=max(work, 0.1), wake=wake, switch=now.switch)
-            continue
         rows, known = [], []
         for live, seen in pairs:
             events, wakes = seen.events[role], seen.wakes[role]
@@ -287,7 +242,6 @@ def _better(machine: Machine, pairs: Sequence[tuple[_Seen, _Seen]]) -> Machine:
             known.append(own)
         event, wake = fitted(rows, known)
         roles[role] = Costs(event=max(event, 1e-7), wake=wake)  # events without a cost are not counted
-    _slow_down(roles, *pairs[-1])
     return msgspec.structs.replace(machine, roles=roles)
 
 
@@ -323,19 +277,6 @@ def _scaled(machine: Machine, work: float, wake: float, flush: float, wait: floa
 
 def _log_ratio(simulated: float, live: float) -> float:
     return math.log(simulated / live) if simulated > 0 and live > 0 else 0.0
-
-
-def _slow_down(roles: dict[str, Costs], live: _Seen, seen: _Seen) -> None:
-    """If a user's own program is slower under saturation than its computation explains, its threads wait for
-    each other: reduce its parallelism."""
-    alone = [
-        role for role, one in roles.items() if not one.event and not one.parallel and seen.events.get(role)
-    ]
-    if alone and (most := live.throughput) and seen.throughput:
-        role = max(alone, key=lambda role: seen.spent[role])
-        slower = 1 / most - 1 / seen.throughput
-        switch = max(0.0, roles[role].switch + slower)
-        roles[role] = msgspec.structs.replace(roles[role], switch=switch)
 
 
 def fitted(rows: Sequence[tuple[float, float, float]], known: Sequence[float] = ()) -> tuple[float, float]:

@@ -22,10 +22,12 @@ import msgspec
 
 from polyarch.core import Architecture, Record
 from polyarch.core.control import Caused
+from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.results.run import (
     Cost,
@@ -41,6 +43,7 @@ from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
 from polyarch.experiment.studies.saturation import Effort, Saturated, at_saturation, saturated, throughput
 from polyarch.experiment.trial.aggregate import backlog_in, cost_of, latency_of, outcomes_of
+from polyarch.experiment.trial.prediction import prediction_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import spread_out
@@ -136,6 +139,8 @@ class ScalePoint(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Their outcomes, in all rounds together."""
     targets: tuple[Judged, ...] = ()
     """The targets for this size."""
+    predicted: Prediction | None = None
+    """As in a ``RunRecord``."""
 
 
 class Scale(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
@@ -168,6 +173,12 @@ class Scale(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     environment: Environment
     interrupted: bool = False
     """Whether Ctrl-C ended it before all sizes were measured in all rounds."""
+    service: str = ""
+    """Of a user's own system that ran live: the service that was scaled."""
+    limit: Limit | None = None
+    """What limits its smallest size; with a profile, the size that was measured."""
+    capacity: Capacity | None = None
+    """The measurements that show this."""
 
     @property
     def exit_code(self) -> int:
@@ -192,6 +203,11 @@ def size_parameter(kind: type[Architecture]) -> str | None:
 def scale(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, *, parameter: str) -> Scale:
     """Measure and fit.  ``ask``: returns the question for a size."""
     question = ask(sizes[0])
+    predicted = {
+        n: prediction_of(ask(n), "capacity", "scale") for n in sizes if question.options.get("profile")
+    }
+    if refused := next((one for one in predicted.values() if one.refused), None):
+        raise BadUse(f"there is no prediction: {refused.doubt}; measure it with {refused.live}")
     if question.runtime == "sim":  # they do not disturb each other, so use all cores
 
         def in_silence(size: int) -> ScalePoint:
@@ -214,9 +230,11 @@ def scale(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, 
         found = _in_turn(ask, sizes, effort)
     values = {**question.architecture.values, **question.job.values}
     about: dict[str, Any] = {}
-    if profile := question.options.get("profile"):
+    if predicted:
         about["placement"] = placement("sim", question.placement.together).partition(";")[0]
-        about["predicted"] = tuple(profile.prediction(ask(size).architecture.system()) for size in sizes)
+        about["limit"] = (measured := question.options["profile"].capacity) and measured.limit
+        about["predicted"] = tuple(predicted.values())
+        found = [msgspec.structs.replace(point, predicted=predicted[point.size]) for point in found]
     elif costs := source_of_costs(question.options, question.job):
         about["placement"] = placement("sim", question.placement.together).partition(";")[0]
         about["costs"] = costs

@@ -31,6 +31,7 @@ from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate, waiting
 from polyarch.experiment.trial.judge import Findings, examine, heal, judge, run_audit, wait_until_ready
 from polyarch.experiment.trial.power import prepare_power_cuts, results_of_power_cuts
+from polyarch.experiment.trial.prediction import predicted
 from polyarch.experiment.trial.rules import ask_progress, ask_rules, deadlines_of
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.faults.spec import Fault, inject, lasts
@@ -581,7 +582,6 @@ def record_of(
         restart_s=trial.restarts,
         costs=source_of_costs(q.options, q.job),
         regions=dict(trial.session.regions),
-        predicted=None if trial.profile is None else trial.profile.prediction(trial.system),
         machines=trial.session.hosts(),
         faults=tuple(q.faults),
         churn=tuple(churning.done() for churning in trial.churn),
@@ -597,4 +597,4 @@ def record_of(
     )
     if q.recording is not None and trial.recorder is not None:
         q.recording(recording_of(trial.recorder, record, load.duration, q.job.expected_refusals))
-    return record
+    return predicted(record, q, Trial)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
@@ -11,10 +11,12 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.record import Diagnosis, Finding, Part
 from polyarch.diagnosis.ways import WAYS
+from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report import wiring
 from polyarch.report.charts import drawing, text
 from polyarch.report.document import Cell, Picture
+from polyarch.report.limits import limit_name
 
 _USERS = "(users)"  # no service can have this name
 _HEIGHT, _LETTERS, _IN_A_ROW = 50, 22, 5
@@ -100,7 +102,32 @@ def service_map(found: Diagnosis, judge: Judge) -> Picture | None:
     }
     hosts = (Part(name=name, what="", processes=1, ports=(), start_s=0.0) for name in sorted(outside))
     found = replace(found, parts=(*found.parts, *hosts))
-    wires = calls(found)
+    states = {part.name: state_of(part, found, judge) for part in found.parts}
+    return Picture(
+        "", _KEY, _drawn("Services and their findings", calls(found), found.parts, states), wide=True
+    )
+
+
+def limit_map(capacity: Capacity, processes: Mapping[str, int]) -> Picture:
+    """The services that requests reach, with their limits."""
+    wires: wiring.Wiring = {_USERS: {}, **{callee: {} for _, callee in capacity.calls}}
+    for caller, callee in capacity.calls:
+        if caller != callee:
+            wires[caller if caller in wires else _USERS][callee] = None
+    states = {name: State("unknown", "") for name in wires if name != _USERS}
+    for limit in (*reversed(capacity.others), capacity.limit):
+        if limit and limit.service in states:
+            words = f"{limit.kind}, {limit.slots} at a time"
+            colour, words = ("lost", f"the limit: {words}") if limit == capacity.limit else ("risk", words)
+            states[limit.service] = State(colour, words, limit_name(limit))
+    parts = [
+        Part(name=name, what="", processes=processes.get(name, 1), ports=(), start_s=0.0) for name in states
+    ]
+    key = "Red: the limit. Yellow: another limit that was counted. Arrows are the calls that were seen."
+    return Picture("", key, _drawn("Services and their limits", wires, parts, states), wide=True)
+
+
+def _drawn(title: str, wires: wiring.Wiring, parts: Sequence[Part], states: Mapping[str, State]) -> str:
     called = {target for targets in wires.values() for target in targets}
     alone = [name for name, targets in wires.items() if not targets and name not in called]
     at, marks, width, height = wiring.laid_out({n: t for n, t in wires.items() if n not in alone}, _HEIGHT)
@@ -112,13 +139,11 @@ def service_map(found: Diagnosis, judge: Judge) -> Picture | None:
     x, y = at[_USERS]
     marks.append(text(x + wiring.BOX - 8, y + 4, "users", "end", 'font-size="14"'))
     margin = min(x + wiring.BOX - 56, *(left - 6 for name, (left, _) in at.items() if name != _USERS))
-    states = {part.name: state_of(part, found, judge) for part in found.parts}
-    for part in found.parts:
+    for part in parts:
         marks += _box(part, states[part.name], *at[part.name])
     said = "; ".join(f"{name}: {state.words}" for name, state in states.items())
     marks = [f'<g transform="translate({-margin:g})">', *marks, "</g>"]
-    svg = drawing("Services and their findings", said, width - margin, height, marks)
-    return Picture("", _KEY, svg, wide=True)
+    return drawing(title, said, width - margin, height, marks)
 
 
 def _box(part: Part, state: State, x: float, y: float) -> Iterator[str]:

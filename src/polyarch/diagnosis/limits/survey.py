@@ -1,0 +1,102 @@
+"""Measures a running system: its capacity, its requests and its limits."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple, cast
+
+from msgspec.structs import replace
+
+from polyarch.components.base import ComponentError
+from polyarch.diagnosis.limits import loading
+from polyarch.diagnosis.limits.counting import counted
+from polyarch.diagnosis.limits.naming import capacity_of, spans_of
+from polyarch.diagnosis.limits.sampling import learned, sampled
+from polyarch.diagnosis.limits.slots import limits_in
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results.limits import Capacity
+from polyarch.experiment.results.profile import Learned, Span
+from polyarch.experiment.studies.scale import Scale
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.system import OwnSystem
+from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.hints import say
+
+_NOTHING = 2e-5
+"""Less processor time per request is not worth a span."""
+
+
+class Survey(NamedTuple):
+    """All that is measured of one setup."""
+
+    capacity: Capacity
+    requests: list[Learned]
+    loaded: loading.Loaded
+
+
+def survey(trial: Trial, most_clients: int | None = None) -> Survey:
+    """Measure the system of a trial."""
+    loaded = loading.saturate(trial, most_clients or loading.MOST_CLIENTS)
+    client = loaded.processor.get(CLIENT, 0.0) + loaded.forwarding
+    requests = with_work(sampled(trial), {**loaded.processor, CLIENT: client})
+    limits = limits_in(counted(trial, requests), trial.nodes())
+    return Survey(capacity_of(loaded, requests, limits, trial.nodes()), requests, loaded)
+
+
+def with_work(requests: Sequence[Learned], processor: Mapping[str, float]) -> list[Learned]:
+    """Spread each service's processor time over its own time.  What does not fit there follows the answer."""
+    own: dict[str, float] = defaultdict(float)
+    for _, often, span in spans_of(requests):
+        own[span.service] += often * span.wait
+
+    def split(span: Span) -> Span:
+        work = (
+            span.wait * min(1.0, processor.get(span.service, 0.0) / own[span.service]) if span.wait else 0.0
+        )
+        calls = tuple(tuple(map(split, group)) for group in span.calls)
+        return replace(span, work=round(work, 7), wait=round(span.wait - work, 7), calls=calls)
+
+    rest = {name: round(more, 7) for name, s in processor.items() if (more := s - own[name]) > _NOTHING}
+    return [
+        replace(learned(one.request, one.weight, list(map(split, one.samples))), later=rest)
+        for one in requests
+    ]
+
+
+def doubled(question: Question, service: str) -> Question | None:
+    """The question with twice the processes of a service; None unless that is a program of the user's."""
+    own = cast("OwnSystem", question.architecture)
+    before = {one.name: one.replicas for one in own.description.services}
+    if not any(
+        one.name == service and not one.what and one.replicas <= 32 for one in own.description.services
+    ):
+        return None
+    changed = OwnSystem(**{**own.values, "replicated": service, "replicas": 2 * before[service]})
+    if any(one.replicas != before[one.name] for one in changed.description.services if one.name != service):
+        return None  # only one service can differ from the file
+    return dataclasses.replace(question, architecture=changed, options=dict(question.options))
+
+
+def with_limit(scale: Scale, question: Question, clients: int | None) -> Scale:
+    """The result of ``scale`` with the limit of its smallest size, which is that of the ``question``."""
+    own, most = cast("OwnSystem", question.architecture), clients or loading.MOST_CLIENTS
+    scale = replace(scale, service=own.replicated or own.front_service)
+    try:
+        with contextlib.closing(Trial(question)) as trial:
+            capacity = survey(trial, most).capacity
+        scale = replace(scale, limit=(limit := capacity.limit), capacity=capacity)
+        is_untried = limit and limit.service != scale.service and limit.kind != "cores"
+        if limit and is_untried and (remedy := doubled(question, limit.service)):
+            with contextlib.closing(Trial(remedy)) as trial:
+                if not (more := loading.saturate(trial, 2 * most)).unsaturated:
+                    scale = replace(scale, capacity=replace(capacity, doubled_per_s=round(more.per_s, 1)))
+    except (SessionError, ComponentError) as error:
+        say(f"the search for the limit ended early: {error}")
+    except KeyboardInterrupt:
+        raise Interrupted(replace(scale, interrupted=True)) from None
+    return scale

@@ -1,0 +1,86 @@
+"""Says what limits a user's own system."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from polyarch.experiment.results.limits import Capacity, Limit
+from polyarch.measure.machine import BUSY
+from polyarch.report.charts import Axis, Line, lines
+from polyarch.report.document import Picture
+from polyarch.report.figures import counted, number
+
+_HELPS = 1.2
+"""A smaller gain may be the difference between two live runs."""
+
+
+def limit_name(limit: Limit) -> str:
+    """``web's pool of 8 connections to db``"""
+    owner = "the load generator" if limit.service == "client" else limit.service
+    if limit.kind == "cores":
+        return (
+            f"this machine's {counted(limit.slots, 'core')}, of which {owner} uses more than the other parts"
+        )
+    if limit.kind == "thread":
+        return f"{owner}, which computes on one core at a time"
+    if limit.evidence == "little":
+        return f"{owner}, which serves about {counted(limit.slots, 'request')} at a time"
+    if limit.kind == "pool":
+        return f"{owner}'s pool of {counted(limit.slots, 'connection')} to {limit.callee}"
+    if limit.kind == "lock":
+        return f"{'a lock' if limit.slots == 1 else f'about {limit.slots} locks'} in {owner}"
+    doubt = f" (or {'connections' if limit.slots > 1 else 'connection'})" if limit.may_be_pool else ""
+    return f"{owner}'s {counted(limit.slots, 'worker')}{doubt}"
+
+
+def _evidence(limit: Limit) -> str:
+    time = f"{number(float(f'{limit.held_ms:.2g}'))} ms"
+    if limit.evidence == "processor":
+        return ""
+    if limit.evidence == "little":
+        return f", for {time} each. That number is not a count, but an estimate by Little's law"
+    held = f", {'which' if limit.slots == 1 else 'each of which'} a request holds for {time}"
+    if limit.kind != "lock":
+        return held
+    last = limit.last.partition(" of ")[0]
+    return f"{held} during {last}" if limit.first == limit.last else f"{held} from {limit.first} to {last}"
+
+
+def replica_sentence(service: str, sizes: tuple[int, int], before: float, after: float) -> str:
+    """What more processes of a service were measured to do."""
+    more = (
+        f"A second replica of {service}" if sizes == (1, 2) else f"Running {sizes[1]} replicas of {service}"
+    )
+    return f"{more} {'helps' if after > _HELPS * before else 'does not help'} (measured: {number(after)}/s)."
+
+
+def limit_sentences(capacity: Capacity, per_s: float, tried: Sequence[str] = ()) -> str:
+    """The throughput, its limit, the remedies that were ``tried``, and the next limit."""
+    limit = capacity.limit
+    said = [f"It handles {'' if capacity.saturated else 'at least '}{number(per_s)} requests/s."]
+    if limit is None:
+        said.append(f"Its limit is not known: {capacity.unknown}.")
+    else:
+        said.append(f"The limit is {limit_name(limit)}{_evidence(limit)}.")
+    said += tried
+    if capacity.others:
+        which = "next" if limit else "tightest"
+        said.append(f"The {which} limit that was counted is {limit_name(capacity.others[0])}.")
+    return " ".join(said)
+
+
+def disturbances(capacity: Capacity | None) -> list[str]:
+    """A warning if the machine was busy."""
+    if capacity is None or (busy := capacity.other_programs_percent or 0.0) <= BUSY:
+        return []
+    return [f"other programs used {busy:.0f} % of the processors, so the figures and the limit may be wrong"]
+
+
+def load_picture(capacity: Capacity) -> Picture:
+    """Latency against load."""
+    curve = capacity.curve
+    return lines(
+        "Mean latency against load (ms)", "The clients double from each point to the next.",
+        Axis("requests/s"), Axis("ms"),
+        [Line("measured", [p.throughput_per_s for p in curve], [p.mean_ms for p in curve])],
+    )  # fmt: skip
