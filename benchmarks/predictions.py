@@ -5,7 +5,7 @@ one kind of limit, which must be named rightly.  It takes about two minutes each
 
     python benchmarks/predictions.py --json out/benchmarks/predictions.json
     python benchmarks/predictions.py --only lock,pool
-    python benchmarks/predictions.py out/real/*/compose.yaml    # also those of make real; put them on the PATH
+    python benchmarks/predictions.py out/real/*/compose.yaml    # those of make real too, if on the PATH
 
 ``calibrate`` checks its model against similar changes, without fitting it to them, and refuses if it is far
 off.  So read the errors together with the number of refusals.

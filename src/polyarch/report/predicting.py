@@ -154,6 +154,7 @@ def profile_document(made: Profile) -> Document:
                 (name, service, number(1e3 * work * machine.costs(service).work), number(1e3 * wait))
                 for name, service, work, wait in parts
             ],
+            folds=True,
         )  # fmt: skip
     else:
         costs = Grid(

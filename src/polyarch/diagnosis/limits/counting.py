@@ -53,16 +53,18 @@ class _Bursts:
         self.unanswered: Counter[Call] = Counter()
 
     async def run(self, x: Experimenter) -> list[Count]:
-        counts = []
+        counts, burst = list[Count](), BURST
         for site in sites_of(self.request.span):
-            count = await self._count(x, site)
+            count = await self._count(x, site, burst)
             if count.waits_in_caller and not site.before:
                 count = count._replace(has_free_worker=await self._has_free_worker(x, count))
+            if not counts and count.has_free_worker is False:  # no more than its workers get any further
+                burst = count.reached + 2 * _WAVE
             counts.append(count)
         return counts
 
-    async def _count(self, x: Experimenter, site: Site) -> Count:
-        await self._prepare(x, BURST)
+    async def _count(self, x: Experimenter, site: Site, burst: int) -> Count:
+        await self._prepare(x, burst)
         await self._hold(site)
         is_full, end = False, x.now + _HELD
         while self.ready and not is_full and x.now + self.quiet < end:

@@ -102,6 +102,8 @@ def _limit(
     computes = loaded.processor.get(service, 0.0) >= _COMPUTES * own
     if explaining:
         return explaining[0]
+    if service not in loaded.parallel and used.get(service, 0.0) >= _EXPLAINS * processes.get(service, 1):
+        return Limit(service=service, kind="thread", slots=1, evidence="processor")  # threads pass a lock on
     if computes and machine + (loaded.other_programs_percent or 0.0) / 100 >= _FULL:
         return cores
     slots = loaded.per_s * own / processes.get(service, 1)
