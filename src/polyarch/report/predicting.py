@@ -175,6 +175,7 @@ def profile_document(made: Profile) -> Document:
         for one in made.checked
     ]
     busy, tried = made.other_programs_percent, "setup" if made.capacity else "load"
+    others = "" if busy is None else f"; other programs used {number(busy)} % of the processors"
     answer = [limit_sentences(made.capacity, made.capacity.per_s)] if made.capacity else []
     if errors:
         answer += [f"Simulations with it predict {' and '.join(errors)}.", UNPREDICTED]
@@ -182,7 +183,7 @@ def profile_document(made: Profile) -> Document:
         answer.append(f"Live runs did not confirm the model, so it predicts no {' and no '.join(lacking)}.")
     return Document(
         title=f"{made.architecture}: what it costs on this machine",
-        about=f"{made.job}, {made.date}; other programs used {number(busy or 0)} % of the processors",
+        about=f"{made.job}, {made.date}{others}",
         answer=answer,
         brief=[
             costs,
