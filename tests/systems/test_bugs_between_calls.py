@@ -197,10 +197,14 @@ def test_a_large_table_sqlite_and_a_retry_are_seen_live(namespaces, tmp_path, mo
 def test_a_load_with_a_fault_is_judged_by_its_totals(namespaces):
     found = pa.run(
         PROJECT / "compose.yaml", on="local", ask="POST /retried_counter/1", faults="mute:redis@0.5-1.5",
-        duration=2, rate=10, expect="twice=0",
+        duration=2, rate=10, expect=["twice=0", "lost=0"],
     )  # fmt: skip
     (broken,) = (one for one in found.verdicts if one.broken)
-    assert (found.exit_code, found.targets[0].met) == (1, False)
+    assert found.exit_code == 1
+    assert {one.target: one.met for one in found.targets[1:]} == {
+        "findings.twice=0": False,
+        "findings.lost=0": True,
+    }
     assert broken.detail.endswith(f"instead of {5 * found.operations.attempted}")
 
 

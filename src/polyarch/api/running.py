@@ -131,7 +131,7 @@ def run(
             asked = Examination(**vars(diagnosing))
             asked.check(question, examined=examined)
             of_findings, expect = (
-                expectations(expect) if examined else expectations(expect, ("twice", "partial") * own)
+                expectations(expect) if examined else expectations(expect, ("lost", "twice", "partial") * own)
             )
         else:
             diagnosing.refuse()

@@ -117,6 +117,8 @@ class OwnTrial(Trial):
 def held_to(targets: Sequence[str], run: RunRecord) -> RunRecord:
     """The record with its targets for findings, such as ``twice=0``.  A broken verdict counts as one."""
     verdicts = {kind: one for kind, name in _VERDICTS.items() for one in run.verdicts if one.name == name}
+    if "lost" not in verdicts:  # nothing is written, so lost=0 is only about requests
+        targets = [one for one in targets if not one.strip().startswith("lost")]
     findings = [
         Finding(kind=kind, part="", fault="", evidence=one.detail, repeat="", advice="")
         for kind, one in verdicts.items()

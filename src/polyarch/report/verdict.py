@@ -91,6 +91,10 @@ def targets(judged: Mapping[str, Sequence[Judged]]) -> list[str]:
     for at, target in enumerate(next(iter(judged.values()), ())):
         found = {name: one[at] for name, one in judged.items()}
         if len(found) == 1:
+            if target.met and any(
+                one.target == f"findings.{target.target}" for one in next(iter(judged.values()))
+            ):
+                continue  # lost=0 is about requests and about data, and gets one verdict
             value = (
                 f" ({number(target.measured)} {target.unit}".rstrip() + ")"
                 if target.measured is not None

@@ -144,6 +144,11 @@ def _availability(choice: Choice, best: Sized) -> Iterator[str]:
 
 
 def _needs(choice: Choice, best: Sized) -> Iterator[str]:
+    for role, size in best.roles.items():
+        parts = best.utilisation.get(role, {})
+        scarcest = max(parts, key=parts.__getitem__, default="")
+        if size.machines > max(2, choice.zones) and scarcest.endswith(("workers", "pool")):
+            yield f"The scarcest resource of {role} is its {scarcest}, so a higher limit may save machines."
     name = max(best.roles, key=lambda name: sum(best.roles[name].needs.values()), default="")
     if name and (needs := best.roles[name].needs):
         nouns = {"workers": "worker", "pool": "database connection"}
