@@ -53,6 +53,9 @@ def main() -> None:
             page, checks.recording(str(GONE.relative_to(DOCS.parent)), search.load(GONE), {}), "write-is-gone"
         )
         live(page)
+        report = pa.choose(Path("examples/tickets.yaml")).report(Path(folder, "choice"))
+        page.goto(report.as_uri())
+        page.screenshot(path=DOCS / "view-choice.png", clip={"x": 0, "y": 0, "width": 1180, "height": 630})
         browser.close()
 
 

@@ -93,7 +93,7 @@ class Gap(Record, frozen=True, omit_defaults=True):
 def ignoring(entries: Sequence[str]) -> str:
     """The sentence that says how to leave some data out, with a space before it."""
     listed = ", ".join(json.dumps(one, ensure_ascii=False) for one in dict.fromkeys(entries) if one)
-    return f" If that does not matter, set ignore: [{listed}]." if listed else ""
+    return f" If this data need not be exact, set ignore: [{listed}]." if listed else ""
 
 
 class Race(Record, frozen=True, kw_only=True):
