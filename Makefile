@@ -6,7 +6,7 @@
 #   make test    the quick tests; without Linux, only those of the simulator
 #   make test-all  also the long repetitions and matrices, and the laws
 #   make readme-test  in a fresh clone: install as the README says, and run its commands
-#   make systems  other people's programs, run unmodified and broken; under 10 minutes
+#   make systems  other people's programs, run unmodified and broken
 #   make real    six released applications, from polyarch init to an answer (see real.mk)
 #   make docker-test  --on docker, on a private engine that it installs and starts; needs root and Debian
 #                (ENGINE=podman tries Podman; make docker-bench measures there)
@@ -146,7 +146,7 @@ pictures: $(INSTALLED_BROWSER)
 	$(BIN)/python docs/pictures.py
 
 systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS)
-	$(WITH_PROGRAMS) $(BIN)/python -m pytest -m systems --durations 0 tests/systems tests/releases tests/machines tests/runtimes/test_isolation.py tests/architectures/test_edges.py
+	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m systems --durations 20 tests/systems tests/releases tests/machines tests/runtimes/test_isolation.py tests/architectures/test_edges.py
 
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m docker --durations 10 tests/engine'

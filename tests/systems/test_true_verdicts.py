@@ -95,7 +95,9 @@ def test_a_cache_does_not_hide_writes_that_the_store_has_missed(project):
     services = {"web": WEB, "cache": REDIS, "store": DURABLE}
     found = run(project, services, ask="POST /{unique} => GET /{unique}", parts="cache,store")
     assert (found.findings[0].kind, found.exit_code) == ("lost", 1)
-    assert "--parts cache,store " in found.findings[0].repeat
+    by_totals, by_read_backs = (one for one in found.findings if one.kind == "lost")
+    assert (by_totals.part, by_totals.cause) == ("store", "totals")
+    assert "--parts cache,store " in by_read_backs.repeat
 
 
 RETRYING = """
@@ -112,15 +114,19 @@ serve(answer)
 """
 
 
-def test_a_retried_write_is_a_risk_without_any_audit(project):
+def test_a_retried_write_is_found_without_any_audit(project):
     (project / "shop.py").write_text(RETRYING)
     services = {
         "web": program("python3 shop.py", ports=["8000:8000"]),
         "bank": program("python3 web.py", expose=["8000"]),
     }
     found = run(project, services, ask="POST /pay", parts="bank", quick=False, fault_kinds="mute")
-    assert kinds(found) == [("down", "bank", "single"), ("risk", "bank", "retry")]
-    assert "web sent POST / to bank" in found.findings[1].evidence
+    assert kinds(found) == [
+        ("twice", "bank", "outside-retry"),
+        ("down", "bank", "single"),
+        ("risk", "bank", "retry"),
+    ]
+    assert "web sent POST / to bank" in found.findings[2].evidence
 
 
 FRAGILE = """

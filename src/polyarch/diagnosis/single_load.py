@@ -16,7 +16,7 @@ from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.runner.changes import Unreadable
-from polyarch.diagnosis.runner.learning import Learner, names_a_write
+from polyarch.diagnosis.runner.learning import IDLE, Learner, names_a_write
 from polyarch.diagnosis.runner.loads import Loads
 from polyarch.diagnosis.runner.outside import gaps_outside
 from polyarch.diagnosis.runner.visits import Visitor
@@ -135,7 +135,7 @@ def held_to(targets: Sequence[str], run: RunRecord) -> RunRecord:
 async def _learn(x: Experimenter, loads: Loads) -> None:
     try:
         await _one_by_one(x, loads.visitor, USERS)  # each user's first visit may create rows of their own
-        await loads.learner.run(x, loads.visitor.users.scripts, _IDLE)
+        await loads.learner.run(x, loads.visitor.users.scripts, IDLE if loads.learner.has_workers else _IDLE)
     except Unreadable as error:
         loads.learner.failed["the load"] = str(error)
     await awaited(loads.visitor.rest())

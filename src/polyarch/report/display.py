@@ -20,9 +20,7 @@ from polyarch.experiment.studies.placement import Placed
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.studies.sweep import Sweep
 from polyarch.experiment.studies.transparency import Transparency
-from polyarch.report.checking import (
-    transactions,  # noqa: F401  (they register displays)
-)
+from polyarch.report.checking import checks, histories, stores, transactions  # noqa: F401  (their displays)
 from polyarch.report.choice.choosing import choice_document
 from polyarch.report.choice.placing import placed_document
 from polyarch.report.comparison import comparison_document, environment, run_document
