@@ -11,7 +11,7 @@ from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, number, percent, several
-from polyarch.report.limits import limit_sentences
+from polyarch.report.limits import disturbances, limit_sentences
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 _WORK = {
@@ -185,6 +185,7 @@ def profile_document(made: Profile) -> Document:
         title=f"{made.architecture}: what it costs on this machine",
         about=f"{made.job}, {made.date}{others}",
         answer=answer,
+        warnings=disturbances(made.capacity),
         brief=[
             costs,
             Grid("Simulated and live", ["validated figure", tried, "simulated", "live", "error"], checked),
