@@ -65,6 +65,7 @@ def test_slots_are_per_process_and_need_a_full_burst(is_full, has_free_worker, e
         (130, [], {"residence": IN_DB}, ("db", "dependency", 2, "little")),
         (100, [WORKERS], {"processor": {"web": 0.0095}}, ("web", "thread", 1, "processor")),
         (190, [], {"processor": {"web": 0.01}, "parallel": ("web",)}, ("web", "cores", 2, "processor")),
+        (100, [], {"residence": IN_DB | {("client", "web"): 3}}, ("web", "workers", 1, "little")),
         (40, [WORKERS], {}, None),
         (155, [WORKERS], {"unsaturated": "requests fail"}, None),
     ],

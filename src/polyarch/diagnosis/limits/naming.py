@@ -18,6 +18,8 @@ _EXPLAINS = 0.7
 """That of counted slots.  It is lower, because their times are those of a request that is alone."""
 _QUEUES = 0.5
 """Requests queue at a service if their calls to it grow by this part of a lone request's latency."""
+_MAIN = 0.25
+"""Those calls must also make up this part of what their caller has lost."""
 _COMPUTES = 0.25
 """A service needs a core more than it waits if it computes for this part of its own time."""
 
@@ -47,7 +49,8 @@ def capacity_of(
     for _, often, span in spans_of(requests):
         for call in (call for group in span.calls for call in group):
             alone[span.service, call.service] += often * call.elapsed
-    found = None if loaded.unsaturated else _limit(loaded, requests, busy, _queue(alone, loaded), processes)
+    way = _queue(alone, loaded, {limit.service for limit in busy})
+    found = None if loaded.unsaturated else _limit(loaded, requests, busy, way, processes)
     return Capacity(
         per_s=round(loaded.per_s, 1), clients=loaded.clients, saturated=not loaded.unsaturated,
         curve=loaded.curve, limit=found, others=tuple(one for one in busy if one != found),
@@ -65,17 +68,22 @@ def _held(limit: Limit, request: str, span: Span) -> float:
     return between + sum(max(call.elapsed for call in span.calls[at]) for at in groups)
 
 
-def _queue(alone: Mapping[tuple[str, str], float], loaded: Loaded) -> list[str]:
-    """The way from the client to the innermost service at which requests queue."""
+def _queue(alone: Mapping[tuple[str, str], float], loaded: Loaded, limited: set[str]) -> list[str]:
+    """The way from the client to the innermost service at which requests queue.  The ``limited`` services
+    pass only a part of their queue on."""
     latency = sum(seconds for (caller, _), seconds in alone.items() if caller == CLIENT)
-    way = [CLIENT]
+    way, outer = [CLIENT], 0.0
     while grown := {
         callee: more
         for (caller, callee), seconds in alone.items()
         if caller == way[-1] and callee not in way
         if (more := loaded.residence.get((caller, callee), 0.0) - seconds) > _QUEUES * max(latency, seconds)
     }:
-        way.append(max(grown, key=lambda name: grown[name]))
+        slowest = max(grown, key=lambda name: grown[name])
+        if way[-1] not in limited and grown[slowest] < _MAIN * outer:
+            break
+        way.append(slowest)
+        outer = grown[slowest]
     return way
 
 
