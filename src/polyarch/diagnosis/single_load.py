@@ -96,7 +96,7 @@ class OwnTrial(Trial):
         verdicts, metrics = super().verdicts(history)
         if self.stopped or self.session.losses:
             return verdicts, metrics
-        stores = Stores(Subject(self))
+        stores = self.loads.visitor.stores if self.loads else Stores(Subject(self))
         self.hosts = stores.subject.wait(stores.subject.sandbox.outside_hosts)
         for sentence in sentences(self.hosts):
             say(sentence)
