@@ -4,6 +4,7 @@ At a release, ``POLYARCH_KERNEL=python python tests/releases/calls.py tests/rele
 them in ``calls-N.json``.  A signature is written as in Python, without types and the values of defaults.
 """
 
+import enum
 import inspect
 import json
 import sys
@@ -32,6 +33,8 @@ def signatures(names):
             members = [one for one in vars(thing) if one[0] != "_"] if inspect.isclass(thing) else []
             methods = {f"{name}.{one}": getattr(thing, one, None) for one in members}
             for path, function in {name: thing, **methods}.items():
+                if isinstance(function, enum.EnumType):
+                    continue  # its signature is Python's own, and differs between versions
                 if inspect.isfunction(function) or inspect.ismethod(function) or inspect.isclass(function):
                     try:
                         found.setdefault(module, {})[path] = written(function)
