@@ -49,6 +49,15 @@ foreach (['Serial', 'Overlapping'] as $text) {
     $comments = $wpdb->get_var("SELECT count(*) FROM wp_comments WHERE comment_content = '$text'");
     echo "$text: the slugs $slugs, $comments commented\\n";
 }
+add_filter('query', function ($sql) {
+    if (str_starts_with($sql, 'UPDATE `wp_term_taxonomy`') && doing_action('transition_post_status'))
+        system(getenv('AGAIN') . ' posts');
+    return $sql;
+});
+send('posts', 'Counted');
+$count = $wpdb->get_var('SELECT count FROM wp_term_taxonomy WHERE term_id = 1');
+$posts = $wpdb->get_var('SELECT count(*) FROM wp_term_relationships WHERE term_taxonomy_id = 1');
+echo "Just before the count is stored: the category counts $count of its $posts posts\\n";
 """
 lost = set()
 

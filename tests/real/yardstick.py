@@ -34,6 +34,7 @@ KNOWN = {
         ("twice", "wp_comments"),
         ("race", "post_name"),
         ("race", "wp_comments"),
+        ("race", "wp_term_taxonomy.count"),
     ],
     "oscar": [("race", "second POST /checkout/preview/")],  # see double_click.py
     "gitea": [("partial", "action gains no row")],
