@@ -90,3 +90,12 @@ def test_the_longest_timeout_is_checked(monkeypatch, given):
     monkeypatch.setenv("POLYARCH_LONGEST_TIMEOUT", given)
     with pytest.raises(ValueError, match="takes a duration"):
         longest_timeout()
+
+
+@pytest.mark.parametrize("cause", ["user-retry", "outside-retry", "outside-work", "totals"])
+def test_what_an_earlier_release_could_not_see_is_not_compared(cause):
+    def examined(writes):
+        earlier = baseline(calls=SimpleNamespace(writes=writes))
+        return was_examined(finding("crash", cause=cause), earlier, prolonged=False, quick=False)
+
+    assert (examined(None), examined("accounted for")) == (False, True)

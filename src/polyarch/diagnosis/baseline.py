@@ -23,7 +23,7 @@ __all__ = ["expectations", "is_new", "judged", "read_baseline", "unmeasured", "w
 _READS = ("GET ", "HEAD ", "OPTIONS ", "tcp:")
 _BY_CAUSE = ("dropped-on-stop", "dead-connections", "shared-threads")
 """These are new even if requests failed or waited in the same experiment of the baseline."""
-_ACCOUNTED = ("user-retry", "no-answer", "outside-retry", "repeated-mail", "totals")
+_ACCOUNTED = ("user-retry", "no-answer", "outside-retry", "outside-work", "repeated-mail", "totals")
 """Only a release that accounts for every write looks for these."""
 _STOPS = ("fails", "hangs")
 _MANY = 10

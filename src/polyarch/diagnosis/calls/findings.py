@@ -39,6 +39,10 @@ _ADVICE = {
     ),
     "left-behind": "Look for data that the interrupted request has left behind, such as a lock.",
     "outside-retry": "Let {caller} send the same Idempotency-Key header with each attempt.",
+    "outside-work": (
+        "Let {caller} record its intent before it calls the other service, and retry with an idempotency key "
+        "until both sides agree."
+    ),
     "repeated-mail": "If a second mail does harm, let {caller} note that it was sent before it tries again.",
     "user-retry": "Store the key by which {caller} recognises a repeat in the same transaction as the work.",
     "no-answer": "Let {caller} answer with an error when this call fails.",
@@ -128,6 +132,8 @@ def _cause(result: Result) -> str:
         return "user-retry"
     if result.outcome == "twice":
         return "outside-retry" if all(one.kind.unit == "call" for one in wrong) else "retry"
+    if any(half and all(one.kind.unit == "call" for one in half) for half in (wrong, result.judgement.right)):
+        return "outside-work"
     if all(one.kind.unit == "message" for one in wrong):
         return "unsent-message"
     if not result.request.usual.is_awaited(result.aims[0].call):
