@@ -52,7 +52,7 @@ def run(
             examiner = Examiner(trial, Scripted(trial), Scope())
             examiner.prove(None)
             choice = Choice([*AT_A_CALL], quick=is_quick, races=True)
-            calls = CallFaults(examiner.breaker, Invariants(trial, examiner.stores), choice, audited=False)
+            calls = CallFaults(examiner.runner, Invariants(trial, examiner.stores), choice)
             races = Races(calls)
             for experiment in [*calls.planned(), *races.planned()] if is_quick else ():
                 experiment.run()

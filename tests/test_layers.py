@@ -178,7 +178,7 @@ MAY_IMPORT = {
     "__main__": ["cli", "compiled"],
     "compiled": [],
     "moved": ["moved"],
-    "moved.adapters": ["core", "own_systems", "blocks", "architectures"],
+    "moved.adapters": ["core", "diagnosis", "own_systems", "blocks", "architectures"],
     # L4
     "report": [
         "core",
@@ -393,7 +393,9 @@ def test_checkers_and_what_they_learn_from_need_no_sandbox_and_no_clock() -> Non
     )
     records += "diagnosis.outages", "diagnosis.parts", "diagnosis.record", "diagnosis.ways"
     records += "experiment.results", "experiment.studies.outage", "experiment.trial.spec"
-    records += "own_systems.products", "own_systems.workload.job"
+    records += "own_systems.products", "own_systems.workload.job", "own_systems.description"
+    records += "components.ledger", "diagnosis.load.costs", "own_systems.stand_ins.records"
+    records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces
     allowed = (*pure, "polyarch.core", *(f"polyarch.{name}" for name in records))
     for path in (
         path for name in ("checkers", "usual") for path in (SOURCE / "diagnosis" / name).glob("*.py")

@@ -7,10 +7,12 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.calls.aims import Aim, Call
 from polyarch.diagnosis.checkers.accounting import account
+from polyarch.diagnosis.checkers.loads import LoadChecker, why_incomparable
 from polyarch.diagnosis.checkers.races import judge_race, repeated_work
 from polyarch.diagnosis.checkers.totals import Rates, Step
 from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Timed
+from polyarch.diagnosis.outages import LiveOutage, Observed
 from polyarch.diagnosis.usual.facts import Place, facts_of
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import WAITING, Change
@@ -172,6 +174,52 @@ def test_totals_lie_between_the_confirmed_and_the_attempted_requests(failed, ord
     answers = [Answer("POST /", "accepted")] * 22 + [Answer("POST /", "error")] * failed
     load = Observation(answers=(*answers,), changes=(*(order("paid", n) for n in range(orders)), debit(cost)))
     assert sorted({one.kind for one in Rates({"POST /": Step(usual(), False)}).breaches(load)}) == kinds
+
+
+def mark(n):
+    return str(10**15 + n)
+
+
+@pytest.mark.parametrize(
+    ("rows", "kinds"), [([0, 1], []), ([0, 1, 2], []), ([0, 0, 1], ["twice"]), ([0, 2], ["lost"])]
+)
+def test_under_load_a_failed_request_hides_no_lost_or_repeated_one(rows, kinds):
+    learned = usual(lambda n: replace(seen(new("orders", id=n, name=mark(n))), marks=(mark(n),)))
+    load = Observation(
+        answers=tuple(Answer("POST /", "accepted" if n < 2 else "error", mark=mark(n)) for n in range(4)),
+        changes=tuple(new("orders", id=at, name=mark(n)) for at, n in enumerate(rows)),
+    )
+    assert [one.kind for one in Rates({"POST /": Step(learned, False)}).breaches(load)] == kinds
+
+
+@pytest.mark.parametrize(
+    ("charges", "kinds"),
+    [
+        ([Http("a", status=200)] * 2, []),
+        ([Http("a", status=200)] * 3, ["twice"]),
+        ([Http("a", key, status=200) for key in "xxy"], []),
+        ([Http("a", may_have_key=True, status=200)] * 3, ["unclear"]),
+        ([*[Http("a", status=200)] * 2, Http("a")], ["unclear"]),
+        ([Http("a", status=200)], ["unclear"]),
+    ],
+)
+def test_under_load_the_charges_at_an_outside_host_are_counted(charges, kinds):
+    def charged(http):
+        return seen(calls=["POST /charges"], callee="pay.example", http=http)
+
+    rates = Rates({"POST /": Step(usual(lambda n: charged(Http(str(n), status=200))), False)})
+    load = Observation(
+        answers=(Answer("POST /", "accepted"),) * 2, calls=tuple(charged(one).calls[0] for one in charges)
+    )
+    assert [one.kind for one in rates.breaches(load)] == kinds
+
+
+def test_a_load_whose_totals_could_not_be_compared_leaves_a_doubt():
+    outage = Observed("db", "db-0", "crash", LiveOutage(frozenset(), {}), recovered=False)
+    loads = [seen(order("paid"), debit()), Observation(gap=why_incomparable(outage), outage=outage)]
+    totals = LoadChecker(Rates({"POST /": Step(usual(), False)}), loads)
+    assert not totals.doubt(usual(), [0])
+    assert "did not recover" in totals.doubt(usual(), [0, 1])
 
 
 def test_ignore_names_stores_tables_columns_and_keys():

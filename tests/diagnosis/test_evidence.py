@@ -13,10 +13,10 @@ from polyarch.core import Done
 from polyarch.diagnosis.baseline import expectations, is_new, judged, unmeasured
 from polyarch.diagnosis.checkers.findings import Findings
 from polyarch.diagnosis.checkers.needs import needs_of
-from polyarch.diagnosis.load.reach import Reach
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.record import Finding
-from polyarch.diagnosis.runner.breaking import Observed
 from polyarch.diagnosis.stores import loss_of
+from polyarch.diagnosis.usual.reach import Reach
 from polyarch.experiment.studies.outage import Outage
 from polyarch.own_systems.products.product import Contents
 

@@ -3,7 +3,7 @@
 from rich.console import Console
 
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.load.reach import Reach
+from polyarch.diagnosis.usual.reach import Reach
 from polyarch.report.document import Document, Grid
 from polyarch.report.own_system.two_screens import shortened
 from polyarch.report.table import shown

@@ -22,7 +22,7 @@ REQUEST, ANY_REPLY = -1, -2
 """In place of the size of a reply."""
 _READ, _MOST = 8192, 20_000
 """The bytes of a message that are read, and the messages that are kept until they are fetched."""
-HTTP_WRITES, _MOST_TEXTS = ("POST /", "PATCH /", "PUT /", "DELETE /"), 400
+HTTP_WRITES, _MOST_TEXTS = ("POST /", "PATCH /", "PUT /", "DELETE /"), 4000
 _EMPTY = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """How Redis ends a blocking read, which may take longer than the idle system is watched."""
 
@@ -61,6 +61,8 @@ class Orders(Record, frozen=True, kw_only=True):
     mark: str = ""
     """A message that contains this text is counted in any case."""
     faults: tuple[tuple[Point, Action], ...] = ()
+    only: frozenset[tuple[str, str]] = frozenset()
+    """The callee and name of the messages that are counted, if not all."""
 
 
 class Hit(msgspec.Struct):
@@ -136,6 +138,8 @@ class Watch:
         if not name or name == SESSION or ends[0] not in services:
             return None
         kind = services[ends[0]], services.get(ends[1], ends[1]), name
+        if self.orders.only and kind[1:] not in self.orders.only:
+            return None
         size = len(re.sub(rb"\d+", b"", data)) if reply else REQUEST
         answers = talk.counted[1] if reply and talk.counted[0] is self and name != DELIVERY else 0
         idle = (*kind, size) in self.orders.idle or (reply and (*kind, ANY_REPLY) in self.orders.idle)

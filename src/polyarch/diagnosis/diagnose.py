@@ -24,9 +24,9 @@ from polyarch.diagnosis.baseline import compared_timeout, is_new, is_new_need, w
 from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.checkers.cards import card_for
-from polyarch.diagnosis.checkers.consequences import Answers
 from polyarch.diagnosis.checkers.findings import Findings
 from polyarch.diagnosis.checkers.needs import needs_of
+from polyarch.diagnosis.checkers.outside import Outside, gaps_outside
 from polyarch.diagnosis.copies.merging import merged, ranked
 from polyarch.diagnosis.copies.shares import Contribution, Share, Start, affordable, shared
 from polyarch.diagnosis.invariants import Invariants
@@ -36,17 +36,18 @@ from polyarch.diagnosis.load.guessing import way_out
 from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.load.traffic import Traffic
 from polyarch.diagnosis.load.users import Scripted, Users
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
 from polyarch.diagnosis.runner.audits import Auditor
-from polyarch.diagnosis.runner.breaking import Breaker, Observed
-from polyarch.diagnosis.runner.caches import Caches
-from polyarch.diagnosis.runner.outside import OutsideOperator, gaps_outside
+from polyarch.diagnosis.runner.events import applies, can_happen
+from polyarch.diagnosis.runner.perform import Runner
+from polyarch.diagnosis.runner.plans import LoadPlan
+from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.diagnosis.runner.workers import needs_no_workers
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import held
-from polyarch.diagnosis.under_load import UnderLoad
 from polyarch.diagnosis.ways import EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of
@@ -133,12 +134,10 @@ class Examiner(Auditor):
         self.prover = Prover(trial, users)
         self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
-        self.totals: UnderLoad | None = None
         self.final: tuple[dict[int, Counter[str]], int | None] | None = None
         """The result of ``final_work``, if power cuts follow."""
-        self.power_cuts: list[tuple[Observed, int, int]] = []
+        self.power_cuts: list[tuple[Observed, list[Finding]]] = []
         self.remarks: list[str] = []
-        self.answers = Answers()
         self.workers_unchecked = False
 
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
@@ -195,7 +194,6 @@ class Examiner(Auditor):
             early(Costs(system=trial.question.called, requests=tuple(prover.costs), proof=self.proof))
         self.check_machines()
         self.footprint, self.memory = trial.footprint(), self.used_memory()
-        self.answers.learn(self.users.history[prover.first :])
         self.remarks += [f"{kind} always fails: {how}" for kind, how in prover.never.items()]
         self.remarks += prover.remarks
         if prover.unsteady:
@@ -207,10 +205,9 @@ class Examiner(Auditor):
                 "each new connection between machines needs a TLS handshake, which counts as time in the "
                 "service that is called"
             )
-        self.operator = OutsideOperator(prover, self.stores, self.scope.longest_timeout)
-        self.operator.chosen = self.scope.parts
-        self.operator.look_outside()
-        self.breaker: Breaker = self.operator
+        self.load = SteadyLoad(prover, self.stores)
+        self.runner = Runner(self.load)
+        self.outside = Outside(subject.wait(subject.sandbox.outside_hosts), reach)
         self.findings = Findings(self.subject, self.scope.repeat, list(prover.fronts), prover.links)
 
     def prepare(self) -> bool:
@@ -219,6 +216,7 @@ class Examiner(Auditor):
             return False
         self.subject.wait(self.stores.watch)
         self.trial.perform(self.prove_the_audit)
+        self.runner.learner.audited = self.audit is not None
         self.subject.wait(self.stores.watch)
         return True
 
@@ -242,7 +240,12 @@ class Examiner(Auditor):
             return subject.is_cache(name), subject.services[name].what == "Redis", name in self.stores.names
 
         parts = sorted(self.subject.parts, key=turn)
-        outside = [] if scope.call else self.operator.outside_experiments(scope.ways)
+        named = any(way in EVENTS for way in scope.ways[:1])
+        outside = (
+            self.outside.experiments(scope.ways, scope.parts)
+            if self.subject.operations and not scope.call
+            else []
+        )
         return [one for one in outside if not scope.only or one in scope.only] + [
             (part, way)
             for way in (() if scope.call else scope.ways)
@@ -250,7 +253,7 @@ class Examiner(Auditor):
             if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
             and (WAYS[way].process or part in wired) and way not in REFUSALS
             and (way in (scope.ways[0], LATE_START) or part in reached or part not in wired)
-            and (way not in EVENTS or self.operator.applies(part, way, named=scope.ways[0] in EVENTS))
+            and (way not in EVENTS or applies(self.load, part, way, scope.parts, named=named))
         ]  # fmt: skip
 
     def further_series(self) -> list[Series]:
@@ -268,16 +271,8 @@ class Examiner(Auditor):
             scope.baseline is not None,
             scope.races and not scope.only,
         )
-        calls = CallFaults(self.breaker, invariants, choice, audited=self.audit is not None)
-        self.totals = UnderLoad(calls)
-        return [
-            invariants,
-            calls,
-            Races(calls),
-            self.totals,
-            Caches(self.stores, self.observed),
-            self.caveats,
-        ]
+        calls = CallFaults(self.runner, invariants, choice)
+        return [invariants, calls, Races(calls), self.caveats]
 
     def break_all(self) -> None:
         self.series = self.further_series()
@@ -291,14 +286,14 @@ class Examiner(Auditor):
         if invariants_in(self.subject.description):  # a mere repetition may break them for good
             waiting.sort(key=lambda one: one.way in ("retry", "race"))
         self.untried = waiting
-        if impossible := [way for way in self.scope.ways if way in EVENTS and not self.operator.can(way)]:
+        if impossible := [way for way in self.scope.ways if way in EVENTS and not can_happen(self.load, way)]:
             where = "with --traffic" if self.subject.operations else "on a cluster"
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
         if all(one.way == "retry" for one in waiting) and not self.scope.call:
             self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")
         products = [name for name, service in self.subject.services.items() if service.what]
         for one in [*waiting]:
-            is_whole = not self.share.number or self.breaker.usual == self.prover.usual
+            is_whole = not self.share.number or self.load.usual == self.prover.usual
             # What one store loses may show only at the kill of another, so one copy kills them all.
             name = "kills" if one.way == "crash" and one.part in products else f"{one.part} {one.way}"
             if is_whole and self.can_go_on and (not one.shared or self.share.takes(name)):
@@ -314,7 +309,7 @@ class Examiner(Auditor):
         while waiting and self.can_go_on:
             self.perform_one(waiting[0])
         if waiting:
-            why = "the time limit was reached" if self.breaker.usual else "no request works any more"
+            why = "the time limit was reached" if self.load.usual else "no request works any more"
             left = ", ".join(f"{one.way} of {one.part}" for one in waiting[:3])
             more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
             self.undecided.append(f"{why}, so these were not tried: {left}{more}")
@@ -322,18 +317,18 @@ class Examiner(Auditor):
     @property
     def can_go_on(self) -> bool:
         """Whether some request works, and there is time left."""
-        return bool(self.breaker.usual) and time.monotonic() < self.trial.began + self.scope.seconds
+        return bool(self.load.usual) and time.monotonic() < self.trial.began + self.scope.seconds
 
     def perform_one(self, latest: Experiment) -> None:
         """Run an experiment, and let every series look at the system afterwards."""
-        before = self.breaker.usual
+        before = self.load.usual
         self.untried.remove(latest)
         latest.run()
         for series in self.series:
             series.after(latest)
         self.done += [(latest.part, latest.way)] * latest.shared
-        given_up = ", ".join(kind for kind in before if kind not in self.breaker.usual)
-        if given_up and self.untried and self.breaker.usual and not self.share.number:
+        given_up = ", ".join(kind for kind in before if kind not in self.load.usual)
+        if given_up and self.untried and self.load.usual and not self.share.number:
             self.undecided.append(
                 f"{given_up} never worked again after the {latest.way} of {latest.part}, so later "
                 "experiments could not use it"
@@ -341,38 +336,34 @@ class Examiner(Auditor):
 
     def look_without_workers(self) -> None:
         """If only the read-backs speak for a broken worker, find out whether they depend on it."""
-        breaker, users = self.breaker, self.users
-        broken = any(seen.part in breaker.reach.indirect for seen in self.observed)
-        wanted = broken and breaker.consumers
-        if wanted and self.audit is not None and breaker.usual and isinstance(users, Scripted):
+        load, users = self.load, self.users
+        broken = any(seen.part in load.reach.indirect for seen in self.observed)
+        wanted = broken and load.consumers
+        if wanted and self.audit is not None and load.usual and isinstance(users, Scripted):
             self.trial.phase("reading writes back while the workers are paused")
-            self.workers_unchecked = self.trial.perform(lambda x: needs_no_workers(x, breaker, users))
+            self.workers_unchecked = self.trial.perform(lambda x: needs_no_workers(x, load, users))
 
     def cut_power(self) -> None:
         """End the usual diagnosis with a power cut of each store; see ``power.py``."""
         scope, subject, history = self.scope, self.subject, self.users.history
         if tuple(scope.ways) != USUAL or scope.only or self.trial.question.runtime == "cluster":
             return
-        self.final, usual = self.final_work(), self.breaker.usual
+        self.final, usual = self.final_work(), self.load.usual
         for part in stores_to_cut(self.observed, self.final[0], self.audit is not None):
-            if (
-                self.breaker.usual != usual
-                or not usual
-                or time.monotonic() > self.trial.began + scope.seconds
-            ):
+            if self.load.usual != usual or not usual or time.monotonic() > self.trial.began + scope.seconds:
                 return
             if subject.is_cache(part) or not (
                 part in self.stores.names or subject.services[part].what == "NATS"
             ):
                 continue
-            seen, lost, checked = self.breaker.broken(part, POWER), 0, 0
+            seen, lost, checked = self.broken(part, POWER), 0, 0
             if self.audit is not None:
                 audit, settled = self.trial.perform(lambda x: self.settled_work(x, everything=True))
                 if audit is not None and settled:
                     lost = self.work.missing(history, audit)
                     checked = sum(is_confirmed(done) and audit.times(done) is not None for done in history)
                     self.work.blame(history, audit, len(self.observed))
-            self.power_cuts.append((seen, lost, checked))
+            self.power_cuts.append((seen, self.judged(seen, Counter(lost=lost), checked)))
 
     def break_one(self, part: str, way: str) -> None:
         """Break a whole part, and repeat that if a new finding may be chance."""
@@ -384,7 +375,7 @@ class Examiner(Auditor):
         self.observed.append(seen := self.broken(part, way))
         self.look_for_work(seen)
         for _ in range(_REPETITIONS):
-            if not self.breaker.usual or not self.may_be_chance(self.observed[-1]):
+            if not self.load.usual or not self.may_be_chance(self.observed[-1]):
                 break
             again = self.broken(part, way)
             self.look_for_work(again)
@@ -393,23 +384,23 @@ class Examiner(Auditor):
                 self.observed[-1] = dataclasses.replace(again, loss=seen.loss)
 
     def broken(self, part: str, way: str) -> Observed:
-        """One experiment, and the answers that it has changed."""
-        first = len(self.users.history)
-        experiment = functools.partial(self.breaker.broken, part, way)
-        seen = self.totals.around(experiment) if self.totals else experiment()
+        """One experiment on a whole part."""
+        scope = self.scope
+        return self.outage(LoadPlan(part, way, longest_timeout=scope.longest_timeout, chosen=scope.parts))
+
+    def outage(self, plan: LoadPlan) -> Observed:
+        """What has happened to the parts that a plan breaks."""
+        seen = self.runner.perform(plan).outage
         self.check_machines()
-        seen.changed = self.answers.changed(self.users.history[first:])
-        if seen.changed:
-            first = len(self.users.history)
-            self.trial.phase("comparing answers with those before")
-            self.trial.perform(self.once_more)
-            seen.lasting = self.answers.lasting(self.users.history[first:])
+        assert seen is not None
         return seen
 
     async def once_more(self, x: Experimenter) -> None:
-        await self.users.begin(x)
-        await x.sleep(self.breaker.down)
-        await self.users.end(x)
+        await self.load.undisturbed(x, self.load.down)
+
+    def judged(self, seen: Observed, work: Counter[str], checked: int) -> list[Finding]:
+        """The findings of a load, from the users' answers, the read-backs and the stores."""
+        return self.findings.of(seen, work, checked, self.runner.loads.totals.of(seen))
 
     def may_be_chance(self, seen: Observed) -> bool:
         """Whether an experiment has a finding that the baseline lacks, and that a busy machine can cause."""
@@ -446,8 +437,7 @@ class Examiner(Auditor):
         findings = self.compared([one for series in self.series for one in series.findings()], None)
         for at, seen in enumerate(self.observed):
             wrong = work.get(at, Counter())
-            findings += self.compared(self.findings.of(seen, wrong, checked or 0), seen, wrong["lost"])
-            findings += self.compared([*self.totals.of(seen)] if self.totals else [], None)
+            findings += self.compared(self.judged(seen, wrong, checked or 0), seen, wrong["lost"])
         for name in (seen.part for seen in self.observed if seen.way == self.scope.ways[0]):
             if contents := next((s.before for s in self.observed if s.part == name and s.before), None):
                 findings += self.compared(list(self.findings.of_store(name, contents)), None)
@@ -471,10 +461,10 @@ class Examiner(Auditor):
             if self.shows_little(s) and s.part in exercised
         ]
         if not self.trial.stopped:
-            self.operator.look_outside()
-        self.remarks[:0] = sentences(self.operator.hosts)
-        findings = [self.operator.advised(one) for one in findings]
-        findings += self.compared(self.operator.unnoticed(self.observed, self.scope.repeat), None)
+            self.outside = Outside(subject.wait(subject.sandbox.outside_hosts), prover.reach)
+        self.remarks[:0] = sentences(self.outside.hosts)
+        findings = [self.outside.advised(one) for one in findings]
+        findings += self.compared(self.outside.unnoticed(self.observed, self.scope.repeat), None)
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
         cards = [self.card(seen, work.get(at, Counter())) for at, seen in enumerate(self.observed)]
         judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]
@@ -484,7 +474,7 @@ class Examiner(Auditor):
             requests=tuple(prover.costs),
             parts=tuple(self.part(name, name in exercised) for name in subject.parts),
             run=self.steady_load(work, checked, findings),
-            down_s=self.breaker.down,
+            down_s=self.load.down,
             failures=tuple(card for card in cards if card.way not in EVENTS),
             events=tuple(c for c in cards if c.way in EVENTS and (c.role, c.way) not in self.caveats.spoilt),
             remarks=tuple(self.remarks),
@@ -505,7 +495,7 @@ class Examiner(Auditor):
         for series in self.series:
             found = series.recorded(found)
         if found.calls is not None:
-            calls = found.calls.with_gaps(gaps_outside(self.operator.hosts, self.stores.ignored))
+            calls = found.calls.with_gaps(gaps_outside(self.outside.hosts, self.stores.ignored))
             found = msgspec.structs.replace(found, calls=calls)
         found = with_power_cuts(found, self.observed, self.power_cuts, self.findings, self.scope.baseline)
         if others := [one.record for one in self.share.contributions]:
@@ -520,12 +510,13 @@ class Examiner(Auditor):
         """By kind of fault, the chosen parts for which no experiment is left."""
         left, parts = (
             {*(one[:2] for one in self.untried), *self.caveats.spoilt},
-            self.scope.parts or [*self.subject.parts, *self.operator.stand_ins],
+            self.scope.parts or [*self.subject.parts, *self.outside.stand_ins],
         )
         ways = [
             way
             for way in self.scope.ways
-            if (self.observed or self.share.contributions) and (way not in EVENTS or self.operator.can(way))
+            if (self.observed or self.share.contributions)
+            and (way not in EVENTS or can_happen(self.load, way))
         ]
         ways += ["race"] if self.scope.races and not any(way == "race" for _, way in left) else []
         return {way: tuple(part for part in parts if (part, way) not in left) for way in ways}
@@ -541,7 +532,7 @@ class Examiner(Auditor):
         verdicts = [Verdict(ACCEPTED, bool(prover.usual) or None, refused)]
         if checked is not None:
             total = sum(work.values(), Counter[str]())
-            lost, outside = [one for one in findings if one.kind == "lost"], self.operator.stand_ins
+            lost, outside = [one for one in findings if one.kind == "lost"], self.outside.stand_ins
             known = all((self.scope.baseline or one.part in outside) and not one.new for one in lost)
             said = f"{total['lost']} of {checked} confirmed writes are missing"
             verdicts.append(

@@ -32,12 +32,11 @@ from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.record import Diagnosis, Finding, Proof
-from polyarch.diagnosis.runner.breaking import Observed
-from polyarch.diagnosis.runner.caches import Caches
-from polyarch.diagnosis.runner.schedules import PROMISES, Fault, Saved, Scheduler, draw, is_cache
+from polyarch.diagnosis.runner.plans import LoadPlan
+from polyarch.diagnosis.runner.schedules import PROMISES, Fault, Saved, draw, is_cache, suspect
 from polyarch.diagnosis.stores import counted, held
-from polyarch.diagnosis.under_load import UnderLoad
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.check.loop.target import Batch, Searched, Target
@@ -182,15 +181,13 @@ class _Failure(NamedTuple):
 class _Explorer(Examiner):
     """A diagnosis whose experiments are schedules."""
 
-    breaker: Scheduler
     calls: CallFaults
-    totals: UnderLoad
 
     def __init__(self, trial: Trial, users: Scripted, plan: Plan) -> None:
         super().__init__(trial, users, Scope(ways=plan.ways or ["crash"]))
         self.plan = plan
         self.promises = [name for name in PROMISES if name in (plan.promises or PROMISES)]
-        self.invariants, self.caches = Invariants(trial, self.stores), Caches(self.stores, self.observed)
+        self.invariants = Invariants(trial, self.stores)
         self.aimed: dict[int, Result] = {}
         self.schedules: dict[int, Sequence[Fault]] = {}
         """The planned faults of each experiment."""
@@ -202,7 +199,7 @@ class _Explorer(Examiner):
 
     def choices(self) -> list[tuple[str, str]]:
         """The experiments of a diagnosis for each process, beginning with the kills of stores and workers."""
-        reached, first = self.prover.reach.services, [*self.stores.names, *self.breaker.consumers]
+        reached, first = self.prover.reach.services, [*self.stores.names, *self.load.consumers]
         pairs = sorted(
             self.experiments(), key=lambda p: (p[1] != "crash", p[0] not in first, p[0] not in reached)
         )
@@ -234,19 +231,16 @@ class _Explorer(Examiner):
         if faults[0].call:
             self.strike_calls(faults)
             return
-        before, suspect = self.breaker.usual, self.breaker.suspect(faults)
-        self.breaker.schedule = faults
-        seen = self.totals.around(partial(self.breaker.broken, service_of(suspect.process), suspect.way))
-        self.check_machines()
+        before, first = self.load.usual, suspect(self.load, faults)
+        seen = self.outage(LoadPlan(service_of(first.process), first.way, faults))
         self.schedules[at := len(self.observed)] = faults
         self.observed.append(seen)
         self.look_for_work(seen)
-        self.caches.review()
         when = " and ".join(f"{one.part} {FAULTS[one.way].words.past}" for one in seen.faults)
         self.invariants.look(self.invariants.blame(seen.part, seen.way, f"After {when}"), at)
         if self.audit is not None:
             self.blamed = self.work.totals(self.users.history, self.audit)
-        if given_up := ", ".join(kind for kind in before if kind not in self.breaker.usual):
+        if given_up := ", ".join(kind for kind in before if kind not in self.load.usual):
             self.undecided.append(f"{given_up} never worked again, so later schedules could not use it")
 
     # -- judgements ---------------------------------------------------------------------------------------
@@ -265,10 +259,7 @@ class _Explorer(Examiner):
         wrong = {at: one for at, one in self.aimed.items() if one.outcome == PROMISES[promise]}
         found = {at: finding_of(one, self.scope.repeat) for at, one in wrong.items()}
         for at, seen in enumerate(self.observed):
-            findings = [
-                *self.findings.of(seen, self.blamed.get(at, Counter()), self.checked),
-                *self.totals.of(seen),
-            ]
+            findings = self.judged(seen, self.blamed.get(at, Counter()), self.checked)
             for one in (one for one in seen.faults if one.not_back):
                 findings[:0] = (f for f in self.findings.of(one, Counter(), 0) if f.kind == "stuck")
             if finding := next((one for one in findings if one.kind == PROMISES[promise]), None):
@@ -290,7 +281,7 @@ class _Explorer(Examiner):
             return Verdict(promise, worst.holds, worst.detail, worst.undecided)
         if promise == "recovers":
             return Verdict(promise, bool(self.schedules) or None, counted(len(self.schedules), "schedule"))
-        if (calls := self.covered()) and (gap := calls.unknown(PROMISES[promise])):
+        if (calls := self.calls.covered()) and (gap := calls.unknown(PROMISES[promise])):
             return Verdict(promise, None, gap)
         judged = [one for one in self.aimed.values() if one.outcome not in UNJUDGED]
         audit_sees = promise == "no-lost-writes" or (promise == "no-duplicates" and self.audit_counts)
@@ -317,10 +308,6 @@ class _Explorer(Examiner):
             stores = {one.part: held(one.before) for one in kills if one.before and not is_cache(one)}
             evidence += [f"{contents} in {name}" for name, contents in stores.items()]
         return Verdict(promise, bool(evidence) or None, ", ".join(evidence) or "no write was read back")
-
-    def covered(self) -> Calls | None:
-        calls = self.calls.covered()
-        return calls and calls.with_gaps(self.totals.gaps())
 
     def failure(self) -> _Failure | None:
         saved = [self.plan.saved.promise] if self.plan.saved else []
@@ -389,7 +376,7 @@ class _Explorer(Examiner):
         return SystemCheck(
             system=self.subject.system.file, on=found.runtime, kind="replay" if plan.saved else "check",
             services=tuple(self.subject.parts), proof=found.proof, schedules=len(self.schedules),
-            requests=len(self.users.history), calls=self.covered(),
+            requests=len(self.users.history), calls=self.calls.covered(),
             faults=dict(sorted(Counter([*hits, *(one.way for one in faults)]).items())),
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
             violation=violation, undecided=tuple(dict.fromkeys(undecided)), 
@@ -409,10 +396,8 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
         self.diagnosis: Diagnosis | None = None
         x, saved = explorer, self.plan.saved
         self.is_ready = x.prepare()
-        x.breaker = Scheduler(x.prover, x.stores)
         ways = [fault.way for fault in saved.faults if fault.call] if saved else self.plan.ways
-        x.calls = CallFaults(x.breaker, x.invariants, Choice(ways), audited=x.audit is not None)
-        x.totals = UnderLoad(x.calls)
+        x.calls = CallFaults(x.runner, x.invariants, Choice(ways))
         x.invariants.planned()
         aims = x.calls.aims() if self.is_ready else []
         self.aims = [] if self.plan.given else [aim for _, aim in aims]
@@ -425,7 +410,7 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
         x.blamed = x.work.totals(x.users.history, x.audit) if x.audit else {}
         choices, fixed = x.choices(), plan.saved.faults if plan.saved else plan.given
         for number, seed in enumerate(plan.seeds if choices or fixed else (), 1):
-            drawn = draw(seed, choices, x.breaker.down) if choices else ()
+            drawn = draw(seed, choices, x.load.down) if choices else ()
             yield Batch(f"schedule {number}", [(*fixed, *drawn)])
             for aims in itertools.islice(visits, _BETWEEN + (number == 1) * sum(map(is_first, self.aims))):
                 yield Batch(
@@ -445,13 +430,13 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
             "invariants": x.invariants.states,
         }
         gravest = next((name for name in x.promises if testable.get(name, True)), None)
-        return not x.breaker.usual or bool(not self.plan.saved and gravest and x.breaking(gravest))
+        return not x.load.usual or bool(not self.plan.saved and gravest and x.breaking(gravest))
 
     def failure(self) -> _Failure | None:
         return self.explorer.failure()
 
     def can_repeat(self) -> bool:
-        return not self.plan.saved and bool(self.explorer.breaker.usual)
+        return not self.plan.saved and bool(self.explorer.load.usual)
 
     def faults_of(self, failure: _Failure) -> tuple[Fault, ...]:
         return tuple(self.explorer.schedules[failure.at])
@@ -463,8 +448,8 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
         return failure._replace(at=at) if at in self.explorer.breaking(failure.promise) else None
 
     def reducer(self, failure: _Failure) -> FewerFaults[_Failure]:
-        suspect = self.explorer.breaker.suspect(self.faults_of(failure))
-        return FewerFaults(failure, self.faults_of, partial(self.repeat, failure), guess=(suspect,))
+        first = suspect(self.explorer.load, self.faults_of(failure))
+        return FewerFaults(failure, self.faults_of, partial(self.repeat, failure), guess=(first,))
 
     def finish(self, searched: Searched[_Failure]) -> _Failure | None:
         self.diagnosis = self.explorer.stop() if searched.interrupted else self.explorer.record()

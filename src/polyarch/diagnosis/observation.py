@@ -6,6 +6,7 @@ from typing import Literal
 
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.aims import HELD, KILLED, LOST_REPLY, LOST_REQUEST, Aim, Call
+from polyarch.diagnosis.outages import Observed
 from polyarch.own_systems.feeds.feed import Change
 
 
@@ -55,6 +56,8 @@ class Answer(Record, frozen=True, omit_defaults=True):
     """How often its read-back finds the work."""
     body: str = ""
     """For a probe: a digest of the body without the visit's own value."""
+    mark: str = ""
+    """In a load: the value of ``{unique}`` in its visit."""
 
     @property
     def accepted(self) -> bool:
@@ -95,6 +98,8 @@ class Observation(Record, frozen=True, kw_only=True, omit_defaults=True):
     gap: str = ""
     """Why ``changes`` is incomplete."""
     note: str = ""
+    outage: Observed | None = None
+    """For a load: what happened to the parts that were broken."""
 
 
 class Context(Record, frozen=True, kw_only=True, omit_defaults=True):

@@ -124,3 +124,8 @@ def held(contents: Contents) -> str:
 def counted(n: int, noun: str) -> str:
     """``1 key``, ``2 keys``."""
     return f"{n:,} {noun}{'s' * (n != 1)}"
+
+
+def is_cache(seen: Observed) -> bool:
+    """Whether all that a killed store held was going to expire."""
+    return seen.before is not None and seen.before.sizes.keys() <= seen.before.expires.keys()

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from polyarch.core import Verdict
 from polyarch.diagnosis.checkers.findings import Findings
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.record import Diagnosis, Finding
-from polyarch.diagnosis.runner.breaking import Observed
 from polyarch.diagnosis.stores import counted
 from polyarch.diagnosis.ways import POWER
 
@@ -39,9 +39,9 @@ def _is_durable(seen: Observed) -> bool:
     return seen.before is not None and seen.before.guarantees.durable
 
 
-def _unasked(seen: Observed, lost: int, checked: int, findings: Findings) -> Iterator[Finding]:
+def _unasked(seen: Observed, findings: Sequence[Finding]) -> Iterator[Finding]:
     """What happened to the data.  Other experiments have shown what an outage does."""
-    for one in findings.of(seen, Counter(lost=lost), checked):
+    for one in findings:
         if one.kind == "lost" or one.cause == "no-start":
             found = replace(one, evidence=f"{one.evidence} Only a power cut shows this; a kill did no harm.")
             yield found if _is_durable(seen) else replace(found, kind="risk")
@@ -50,12 +50,12 @@ def _unasked(seen: Observed, lost: int, checked: int, findings: Findings) -> Ite
 def with_power_cuts(
     found: Diagnosis,
     named: Sequence[Observed],
-    unasked: Sequence[tuple[Observed, int, int]],
+    unasked: Sequence[tuple[Observed, Sequence[Finding]]],
     findings: Findings,
     baseline: Diagnosis | None,
 ) -> Diagnosis:
-    """The record with the results.  ``unasked``: each experiment, with its lost and its checked writes."""
-    more = [one for each in unasked for one in _unasked(*each, findings)]
+    """The record with the results.  ``unasked``: each experiment, with its findings."""
+    more = [one for each in unasked for one in _unasked(*each)]
     if baseline is not None:
         more = [replace(f, new=f.kind != "risk" and not f.persists_in(baseline.findings or ())) for f in more]
     everything = sorted((*(found.findings or ()), *more), key=lambda one: (one.rank, not one.surprises))
@@ -67,7 +67,7 @@ def with_power_cuts(
     verdicts = [Verdict(SURVIVES, False, f"not at {one.part}") for one in grave if one.new is not False]
     asked = [one for seen in named for one in seen.faults or [seen]]
     said, undecided = dict[str, str](), list[str]()
-    for seen in (*asked, *(seen for seen, _, _ in unasked)):
+    for seen in (*asked, *(seen for seen, _ in unasked)):
         if (cut := seen.cut) is None:
             continue
         name, settings = findings.name(seen.part), seen.before.guarantees.syncing if seen.before else ""

@@ -12,13 +12,13 @@ from polyarch.core import Done, Failure, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.baseline import judged
 from polyarch.diagnosis.calls.coverage import accounted
+from polyarch.diagnosis.checkers.outside import gaps_outside
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.record import Finding, Kind
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.learning import IDLE, Learner, names_a_write
 from polyarch.diagnosis.runner.loads import Loads
-from polyarch.diagnosis.runner.outside import gaps_outside
 from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.stores import Stores, counted
 from polyarch.diagnosis.subject import Subject, awaited
@@ -53,7 +53,7 @@ class OwnTrial(Trial):
                 not visitor.subject.programs[f"{n}-0"].started.ports for n in visitor.subject.parts
             )
             loads = Loads(
-                Learner(visitor, audited=False, has_workers=has_workers),
+                Learner(visitor, has_workers=has_workers),
                 lambda x: _one_by_one(x, visitor, _CONTROLS),
             )
             self.perform(lambda x: _learn(x, loads))
@@ -66,19 +66,10 @@ class OwnTrial(Trial):
         """Broken outranks unknown, which outranks holds."""
         self.phase("comparing the stores")
         self.perform(lambda x: loads.end(x, history))
-        breaches, (writes, gaps), found = (
-            loads.breaches(0),
-            accounted(loads.learner),
-            {v.name: v for v in verdicts},
-        )
+        totals, found = loads.totals, {one.name: one for one in verdicts}
+        breaches, (writes, gaps) = totals.breaches(0), accounted(loads.learner)
         gaps += gaps_outside(self.hosts, loads.visitor.stores.ignored)
-        doubts = [loads.observed[0].gap, *(one.evidence for one in breaches if one.kind == "unclear")]
-        doubts += [
-            f"some work of {one.name} does not add up to a total"
-            for route in loads.learner.routes
-            for one in route.requests
-            if not loads.covers(one)
-        ]
+        doubts = [totals.doubt(one.usual, [0]) for one in loads.learner.requests]
         for kind, name in _VERDICTS.items():
             known = found.get(name)
             doubt = next(filter(None, [*(one.reason for one in gaps if kind in one.kinds), *doubts]), "")

@@ -113,7 +113,14 @@ class _Computed:
         return self if instance is None else self.value(instance)
 
 
+def _operator(self: Any) -> Any:
+    return import_module("polyarch.moved.adapters.breaking").Operator.of(self.load, self.scope)
+
+
 RESTORED: dict[str, dict[str, dict[str, Any]]] = {
+    "polyarch.diagnosis.diagnose": {
+        "Examiner": {"breaker": _Computed(_operator), "operator": _Computed(_operator)}
+    },
     "polyarch.blocks.overlays.broadcast": {"BroadcastMember": {"begin": _begin}},
     _ELECTORATE: {
         "Participant": {

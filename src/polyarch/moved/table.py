@@ -200,7 +200,11 @@ diagnosis.calls.striking -> diagnosis.runner.perform
 diagnosis.calls.visits -> diagnosis.runner.visits
 diagnosis.contents -> moved.adapters.contents
 architectures.hybrid.swarm:Neighbour -> architectures.hybrid.swarm.neighbour
-diagnosis.breaking -> diagnosis.runner.breaking
+diagnosis.breaking -> moved.adapters.breaking
+diagnosis.holding:Holder -> moved.adapters.breaking
+diagnosis.events:Operator -> moved.adapters.breaking
+diagnosis.schedules:Scheduler -> moved.adapters.breaking
+diagnosis.caches:Caches -> moved.adapters.breaking
 diagnosis.holding -> diagnosis.runner.holding
 diagnosis.events -> diagnosis.runner.events
 diagnosis.schedules -> diagnosis.runner.schedules
@@ -214,7 +218,7 @@ diagnosis.consequences -> diagnosis.checkers.consequences
 diagnosis.users -> diagnosis.load.users
 diagnosis.traffic -> diagnosis.load.traffic
 diagnosis.proof -> diagnosis.load.proof
-diagnosis.reach -> diagnosis.load.reach
+diagnosis.reach -> diagnosis.usual.reach
 diagnosis.costs -> diagnosis.load.costs
 diagnosis.guessing -> diagnosis.load.guessing
 diagnosis.caveats -> diagnosis.load.caveats

@@ -11,6 +11,7 @@ from polyarch.diagnosis.calls.findings import clause
 from polyarch.diagnosis.calls.record import PROMISED, CallResult, Calls, Gap, RequestCalls, Struck, Writes
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.checkers.accounting import Write, account
+from polyarch.diagnosis.checkers.loads import LoadChecker
 from polyarch.diagnosis.checkers.work import differences
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.runner.learning import Learner, Request
@@ -40,7 +41,7 @@ def coverage(
 def accounted(learner: Learner) -> tuple[Writes, list[Gap]]:
     """The sum of all writes, and a gap for each that is not visible."""
     ignored, writes = learner.visitor.context.ignored, list[tuple[str, Write]]()
-    distinct = {(one.label, *one.calls): one for route in learner.routes for one in route.requests}
+    distinct = {(one.label, *one.calls): one for one in learner.requests}
     for request in (one for one in distinct.values() if one.name not in learner.failed):
         for one in account(request.usual):
             kinds = tuple(kind for kind in one.unknown if kind != "lost" or not request.usual.is_read_back)
@@ -64,9 +65,28 @@ def accounted(learner: Learner) -> tuple[Writes, list[Gap]]:
     return Writes(states["compared"], states["ignored"], states["hidden"], where), gaps
 
 
+def gaps_under_load(totals: LoadChecker, requests: Sequence[Request]) -> Iterator[Gap]:
+    """For requests that met a broken part, and whose calls were not broken one by one."""
+    for request in requests:
+        name, usual = request.name, request.usual
+        called = {service for call in usual.calls for service in (call.caller, call.callee)}
+        met = [
+            at
+            for at, one in enumerate(totals.loads)
+            if one.outage and one.outage.part in (*called, *one.outage.reaches.get(request.label, ()))
+        ]
+        if name in usual.context.ignored or usual.is_read or not met or not usual.effect.patterns:
+            continue
+        kinds = tuple(kind for kind in PROMISED if kind != "lost" or not usual.is_read_back)
+        if why := totals.doubt(usual, met):
+            yield Gap(name, kinds, f"No single call of {name} was broken, and under load {why}.")
+        elif len(usual.effect.patterns) > 1:
+            yield Gap(name, ("partial",), f"No fault was aimed between the writes of {name}.")
+
+
 def unmatched(learner: Learner, results: Sequence[Result]) -> Iterator[str]:
     """A warning for each entry of ``ignore`` that names nothing that was seen."""
-    visitor, requests = learner.visitor, [one for route in learner.routes for one in route.requests]
+    visitor, requests = learner.visitor, learner.requests
     if not visitor.context.ignored or not requests:
         return
     every = [*(one for request in requests for one in request.samples), *(one.seen for one in results)]

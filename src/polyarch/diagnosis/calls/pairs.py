@@ -9,7 +9,7 @@ from typing import NamedTuple
 from polyarch.components.call_names import may_write
 from polyarch.diagnosis.calls.aims import RACE, Aim, Call
 from polyarch.diagnosis.runner.learning import Request
-from polyarch.diagnosis.runner.perform import Plan, Sent, leading_to
+from polyarch.diagnosis.runner.plans import Plan, Sent, leading_to
 from polyarch.diagnosis.usual.sent import verb_of
 
 _QUICK, _MOST = 4, 24

@@ -17,7 +17,7 @@ from polyarch.diagnosis.checkers.races import Overlap, judge_race, repeated_work
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.runner.learning import Request
-from polyarch.diagnosis.runner.perform import Plan, Sent, plan_of
+from polyarch.diagnosis.runner.plans import Plan, Sent, plan_of
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import counted
 from polyarch.diagnosis.usual.requests import Usual
@@ -60,7 +60,7 @@ class Races(Series):
 
         if len(seen) < samples:
             while len(seen) < samples and all(one.hit for one in seen):
-                seen.append(self.calls.perform(plan, patience))
+                seen.append(self.calls.runner.perform(plan, patience))
             self.invariants.excuse(f"{' and '.join(one.request.name for one in plan.sent)} are sent in a row")
         return Usual(self.calls.visitor.context, [*seen]) if all(one.hit for one in seen) else None
 
@@ -174,7 +174,7 @@ class Races(Series):
         return False
 
     def _still_works(self, request: Request) -> bool:
-        controls = (self.calls.perform(plan_of(request), lambda _: 0.0) for _ in range(_CONTROLS))
+        controls = (self.calls.runner.perform(plan_of(request)) for _ in range(_CONTROLS))
         return any(answer.accepted for one in controls for answer in one.answers)
 
     def _ends_with(self, pair: Pair, orders: Sequence[Usual], seen: Observation) -> None:
@@ -188,15 +188,15 @@ class Races(Series):
             self.found.append((replace(finding, evidence=said), race_record(pair, seen, found)))
         else:
             self._doubt(pair, "afterwards its visit no longer works")
-        pair.first.route.works, self.calls.is_disturbed = False, True
+        pair.first.route.works, self.calls.runner.is_disturbed = False, True
         self.calls.trial.perform(self._give_up)
 
     async def _give_up(self, x: Experimenter) -> None:
         """Keep later faults from being blamed for the requests that fail already."""
-        breaker, users = self.calls.breaker, self.calls.visitor.users
+        load, users = self.calls.load, self.calls.visitor.users
         made = [done for script in users.scripts * 2 for done in await users.visit(x, script)]
         working = {done.name for done in made if done.outcome == "ok"}
-        breaker.usual = {kind: took for kind, took in breaker.usual.items() if kind in working}
+        load.usual = {kind: took for kind, took in load.usual.items() if kind in working}
 
     def _confirms(self, pair: Pair, call: Call, orders: Sequence[Usual], first: Overlap) -> bool:
         if not orders:
@@ -216,7 +216,7 @@ class Races(Series):
             is_odd = judge_race(orders, (), one).outcome in ("race", "unclear")
             return seconds + _PATIENT * bool(orders[0].later) if is_odd else 0.0
 
-        seen = self.calls.perform(pair.plan(pair.sent, call), patience)
+        seen = self.calls.runner.perform(pair.plan(pair.sent, call), patience)
         self.observed.append((pair, seen))
         self.invariants.look(race_premise(pair, call, self.choice.repeat))
         return seen
@@ -247,11 +247,7 @@ class Races(Series):
                 f"In {blocked} of {counted(len(tried), 'race')}, the held request blocked the other."
             )
         gaps = [*self.gaps]
-        for one in (
-            (one for route in self.calls.learner.routes for one in route.requests)
-            if self.choice.races
-            else ()
-        ):
+        for one in self.calls.learner.requests if self.choice.races else ():
             places = (p.kind.place for p in one.usual.stored.patterns if not one.usual.is_doubtful(p))
             if inside := next(
                 (place for place in places if place.store not in one.usual.context.feeds), None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import itertools
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -14,7 +14,7 @@ from polyarch.components.call_names import OPAQUE, may_write
 from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, Aim, parse_call
-from polyarch.diagnosis.calls.coverage import coverage, unmatched
+from polyarch.diagnosis.calls.coverage import coverage, gaps_under_load, unmatched
 from polyarch.diagnosis.calls.findings import finding_of, mail_risk, premise
 from polyarch.diagnosis.calls.record import WRONG, Calls
 from polyarch.diagnosis.calls.results import Result
@@ -24,12 +24,11 @@ from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import CONFIRMED, Diagnosis, Finding
-from polyarch.diagnosis.runner.breaking import Breaker
 from polyarch.diagnosis.runner.changes import Unreadable
-from polyarch.diagnosis.runner.learning import Learner, Request, name_of, names_a_write
-from polyarch.diagnosis.runner.perform import Plan, Runner, plan_of
+from polyarch.diagnosis.runner.learning import Request, name_of, names_a_write
+from polyarch.diagnosis.runner.perform import Runner
+from polyarch.diagnosis.runner.plans import Plan, plan_of
 from polyarch.diagnosis.runner.recovery import link_of
-from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.facts import Kind
@@ -65,23 +64,16 @@ class Choice(NamedTuple):
 class CallFaults(Series):
     """The faults at the calls of one system."""
 
-    def __init__(self, breaker: Breaker, invariants: Invariants, choice: Choice, *, audited: bool) -> None:
-        self.breaker, self.trial, self.invariants, self.choice = breaker, breaker.trial, invariants, choice
-        own = (name for name in breaker.subject.parts if not breaker.subject.services[name].what)
-        replicas = {name: min([name, *breaker.peers(name)]) for name in own}
-        self.visitor = Visitor(
-            breaker.stores, cast("Scripted", breaker.users), self.trial.question.seed, replicas
-        )
-        self.learner = Learner(self.visitor, audited=audited, has_workers=bool(breaker.reach.indirect))
-        self.runner, self.limits = Runner(self.visitor), list[str]()
+    def __init__(self, runner: Runner, invariants: Invariants, choice: Choice) -> None:
+        self.runner, self.trial, self.invariants, self.choice = runner, runner.trial, invariants, choice
+        self.load, self.visitor, self.learner = runner.load, runner.visitor, runner.learner
+        self.limits: list[str] = []
         self.requests: list[Request] = []
-        self.is_disturbed = False
-        """Whether experiments of another kind have run since the latest visit."""
         self._has_rested = False
         self.results: list[Result] = []
         self.undecided: list[str] = []
         self.is_learned = False
-        invariants.written &= breaker.reach.services
+        invariants.written &= self.load.reach.services
 
     def _perform(self, work: Callable[[Experimenter], Awaitable[object]]) -> None:
         async def guarded(x: Experimenter) -> None:
@@ -103,12 +95,12 @@ class CallFaults(Series):
             if choice.quick and choice.ways
             else [way for way in AT_A_CALL if way in choice.ways]
         )
-        strikes = (ways or choice.races) and any(caller != CLIENT for caller, _ in self.breaker.prover.links)
-        if not isinstance(self.breaker.users, Scripted) or self.trial.question.runtime == "cluster":
+        strikes = (ways or choice.races) and any(caller != CLIENT for caller, _ in self.load.prover.links)
+        if not isinstance(self.load.users, Scripted) or self.trial.question.runtime == "cluster":
             if strikes:
                 self.limits.append("Faults at single calls work neither with --traffic nor on a cluster.")
             return []
-        if not strikes and not any(map(names_a_write, self.breaker.users.scripts)):
+        if not strikes and not any(map(names_a_write, self.load.users.scripts)):
             return []
         self.trial.phase("learning the calls of each request")
         self._perform(self._learn)
@@ -138,15 +130,15 @@ class CallFaults(Series):
         return in_scope and (not looping or call.name in (*OPAQUE, "EXECUTE"))
 
     async def _learn(self, x: Experimenter) -> None:
-        learner, prover, scripts, self.is_learned = self.learner, self.breaker.prover, list[Script](), True
+        learner, prover, scripts, self.is_learned = self.learner, self.load.prover, list[Script](), True
         for script in self.visitor.users.scripts:
             steps = tuple(itertools.takewhile(lambda s: label(s.request) not in prover.never, script.steps))
-            if any(label(step.request) in self.breaker.usual for step in steps):
+            if any(label(step.request) in self.load.usual for step in steps):
                 scripts.append(replace(script, steps=steps))
             for step in script.steps:
                 if (
                     names_a_write(replace(script, steps=(step,)))
-                    and label(step.request) not in self.breaker.usual
+                    and label(step.request) not in self.load.usual
                 ):
                     learner.failed[name_of(step.request)] = "it never succeeds"
         try:
@@ -155,9 +147,7 @@ class CallFaults(Series):
             learner.failed |= {name_of(one.steps[-1].request): str(error) for one in scripts}
         if not learner.routes:
             self.invariants.written.clear()
-        for request in (
-            one for route in learner.routes for one in route.requests if one.writes and one.calls
-        ):
+        for request in (one for one in learner.requests if one.writes and one.calls):
             is_known = any(
                 {*one.usual.writes} == {*request.usual.writes} and one.name == request.name
                 for one in self.requests
@@ -204,10 +194,6 @@ class CallFaults(Series):
 
     # -- experiments --------------------------------------------------------------------------------------
 
-    def perform(self, plan: Plan, patience: Callable[[Observation], float]) -> Observation:
-        """See ``Runner.perform``."""
-        return self.trial.perform(lambda x: self.runner.perform(x, plan, patience))
-
     def examine(
         self, request: Request, aims: Sequence[Aim], number: int = 0, retry: Collection[Kind] | None = None
     ) -> Result:
@@ -244,7 +230,7 @@ class CallFaults(Series):
             self._perform(lambda x: self.learner.idle(x, _PATIENT))
 
     def _struck(self, plan: Plan, seconds: float, anew: Collection[Kind]) -> Result:
-        request, recoverer = plan.sent[0].request, self.runner.recoverer
+        request, recoverer = plan.sent[0].request, self.runner.visits.recoverer
 
         def patience(seen: Observation) -> float:
             found = Result(request, seen, anew=anew).first_sight
@@ -258,7 +244,7 @@ class CallFaults(Series):
         result = Result(request, Observation(aims=plan.aims, hit=False, gap="its visit no longer works"))
         for _ in range(1 if plan.aims[1:] else _ATTEMPTS):
             if request.route.works and result.first_sight.outcome == "missed":
-                result = Result(request, self.perform(plan, patience), self.runner.latest, anew)
+                result = Result(request, self.runner.perform(plan, patience), self.runner.visits.latest, anew)
         if result.first_sight.outcome == "late":
             recoverer.in_vain.add(link_of(result.seen))
         return result
@@ -308,7 +294,7 @@ class CallFaults(Series):
 
     def is_ready(self, request: Request) -> bool:
         """Whether its visit works."""
-        if self.is_disturbed:
+        if self.runner.is_disturbed:
             self.resume()
         return request.route.works
 
@@ -318,9 +304,9 @@ class CallFaults(Series):
         async def wait(x: Experimenter) -> None:
             await awaited(self.visitor.find_stores())
             for route, request in {request.route: request for request in self.requests}.items():
-                route.works = route.works and await self.runner.recoverer.works(x, request)
+                route.works = route.works and await self.runner.visits.recoverer.works(x, request)
 
-        self.is_disturbed = False
+        self.runner.is_disturbed = False
         self._perform(wait)
 
     def review(self) -> None:
@@ -365,7 +351,10 @@ class CallFaults(Series):
         """None if no fault at a call was wanted, and no request writes."""
         if not (self.is_learned or self.limits):
             return None
-        return coverage(self.learner, self.requests, self.results, self.limits)
+        struck = {one.request.name for one in self.results}
+        others = [one for one in self.learner.requests if one.name not in struck]
+        found = coverage(self.learner, self.requests, self.results, self.limits)
+        return found.with_gaps(gaps_under_load(self.runner.loads.totals, others))
 
     def recorded(self, found: Diagnosis) -> Diagnosis:
         """A confirmed write that its read-back misses fails the run, as it does after any other fault."""

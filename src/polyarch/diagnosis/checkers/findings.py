@@ -8,7 +8,9 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
+from polyarch.diagnosis.calls.record import ignoring
 from polyarch.diagnosis.checkers.needs import blocked
+from polyarch.diagnosis.checkers.totals import Breach
 from polyarch.diagnosis.outages import BACKING_OFF, Observed, counted, held
 from polyarch.diagnosis.parts import Parts
 from polyarch.diagnosis.record import Finding, Kind, Need
@@ -78,8 +80,11 @@ _ADVICE = {
     "other-answers": "Check that users may get this answer, which looks like a success.",
     "no-volume": "Mount a named volume at {folder} of {service}.",
 }
-
-
+_OF_TOTALS: dict[Kind, str] = {
+    "twice": _ADVICE["retry"],
+    "lost": "Confirm a request only when its work, or a job that does it, is stored for good.",
+    "partial": "Make these writes one transaction, or let a later step complete or undo them.",
+}
 _SHED_LOAD = (
     "The requests that piled up in the meantime may be blocking each other: refuse requests when too many "
     "are waiting."
@@ -114,11 +119,23 @@ class Findings:
             repeat=self.repeat(",".join(parts), seen.way),
         )  # fmt: skip
 
-    def of(self, seen: Observed, work: Counter[str], checked: int) -> list[Finding]:
+    def of(
+        self, seen: Observed, work: Counter[str], checked: int, breaches: Sequence[Breach] = ()
+    ) -> list[Finding]:
         """The findings of an experiment.  ``work``: what is wrong with the ``checked`` writes."""
         data, risks = self._data(seen, work, checked), self._risks(seen, work)
         felt = self._of_event(seen) if seen.way in EVENTS else self._felt(seen)
-        return [*data, *self._stuck(seen), *self._of_hang(seen), *felt, *risks]
+        return [*data, *self._stuck(seen), *self._of_hang(seen), *felt, *risks, *self._totals(seen, breaches)]
+
+    def _totals(self, seen: Observed, breaches: Sequence[Breach]) -> Iterator[Finding]:
+        for kind, advice in _OF_TOTALS.items():
+            if breach := next((one for one in breaches if one.kind == kind), None):
+                yield Finding(
+                    kind=kind, part=seen.part, fault=seen.way, cause="totals", service=seen.part,
+                    evidence=f"When {self._clauses(seen)[1]}, {breach.evidence}.",
+                    advice=advice + ignoring([breach.ignore]) + NOT_TRIED,
+                    repeat=self.repeat(",".join(seen.together) or seen.part, seen.way),
+                )  # fmt: skip
 
     def of_need(self, seen: Observed, need: Need) -> Finding:
         """The finding that a request no longer does without a part."""

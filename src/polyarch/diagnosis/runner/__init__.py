@@ -1,8 +1,8 @@
-"""Performs experiments on a running system.
+"""Performs experiments on a running system: ``perform`` turns one of the ``plans`` into an observation.
 
-``perform`` turns a plan into an observation, with the ``visits`` of one user and the ``changes`` of all
-stores.  ``recovery`` then makes the system work again.  ``learning`` observes undisturbed visits.
+``at_calls`` disturbs the ``visits`` of single users, and ``recovery`` then makes them work again.
+``learning`` observes undisturbed visits.  ``changes`` reads the feeds of all stores.
 
-``breaking`` breaks a whole part under load.  ``holding`` keeps the fault in place until the ``timeouts`` have
-fired, ``events`` adds deployments and restarts, ``outside`` the stand-ins, and ``schedules`` several faults
-at once.  ``loads``, ``audits``, ``workers`` and ``caches`` then look for the work."""
+``steady`` runs a load around an action on whole parts: one fault that stays until the ``timeouts`` have fired
+(``holding``), one of the ``events`` of operation, or one of the ``schedules`` of several faults.  ``loads``,
+``audits``, ``workers`` and ``caches`` then look for the work."""

@@ -9,7 +9,8 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.checkers.consequences import Work
 from polyarch.diagnosis.load.traffic import Traffic
 from polyarch.diagnosis.load.users import Users
-from polyarch.diagnosis.runner.breaking import Observed
+from polyarch.diagnosis.outages import Observed
+from polyarch.diagnosis.runner.caches import forget_refilled
 from polyarch.diagnosis.stores import Stores
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.ways import EVENTS, kills
@@ -83,6 +84,7 @@ class Auditor:
         if audit is not None:
             self.audit = audit
             self.work.blame(self.users.history, audit, len(self.observed) - 1, lost=settled)
+        forget_refilled(self.stores, seen)  # the read-backs fill a cache too
 
     def final_work(self) -> tuple[dict[int, Counter[str]], int | None]:
         """What is wrong with the writes, by experiment; and how many confirmed ones were checked."""

@@ -3,33 +3,20 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
 from polyarch.components.call_names import without_values
-from polyarch.diagnosis.runner.breaking import Observed
-from polyarch.diagnosis.series import Experiment, Series
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.stores import Contents, Stores
 
 
-class Caches(Series):
-    """Withdraws the loss of keys that requests have brought back."""
-
-    def __init__(self, stores: Stores, observed: Sequence[Observed]) -> None:
-        self.stores, self.observed, self.reviewed = stores, observed, 0
-
-    def after(self, experiment: Experiment) -> None:
-        self.review()
-
-    def review(self) -> None:
-        """Look at the losses of the latest experiments."""
-        for seen in self.observed[self.reviewed :]:
-            if seen.loss and seen.before and seen.before.unit == "key":
-                subject = self.stores.subject
-                now = subject.session.outside(self.stores.look(seen.part, seen.before.sizes))
-                named = subject.is_cache(seen.part)
-                if now is not None and has_refilled(seen.before, now, named=named, lost=seen.loss.names):
-                    seen.loss, seen.before = None, dataclasses.replace(seen.before, forgets={}, folder="")
-        self.reviewed = len(self.observed)
+def forget_refilled(stores: Stores, seen: Observed) -> None:
+    """Withdraw the loss of keys that requests have brought back."""
+    if seen.loss and seen.before and seen.before.unit == "key":
+        now = stores.subject.session.outside(stores.look(seen.part, seen.before.sizes))
+        named = stores.subject.is_cache(seen.part)
+        if now is not None and has_refilled(seen.before, now, named=named, lost=seen.loss.names):
+            seen.loss, seen.before = None, dataclasses.replace(seen.before, forgets={}, folder="")
 
 
 def has_refilled(before: Contents, now: Contents, *, named: bool, lost: Collection[str] = ()) -> bool:

@@ -85,11 +85,18 @@ def names_a_write(script: Script) -> bool:
 class Learner:
     """Makes undisturbed visits."""
 
-    def __init__(self, visitor: Visitor, *, audited: bool, has_workers: bool) -> None:
-        self.visitor, self.audited, self.has_workers = visitor, audited, has_workers
+    def __init__(self, visitor: Visitor, *, has_workers: bool) -> None:
+        self.visitor, self.has_workers = visitor, has_workers
+        self.audited = False
+        """Whether the user's read-backs are known to find the work."""
         self.routes: list[Route] = []
         self.failed: dict[str, str] = {}
         """The requests that could not be learned, with the reasons."""
+
+    @property
+    def requests(self) -> list[Request]:
+        """The steps of all visits that were learned."""
+        return [one for route in self.routes for one in route.requests]
 
     async def run(self, x: Experimenter, scripts: Sequence[Script], idle: float = IDLE) -> None:
         """Learn the visits that write."""
@@ -111,7 +118,7 @@ class Learner:
 
     async def _learn_reads(self, x: Experimenter) -> None:
         """If lines are appended to a file, ask for what a browser asks for: an access log then grows too."""
-        visitor, requests = self.visitor, [one for route in self.routes for one in route.requests]
+        visitor, requests = self.visitor, self.requests
         reads = [c for one in requests if one.usual.is_read for seen in one.samples for c in seen.changes]
         if any(c.unit == "line" for one in requests for c in one.samples[0].changes):
             await x.client.probe("GET", "/favicon.ico", {}, "", {})

@@ -1,229 +1,64 @@
-"""Performs a plan: a visit up to one of its requests, which meets faults, a retry or another request."""
+"""Turns a plan into an observation."""
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable, Sequence
-from typing import NamedTuple
+import functools
+from collections.abc import Callable
+from typing import cast
 
-from msgspec.structs import replace
+from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.observation import Observation
+from polyarch.diagnosis.runner.at_calls import SingleVisits
+from polyarch.diagnosis.runner.caches import forget_refilled
+from polyarch.diagnosis.runner.events import event
+from polyarch.diagnosis.runner.holding import brief_fault, lasting_fault
+from polyarch.diagnosis.runner.learning import Learner
+from polyarch.diagnosis.runner.loads import Loads
+from polyarch.diagnosis.runner.plans import LoadPlan, Plan
+from polyarch.diagnosis.runner.schedules import scheduled_faults
+from polyarch.diagnosis.runner.steady import Action, SteadyLoad
+from polyarch.diagnosis.runner.visits import Visitor
+from polyarch.diagnosis.ways import EVENTS
 
-from polyarch.components.base import ComponentError
-from polyarch.components.call_faults import Hit
-from polyarch.components.call_names import may_write
-from polyarch.core import Done, Operation, Task
-from polyarch.core.control import Experimenter
-from polyarch.diagnosis.calls.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST, RACE, Aim, Call
-from polyarch.diagnosis.observation import Answer, Observation
-from polyarch.diagnosis.runner.changes import Unreadable
-from polyarch.diagnosis.runner.learning import Request
-from polyarch.diagnosis.runner.recovery import KNOWN, Recoverer
-from polyarch.diagnosis.runner.visits import LOOK, QUIET, Visitor, answer_of, mark_of
-from polyarch.diagnosis.runner.wire_log import digest
-from polyarch.diagnosis.subject import awaited
-from polyarch.own_systems.workload.statuses import NO_VERDICT
-
-_RETRY, _NEXT_FAULT = 1.2, 16.0
-"""Seconds of silence in which a worker may try a call again, and seconds in which a fault must strike."""
-_HOLD, _HOLD_WRITE = 10.5, 31.0
-"""Seconds for which a reply is held at most; the second value: for a write between the user's programs."""
-_BLOCKED = 0.4
-"""Seconds of silence, beyond the usual, after which the second request of a race waits for the first."""
-
-
-class Sent(NamedTuple):
-    """A request of a plan."""
-
-    request: Request
-    visit: int = 0
-    """Requests with the same number share their user and their value of ``{unique}``."""
-
-
-class Plan(NamedTuple):
-    """What to do.  The faults strike the first request; a race holds it while the second runs."""
-
-    sent: tuple[Sent, ...]
-    aims: tuple[Aim, ...] = ()
-    before: tuple[Sent, ...] = ()
-    """What is sent first, and not observed."""
-    probes: tuple[Sent, ...] = ()
-
-
-def leading_to(sent: Sent) -> tuple[Sent, ...]:
-    """The earlier steps of its visit."""
-    return tuple(Sent(one, sent.visit) for one in sent.request.route.requests[: sent.request.at])
-
-
-def plan_of(request: Request, aims: Sequence[Aim] = (), times: int = 1) -> Plan:
-    """A request after the earlier steps of its visit."""
-    return Plan((Sent(request),) * times, tuple(aims), leading_to(Sent(request)))
+_CONTROL = 3.0
+"""Seconds of load without any fault."""
 
 
 class Runner:
-    """Makes observations."""
+    """Performs all experiments on one copy of a system."""
 
-    def __init__(self, visitor: Visitor) -> None:
-        self.visitor, self.subject, self.recoverer = visitor, visitor.subject, Recoverer(visitor)
-        self.latest: Done | None = None
-        """The first request of the latest plan."""
-        self._patient: set[str] = set()
-        """The calls and links whose caller has not given up on a held reply."""
-        self._note = ""
+    def __init__(self, load: SteadyLoad) -> None:
+        self.load, self.trial, topology = load, load.trial, load.topology
+        replicas = {name: min(topology.twins(name)) for name in topology.own}
+        self.visitor = Visitor(load.stores, cast("Scripted", load.users), self.trial.question.seed, replicas)
+        self.learner = Learner(self.visitor, has_workers=bool(load.reach.indirect))
+        self.visits = SingleVisits(self.visitor)
+        self.loads = Loads(self.learner, lambda x: load.undisturbed(x, _CONTROL))
+        self.is_disturbed = False
+        """Whether a load has run since the latest single visit."""
 
-    async def perform(
-        self, x: Experimenter, plan: Plan, patience: Callable[[Observation], float]
+    def perform(
+        self, plan: Plan | LoadPlan, patience: Callable[[Observation], float] = lambda _: 0.0
     ) -> Observation:
-        """``patience``: the seconds of silence that an observation so far deserves."""
-        self.latest, self._note = None, ""
-        try:
-            seen = await self._performed(x, plan, patience)
-        except Unreadable as error:
-            seen = Observation(aims=plan.aims, hit=False, gap=str(error))
-        await awaited(self.visitor.rest())
-        return seen
-
-    async def _performed(
-        self, x: Experimenter, plan: Plan, patience: Callable[[Observation], float]
-    ) -> Observation:
-        visitor, request, crashes = self.visitor, plan.sent[0].request, len(self.visitor.ended)
-        routes = {one.visit: one.request.route for one in (*plan.before, *plan.sent)}
-        visits = {number: visitor.visit(route.script, str(number)) for number, route in routes.items()}
-
-        def steps(sent: Sequence[Sent]) -> list[tuple[Request, Operation]]:
-            return [(one.request, visits[one.visit][one.request.at]) for one in sent]
-
-        if not await self.recoverer.undisturbed(x, steps(plan.before)):
-            return Observation(aims=plan.aims, hit=False)
-        await awaited(visitor.changes.read())
-        visitor.left_down.clear()
-        marks = tuple(filter(None, (mark_of(one[0]) for one in visits.values())))
-        seen = await self._sent(x, Observation(aims=plan.aims, marks=marks), steps(plan.sent))
-        is_late = self._note or not all(request.usual.is_awaited(aim.call) for aim in plan.aims)
-        answered = [call for call, timed in request.calls.items() if timed.answered]
-        seen = await visitor.settled(
-            x, seen, (_RETRY if is_late else QUIET) + _pause(request), patience, answered
-        )
-        seen = replace(seen, probes=tuple([await self._probe(x, *one, marks) for one in steps(plan.probes)]))
-        if any(answer.accepted for answer in seen.answers):
-            for number, route in routes.items():
-                last = max(one.request.at for one in (*plan.before, *plan.sent) if one.visit == number)
-                await self.recoverer.undisturbed(x, [*zip(route.requests, visits[number])][last + 1 :])
-        if plan.aims and plan.aims[0].way != RACE:
-            await awaited(visitor.changes.read())
-            visitor.changes.later |= {mark: [] for mark in marks}
-            seen = await self.recoverer.recovered(x, request, seen, crashes)
-            if request.usual.is_read_back and len(plan.sent) == 1:
-                seen = await self._read_back(x, seen, patience)
-        return seen
-
-    async def _sent(
-        self, x: Experimenter, seen: Observation, steps: Sequence[tuple[Request, Operation]]
-    ) -> Observation:
-        visitor, (request, operation), aims, overlapped = self.visitor, steps[0], {}, 0
-        for aim in seen.aims:
-            one_way = aim.call in request.calls and not request.calls[aim.call].answered
-            aims[aim.call.point(reply=aim.way not in (LOST_REQUEST, RACE) and not one_way)] = aim
-        await visitor.watch(
-            x, mark_of(operation),
-            {point: "hold" if aim.way == RACE else AT_A_CALL[aim.way].action for point, aim in aims.items()},
-        )  # fmt: skip
-        answers, handled, until = [x.spawn(visitor.send(x, operation))], 0, x.now + _NEXT_FAULT
-        while handled < len(aims):
-            await x.sleep(LOOK)
-            await visitor.look(x)
-            if visitor.hits[handled:]:
-                hit, handled = visitor.hits[handled], handled + 1
-                if aims[hit.point].way == KILLED:
-                    await self._kill(x, hit)
-                elif aims[hit.point].way == HELD:
-                    await self._hold(x, request, aims[hit.point].call, handled - 1, answers[0])
-                elif aims[hit.point].way == RACE:
-                    answers += [x.spawn(visitor.send(x, other)) for _, other in steps[1:]]
-                    overlapped = await self._let_run(x, steps[-1][0], answers[1:])
-                until = x.now + _NEXT_FAULT
-            elif answers[0].done and x.now > min(until, visitor.active + 2 * request.usual.gap + _RETRY):
-                break
-        made: list[Done] = [await answer for answer in answers]
-        await visitor.look(x, "release")
-        for _, following in steps[len(made) :]:
-            await visitor.silence(x, QUIET + _pause(request) if request.usual.later else 0.0)
-            made.append(await visitor.send(x, following))
-        self.latest = made[0]
-        return replace(
-            seen, answers=tuple(answer_of(step[0].name, done) for step, done in zip(steps, made)),
-            hit=handled == len(aims) and not any(done.code in NO_VERDICT for done in made),
-            overlapped=overlapped, note=self._note,
-        )  # fmt: skip
-
-    async def _let_run(self, x: Experimenter, other: Request, answers: Sequence[Task]) -> int:
-        """Release the held request when the other has ended or waits for it.  Returns its calls so far."""
-        visitor, begin = self.visitor, x.now
-        while x.now < min(
-            visitor.active + _BLOCKED + 2 * other.usual.seconds + _pause(other), begin + _HOLD / 2
-        ):
-            await x.sleep(LOOK)
-            await visitor.look(x)
-            if answers and answers[0].done and not other.usual.later:
-                break
-        await visitor.look(x)
-        since = [one.struck for one in reversed(visitor.calls(""))]
-        await visitor.look(x, "release")
-        return since.index(True) if True in since else 0
-
-    async def _kill(self, x: Experimenter, hit: Hit) -> None:
-        await x.control.crash(hit.process)
-        await self.visitor.look(x, "release")
-        with contextlib.suppress(ComponentError):  # the next visit shows it
-            await x.control.restart(hit.process)
-        self.visitor.active = x.now
-
-    async def _hold(self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task) -> None:
-        """Keep a reply back until its caller hangs up, asks again, or answers the user."""
-        visitor, services, begin = self.visitor, self.subject.services, x.now
-        own = not any(name in services and services[name].what for name in (call.caller, call.callee))
-        # Clients of stores have one timeout for all commands, but programs set one for each call.
-        limit, key = (
-            (_HOLD_WRITE, str(call)) if own and may_write(call.name) else (_HOLD, call.caller + call.callee)
-        )
-        again = replace(call, occurrence=call.occurrence + 1)
-        while visitor.hits[hit].waiting:
-            if again not in request.calls and any(one.call == again for one in visitor.calls(call.request)):
-                break
-            if answer.done and request.usual.is_awaited(call) and x.now < begin + _HOLD - KNOWN:
-                break
-            if x.now > begin + (_RETRY if key in self._patient else limit):
-                self._patient.add(key)
-                self._note = f"{call.caller} did not give up on {call.callee} within {int(limit)} s"
-                break
-            await x.sleep(2 * LOOK)
-            await visitor.look(x)
-        await visitor.look(x, "release")
-
-    async def _probe(
-        self, x: Experimenter, request: Request, read: Operation, marks: Sequence[str]
-    ) -> Answer:
-        done = await self.visitor.send(x, read)
-        body = done.value["body"] if done.outcome == "ok" else ""
-        is_own = any(mark in str(read.arguments[:4]) for mark in marks)  # other pages change with each visit
-        for mark in marks:
-            body = body.replace(mark, "")
-        return replace(
-            answer_of(request.name, done), seconds=0.0, body=digest(body.encode()) if is_own else ""
-        )
-
-    async def _read_back(
-        self, x: Experimenter, seen: Observation, patience: Callable[[Observation], float]
-    ) -> Observation:
-        begin, waited = x.now, patience(seen)
-        while self.latest is not None:
-            answer = replace(seen.answers[0], found=await self.visitor.read_back(x, self.latest))
-            seen = replace(seen, answers=(answer,))
-            if answer.found or not answer.accepted or x.now >= begin + patience(seen) - waited:
-                break
-            await x.sleep(0.25)
-        return seen
+        """It begins and ends with a working system.  ``patience``: the seconds of silence that single visits
+        deserve, given their observation so far."""
+        if isinstance(plan, Plan):
+            return self.trial.perform(lambda x: self.visits.observe(x, plan, patience))
+        users, self.is_disturbed = self.load.users, True
+        self.trial.perform(self.loads.begin)
+        first, aside = len(users.history), len(users.set_aside)
+        outage = self.load.around(plan, action_of(plan))
+        forget_refilled(self.load.stores, outage)
+        history = [*users.history[first:], *users.set_aside[aside:]]
+        return self.trial.perform(lambda x: self.loads.end(x, history, outage))
 
 
-def _pause(request: Request) -> float:
-    """The longest silence in the work that follows its answer."""
-    return request.usual.gap if request.usual.later else 0.0
+def action_of(plan: LoadPlan) -> Action:
+    """What happens while the load runs."""
+    if plan.schedule:
+        return functools.partial(scheduled_faults, schedule=plan.schedule)
+    if plan.way in EVENTS:
+        return functools.partial(event, chosen=plan.chosen)
+    if plan.longest_timeout:
+        return functools.partial(lasting_fault, longest=plan.longest_timeout)
+    return brief_fault

@@ -15,9 +15,11 @@ from polyarch.core.limits import SCHEDULE
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.aims import AT_A_CALL, parse_call
 from polyarch.diagnosis.load.costs import service_of
-from polyarch.diagnosis.runner.breaking import Breaker, Observed
+from polyarch.diagnosis.outages import Observed, is_cache
+from polyarch.diagnosis.runner.plans import Fault
+from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.diagnosis.subject import awaited
-from polyarch.diagnosis.ways import POWER, kills
+from polyarch.diagnosis.ways import kills
 from polyarch.experiment.check.shrinking.reducer import rebased
 from polyarch.experiment.results.stored import SYSTEM_CHECK
 from polyarch.experiment.studies.outage import Outage, Repair
@@ -31,7 +33,6 @@ __all__ = [
     "PROMISES",
     "Fault",
     "Saved",
-    "Scheduler",
     "draw",
     "given_faults",
     "is_cache",
@@ -47,23 +48,6 @@ PROMISES = {
     "recovers": "stuck",
 }
 """Each promise, the gravest first, and the kind of finding that breaks it."""
-
-
-class Fault(Record, frozen=True, omit_defaults=True):
-    """A fault of one process.  Times are seconds since the schedule's first fault."""
-
-    process: str
-    way: str
-    start: float
-    seconds: float
-    given: spec.Fault | None = None
-    """For a link fault from ``--fault``: its links and its amount.  ``process`` is at one of their ends."""
-    call: str = ""
-    """The only call that it strikes, in the form of ``--call``.  Its times then mean nothing."""
-
-    @property
-    def kind(self) -> str:
-        return self.way
 
 
 class Saved(Record, frozen=True):
@@ -160,92 +144,59 @@ def load_schedule(file: Path) -> Saved:
     return saved
 
 
-class Scheduler(Breaker):
-    """Breaks several processes in one experiment, whose ``Observed`` lists them in ``faults``."""
+def suspect(load: SteadyLoad, faults: Sequence[Fault]) -> Fault:
+    """The fault that is most likely to lose data.  The experiment counts as evidence about its service,
+    so that is one which requests reach, if there is any."""
 
-    schedule: Sequence[Fault] = ()
-    """The faults of the next experiment."""
+    def rank(fault: Fault) -> tuple[bool, ...]:
+        part = service_of(fault.process)
+        is_store = part in load.stores.names
+        is_fragile = bool(load.topology.peers(part)) if is_store else part in load.consumers
+        return part in load.reach.services, kills(fault.way), is_store, is_fragile
 
-    def suspect(self, faults: Sequence[Fault]) -> Fault:
-        """The fault that is most likely to lose data.  The experiment counts as evidence about its service,
-        so that is one which requests reach, if there is any."""
-
-        def rank(fault: Fault) -> tuple[bool, ...]:
-            part = service_of(fault.process)
-            is_store = part in self.stores.names
-            is_fragile = bool(self.peers(part)) if is_store else part in self.consumers
-            return part in self.reach.services, kills(fault.way), is_store, is_fragile
-
-        return max(faults, key=rank)
-
-    def _losing_power(self, seen: Observed) -> list[str]:
-        return [fault.process for fault in self.schedule if fault.way == POWER]
-
-    async def _fault(self, x: Experimenter, seen: Observed) -> None:
-        """A killed process stays down until the other active faults are over too: a program may need its
-        dependencies in order to start, which is no weakness."""
-        events = [(fault.start, False, at) for at, fault in enumerate(self.schedule)]
-        events += [(fault.start + fault.seconds, True, at) for at, fault in enumerate(self.schedule)]
-        killed = [service_of(fault.process) for fault in self.schedule if kills(fault.way)]
-        # Before any fault: a backlog that one fault causes may drain after another, and is not lost.
-        before = {part: await awaited(self.stores.watched(part)) for part in killed}
-        active: dict[int, tuple[Observed, Repair]] = {}
-        struck, due, clock = list[Observed](), list[int](), 0.0
-        for time, ends, at in sorted(events):
-            await x.sleep(time - clock)
-            clock, fault = time, self.schedule[at]
-            part = service_of(fault.process)
-            if not ends and (not struck or part not in await self._stay_down()):
-                for dead in [dead for dead in due if active[dead][0].process == fault.process]:
-                    due.remove(dead)  # it must run to be struck again
-                    await self._repair(x, *active.pop(dead))
-                outage = Outage(frozenset(), self.usual)
-                struck.append(one := Observed(part, fault.process, fault.way, outage, peers=self.peers(part)))
-                one.given = fault.given
-                active[at] = one, await self._strike(x, one)
-                one.before = before[part] if kills(fault.way) else None
-            elif ends and at in active:
-                if len(active) == 1 and active[at][0].peers:
-                    await self._hold(x, active[at][0])  # until a replica has taken over
-                if kills(fault.way):
-                    due.append(at)
-                else:
-                    await self._repair(x, *active.pop(at))
-                if len(due) == len(active):
-                    for dead in sorted(due, key=lambda dead: self._depth(active[dead][0].part)):
-                        await self._repair(x, *active.pop(dead))
-                    due = []
-        seen.faults, whole = struck, seen.outage
-        whole.kill, whole.struck = struck[0].outage.kill, struck[0].outage.struck
-        whole.restart = max(one.outage.restart for one in struck)
-        whole.back = max(one.outage.back for one in struck)
-        seen.seconds = round(whole.restart - whole.struck, 1)
-        self._summarise(seen)
-
-    def _depth(self, part: str, path: tuple[str, ...] = ()) -> int:
-        """The length of the longest chain of services that a service needs or calls."""
-        services = self.subject.services
-        if part in self.stores.names or part in path or part not in services:
-            return 0
-        used = {*services[part].needs, *(target for source, target, _ in self.reach.caused if source == part)}
-        return 1 + max((self._depth(name, (*path, part)) for name in used), default=0)
-
-    async def _compare(self, seen: Observed) -> None:
-        if not seen.faults:
-            await super()._compare(seen)
-            return
-        for one in (one for one in seen.faults if one.peers):
-            await super()._compare(one)
-        self._summarise(seen)
-
-    def _summarise(self, seen: Observed) -> None:
-        """Let the experiment speak of the store that lost data, if one did."""
-        lost = [one for one in seen.faults if one.loss and not is_cache(one)]
-        for one in lost[:1]:
-            seen.part, seen.process, seen.way = one.part, one.process, one.way
-            seen.before, seen.loss = one.before, one.loss
+    return max(faults, key=rank)
 
 
-def is_cache(seen: Observed) -> bool:
-    """Whether all that a killed store held was going to expire."""
-    return seen.before is not None and seen.before.sizes.keys() <= seen.before.expires.keys()
+async def scheduled_faults(
+    x: Experimenter, load: SteadyLoad, seen: Observed, schedule: Sequence[Fault]
+) -> None:
+    """A killed process stays down until the other active faults are over too: a program may need its
+    dependencies in order to start, which is no weakness."""
+    events = [(fault.start, False, at) for at, fault in enumerate(schedule)]
+    events += [(fault.start + fault.seconds, True, at) for at, fault in enumerate(schedule)]
+    killed = [service_of(fault.process) for fault in schedule if kills(fault.way)]
+    # Before any fault: a backlog that one fault causes may drain after another, and is not lost.
+    before = {part: await awaited(load.stores.watched(part)) for part in killed}
+    active: dict[int, tuple[Observed, Repair]] = {}
+    struck, due, clock = list[Observed](), list[int](), 0.0
+    for time, ends, at in sorted(events):
+        await x.sleep(time - clock)
+        clock, fault = time, schedule[at]
+        part = service_of(fault.process)
+        if not ends and (not struck or part not in await load.stay_down()):
+            for dead in [dead for dead in due if active[dead][0].process == fault.process]:
+                due.remove(dead)  # it must run to be struck again
+                await load.repair(x, *active.pop(dead))
+            outage = Outage(frozenset(), load.usual)
+            struck.append(
+                one := Observed(part, fault.process, fault.way, outage, peers=load.topology.peers(part))
+            )
+            one.given = fault.given
+            active[at] = one, await load.strike(x, one)
+            one.before = before[part] if kills(fault.way) else None
+        elif ends and at in active:
+            if len(active) == 1 and active[at][0].peers:
+                await load.hold(x, active[at][0])  # until a replica has taken over
+            if kills(fault.way):
+                due.append(at)
+            else:
+                await load.repair(x, *active.pop(at))
+            if len(due) == len(active):
+                for dead in sorted(due, key=lambda dead: load.topology.depth(active[dead][0].part)):
+                    await load.repair(x, *active.pop(dead))
+                due = []
+    seen.faults, whole = struck, seen.outage
+    whole.kill, whole.struck = struck[0].outage.kill, struck[0].outage.struck
+    whole.restart = max(one.outage.restart for one in struck)
+    whole.back = max(one.outage.back for one in struck)
+    seen.seconds = round(whole.restart - whole.struck, 1)

@@ -85,25 +85,37 @@ class Visitor:
             self.users.history.pop()
         return done
 
-    async def watch(self, x: Experimenter, mark: str = "", faults: Mapping[Point, Action] = {}) -> None:
-        """Begin to count messages."""
+    async def watch(
+        self,
+        x: Experimenter,
+        mark: str = "",
+        faults: Mapping[Point, Action] = {},
+        only: Collection[tuple[str, str]] = (),
+    ) -> None:
+        """Begin to count messages; see ``Orders``."""
         orders = Orders(
             services={**self.services, CLIENT: CLIENT},
             idle=self.idle,
             mark=mark,
             faults=tuple(faults.items()),
+            only=frozenset(only),
         )
         await awaited(self.subject.sandbox.calls("begin", orders))
         self.asked = []
         self.messages, self.hits, self.faults, self.texts, self.active = [], [], {**faults}, {}, x.now
 
-    async def look(self, x: Experimenter, step: str = "look") -> bool:
-        """Fetch messages and hits, and start the processes that have ended.  True if there is news."""
+    async def fetch(self, step: str = "look") -> bool:
+        """Fetch messages and hits.  True if there are new messages."""
         seen = await awaited(self.subject.sandbox.calls(step))
         new = [one for one in seen.messages if one.point.caller not in (*self.stores.names, CLIENT)]
         self.asked += [one for one in seen.messages if one.point.caller == CLIENT and not one.point.reply]
         self.messages, self.hits, self.texts = self.messages + new, seen.hits, dict(seen.texts)
         self.joining = seen.joining
+        return bool(new)
+
+    async def look(self, x: Experimenter, step: str = "look") -> bool:
+        """Fetch, and start the processes that have ended.  True if there is news."""
+        new = await self.fetch(step)
         ended = {one.process: one for one in await awaited(self.subject.sandbox.ended())}
         for process, end in ended.items():
             self.ended.append(service_of(process))
@@ -161,7 +173,7 @@ class Visitor:
         await self.subject.sandbox.exchanges()
 
 
-def mark_of(operation: Operation) -> str:
+def mark_of(operation: Operation | Done) -> str:
     """The value of ``{unique}`` in its visit."""
     return str(operation.arguments[4].get("unique", ""))
 

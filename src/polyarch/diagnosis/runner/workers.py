@@ -6,19 +6,19 @@ from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
-from polyarch.diagnosis.runner.breaking import Breaker
+from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.own_systems.workload.job import is_confirmed
 
 
-async def needs_no_workers(x: Experimenter, breaker: Breaker, users: Scripted) -> bool:
+async def needs_no_workers(x: Experimenter, load: SteadyLoad, users: Scripted) -> bool:
     """Whether new writes are all found while the workers are paused."""
-    subject = breaker.subject
-    workers = [name for name in subject.programs if service_of(name) in breaker.consumers]
+    subject = load.subject
+    workers = [name for name in subject.programs if service_of(name) in load.consumers]
     for name in workers:
         await x.control.pause(name)
     try:
         visits = [x.spawn(users.visit(x, script)) for script in users.scripts]
-        made = [done for visit in visits for done in await visit if done.name in breaker.usual]
+        made = [done for visit in visits for done in await visit if done.name in load.usual]
         audit = await subject.job.look(x.client, everything=False)
     except Failure:
         return False

@@ -1,31 +1,36 @@
-"""One experiment: under a steady load, wait until the whole system works, break a part, repair it, and
-observe until everything works as before."""
+"""The steady load around a fault of whole parts: it runs until the system works, while the fault lasts, and
+until everything works as before."""
 
 from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import cast
 
 from polyarch.components.base import ComponentError
 from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.checkers.consequences import Answers
 from polyarch.diagnosis.load.costs import repeated_writes, service_of
 from polyarch.diagnosis.load.proof import Prover
-from polyarch.diagnosis.load.reach import Call, call_of, delivered
-from polyarch.diagnosis.outages import BACKING_OFF, LiveOutage, Observed
+from polyarch.diagnosis.outages import BACKING_OFF, LiveOutage, Observed, is_cache
+from polyarch.diagnosis.record import Wait
+from polyarch.diagnosis.runner.plans import LoadPlan
 from polyarch.diagnosis.stores import Stores, loss_of
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.reach import Call, call_of, delivered
+from polyarch.diagnosis.usual.topology import Topology
 from polyarch.diagnosis.ways import POWER, WAYS, kills
 from polyarch.experiment.studies.outage import Repair, break_process, healing
 from polyarch.faults import spec
-from polyarch.own_systems.description import Service, members_with
+from polyarch.own_systems.description import members_with
 from polyarch.own_systems.sandbox.messages import Ended
 from polyarch.runtimes.local.session import LocalControl
 
-__all__ = ["Breaker", "Observed"]
+Action = Callable[[Experimenter, "SteadyLoad", Observed], Awaitable[None]]
+"""Causes faults and repairs them while the load runs."""
 
 _LOOK = 0.25
 """Seconds between two looks at the system."""
@@ -47,8 +52,8 @@ _JOINING = 330.0
 _ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSHDB)\b")
 
 
-class Breaker:
-    """Breaks the parts of a system whose normal behaviour is known."""
+class SteadyLoad:
+    """The users of a system whose normal behaviour is known, and the steps of which actions consist."""
 
     def __init__(self, prover: Prover, stores: Stores) -> None:
         self.prover, self.stores = prover, stores
@@ -63,58 +68,70 @@ class Breaker:
         self.busy = set(prover.busy)
         few = _ENOUGH * len(prover.regular) / self.users.rate
         self.down = round(min(_LONGEST, max(_SHORTEST, few, 4 * max(self.usual.values(), default=0.0))), 1)
-        own = [name for name in self.subject.parts if not self.subject.services[name].what]
-        self.consumers = self.reach.consumers(own)
+        clusters = {name: members_with(self.subject.description, name) for name in self.subject.parts}
+        self.topology = Topology(self.subject, self.reach, prover.links, clusters)
+        self.consumers = self.topology.consumers
+        self.answers = Answers()
+        self.answers.learn(self.users.history[prover.first :])
+        self.waits: dict[str, list[Wait]] = {}
+        """By the part that hung."""
         self._ended: list[Ended] = []
         self._first = 0
         self._erasures: list[Call] = []
-        self._repaired: dict[str, float] = {}
+        self.repaired: dict[str, float] = {}
         """When each service was last repaired."""
 
-    def broken(self, part: str, way: str) -> Observed:
-        """Break a process of a service: one that gets requests, if there is one."""
+    def reaching(self, *parts: str) -> list[str]:
+        """The kinds of request on which one of these parts works before they are answered."""
+        return [kind for kind in self.usual if {*parts} & {*self.reach.direct.get(kind, ())}]
+
+    def around(self, plan: LoadPlan, action: Action) -> Observed:
+        """The action strikes a process of the plan's part: one that gets requests, if there is one."""
+        part, way, first = plan.part, plan.way, len(self.users.history)
         process = min((name for name in self.busy if service_of(name) == part), default=f"{part}-0")
         outage = LiveOutage(frozenset(), self.usual)
-        seen = Observed(part, process, way, outage, peers=self.peers(part), consumers=self.consumers)
+        seen = Observed(part, process, way, outage, peers=self.topology.peers(part), consumers=self.consumers)
         seen.balanced = outage.balanced = self._balanced(part)
         seen.careless = self.reach.careless(part) if part in self.consumers and kills(way) else ""
         self.trial.phase(f"{WAYS[way].words.doing} {process}")
-        if victims := self._losing_power(seen):
+        if victims := [one.process for one in plan.schedule if one.way == POWER] or [process] * (
+            way == POWER
+        ):
             self.subject.wait(lambda: self.subject.sandbox.watch_disks(victims))
-        self.trial.perform(lambda x: self._experiment(x, seen))
+        self.trial.perform(lambda x: self._experiment(x, seen, action, victims))
         if victims:
             self.subject.wait(lambda: self.subject.sandbox.watch_disks([]))
+        for one in [one for one in seen.faults if one.loss and not is_cache(one)][:1]:  # speak of that store
+            seen.part, seen.process, seen.way = one.part, one.process, one.way
+            seen.before, seen.loss = one.before, one.loss
+        seen.changed = self.answers.changed(self.users.history[first:])
+        if seen.changed and not self.trial.session.losses:
+            self.trial.phase("comparing answers with those before")
+            seen.lasting = self.answers.lasting(self.trial.perform(lambda x: self.undisturbed(x, self.down)))
         return seen
+
+    async def undisturbed(self, x: Experimenter, seconds: float) -> Sequence[Done]:
+        """Send the load without any fault."""
+        first = len(self.users.history)
+        await self.users.begin(x)
+        await x.sleep(seconds)
+        await self.users.end(x)
+        return self.users.history[first:]
 
     def _balanced(self, part: str) -> list[str]:
         """The kinds of request that were seen to reach several replicas of one of the user's programs."""
         services = self.subject.services
-        twins = set() if services[part].what or part in self.prover.members else {part, *self.peers(part)}
+        twins = (
+            set()
+            if services[part].what or part in self.prover.members
+            else {part, *self.topology.peers(part)}
+        )
         reached = {kind: twins & {*self.reach.direct.get(kind, ())} for kind in self.usual}
         return [kind for kind, names in reached.items() if sum(services[name].replicas for name in names) > 1]
 
-    def _losing_power(self, seen: Observed) -> list[str]:
-        return [seen.process] if seen.way == POWER else []
-
-    def peers(self, part: str) -> list[str]:
-        """The services that do the same work as this one, or that replicate with it."""
-        services, links = self.subject.services, self.prover.links
-        own, members = services[part], members_with(self.subject.description, part)
-
-        def is_peer(other: Service) -> bool:
-            if not own.what:
-                is_called = ((part, other.name) in links) != ((other.name, part) in links)
-                differs = other.what or is_called or self.reach.work_together(part, other.name)
-                is_alike = self.reach.take_turns(part, other.name) or _configuration(own) == _configuration(
-                    other
-                )
-                return other.name in members or (is_alike and not differs)
-            return other.what == own.what and bool({(part, other.name), (other.name, part)} & links)
-
-        others = [name for name in self.subject.parts if name != part and is_peer(services[name])]
-        return [part, *others] if own.replicas > 1 else others
-
-    async def _experiment(self, x: Experimenter, seen: Observed) -> None:
+    async def _experiment(
+        self, x: Experimenter, seen: Observed, action: Action, losing_power: Sequence[str]
+    ) -> None:
         outage, seen.exercised = seen.outage, self.reach.services
         seen.reaches = {kind: self.reach.direct.get(kind, []) for kind in self.usual}
         await x.client.turn_to(tuple(self.prover.members))
@@ -124,32 +141,32 @@ class Breaker:
         await self._exchanges()
         self._first = len(self.users.history)
         await self.users.begin(x)
-        if repaired := [self._repaired[peer] for peer in seen.peers if peer in self._repaired]:
+        if repaired := [self.repaired[peer] for peer in seen.peers if peer in self.repaired]:
             # Requests may reach a replica again while one worker of a balancer still avoids it.
             await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
-        seen.reached = seen.process in await self._until_whole(x) or seen.part in self.reach.subscribers
-        if self._losing_power(seen):  # only the writes of this experiment can be lost
+        seen.reached = seen.process in await self.until_whole(x) or seen.part in self.reach.subscribers
+        if losing_power:  # only the writes of this experiment can be lost
             await x.sleep(self.down)
         self._erasures = []
-        await self._fault(x, seen)
+        await action(x, self, seen)
         muted = await self._exchanges() if WAYS[seen.way].answers_only else []
         seen.recovered = await self._until_recovered(x, outage.back, _HOPE if seen.not_back else _PATIENCE)
         outage.end = x.now
-        if not seen.recovered and not seen.not_back and not {*await self._stay_down()} - {*self.consumers}:
+        if not seen.recovered and not seen.not_back and not {*await self.stay_down()} - {*self.consumers}:
             await self.users.end(x)
             seen.recovered = await self.users.control(x, self.prover.regular & {*self.usual})
             await self.users.begin(x)
         if seen.recovered:
             seen.idle = await self._idle_consumers(x, [one.part for one in seen.faults or [seen]])
-        if seen.peers:
-            await self._compare(seen)
+        for replica in (one for one in seen.faults or [seen] if one.peers):
+            await self._compare(replica)
         await self.users.end(x)
         hit = (done for done in self._recent() if done.end >= outage.kill and done.intended <= outage.end)
         outage.hit = sorted(hit, key=lambda done: done.intended)
         asked = [done.name for done in outage.hit if done.intended < outage.restart]
         during = [e for e in muted if outage.kill <= e.start - self.subject.epoch < outage.restart]
         seen.retried = repeated_writes(self.prover.costs, asked, during)
-        seen.stay_down = tuple(dict.fromkeys(await self._stay_down()))
+        seen.stay_down = tuple(dict.fromkeys(await self.stay_down()))
         seen.ended = {service_of(one.process): one.cause for one in self._ended}
         for failed in (one.part for one in seen.faults or [seen] if one.not_back):  # that is no crash
             seen.ended.pop(failed, None)
@@ -163,22 +180,23 @@ class Breaker:
     async def _reset_balancers(self, x: Experimenter) -> None:
         """Restart each nginx that may still avoid a repaired replica, which is quicker than waiting."""
         services, balancers = self.subject.services, set[str]()
-        for part, repaired in list(self._repaired.items()):
+        for part, repaired in list(self.repaired.items()):
             callers = {caller for caller, called, _ in self.reach.caused if called == part}
             balanced = callers and all(
                 name in services and services[name].what == "nginx" for name in callers
             )
-            if balanced and x.now < repaired + _AVOIDED and self.peers(part):
+            if balanced and x.now < repaired + _AVOIDED and self.topology.peers(part):
                 balancers |= callers
-                del self._repaired[part]
+                del self.repaired[part]
         await self.subject.restart(x, balancers)
 
-    async def _fault(self, x: Experimenter, seen: Observed) -> None:
-        repair = await self._strike(x, seen)
-        await self._hold(x, seen)
-        await self._repair(x, seen, repair)
-
-    async def _strike(self, x: Experimenter, seen: Observed) -> Repair:
+    async def strike(self, x: Experimenter, seen: Observed) -> Repair:
+        """Begin a fault."""
+        if seen.part not in self.subject.parts and (operations := self.subject.operations):  # a stand-in
+            seen.process, seen.outage.kill = seen.part, x.now
+            await awaited(operations.disturb_host(seen.part, seen.way))
+            seen.outage.struck = x.now
+            return lambda: awaited(operations.disturb_host(seen.part, ""))
         if kills(seen.way):
             seen.before = await awaited(self.stores.watched(seen.part))
         seen.outage.kill = x.now
@@ -193,13 +211,14 @@ class Breaker:
             seen.cut = cast("LocalControl", x.control).power_cuts[-1]
         return repair
 
-    async def _repair(self, x: Experimenter, seen: Observed, repair: Repair) -> None:
+    async def repair(self, x: Experimenter, seen: Observed, repair: Repair) -> None:
+        """End a fault."""
         seen.outage.restart = x.now
         try:
             await repair()
         except ComponentError as error:
             seen.not_back = str(error)
-        seen.outage.back = self._repaired[seen.part] = x.now
+        seen.outage.back = self.repaired[seen.part] = x.now
         if not seen.peers:  # at once, before new writes hide the loss
             await self._compare(seen)
             if seen.compared:  # a database listens while it recovers, which is not its clients' fault
@@ -227,7 +246,7 @@ class Breaker:
         since = max((since, *bad))
         return (self.prover.regular & {*self.usual}) - {done.name for done in recent if done.intended > since}
 
-    async def _until_whole(self, x: Experimenter) -> set[str]:
+    async def until_whole(self, x: Experimenter) -> set[str]:
         """Wait until all requests succeed, and all processes work that did so at first.  Returns those that
         work."""
         begin, working = x.now, set[str]()
@@ -239,7 +258,7 @@ class Breaker:
         self.busy = working  # a standby has taken over, or a cache answers
         return working
 
-    async def _hold(self, x: Experimenter, seen: Observed) -> None:
+    async def hold(self, x: Experimenter, seen: Observed) -> None:
         """Keep the part broken until requests have met the fault; a replica until others have taken
         over."""
         outage = seen.outage
@@ -266,12 +285,12 @@ class Breaker:
         while calm < 2:
             await x.sleep(_LOOK)
             calm = 0 if self._failing(since) else calm + 1
-            hopeless = {*await self._stay_down()} - {*self.consumers}
+            hopeless = {*await self.stay_down()} - {*self.consumers}
             if not calm and x.now > since + (_HOPE if hopeless else patience):
                 return False
         return True
 
-    async def _stay_down(self) -> list[str]:
+    async def stay_down(self) -> list[str]:
         """The services that have ended, and that nothing restarts."""
         self._ended += await awaited(self.subject.sandbox.ended())
         ends = ((service_of(one.process), one.status) for one in self._ended)
@@ -290,7 +309,7 @@ class Breaker:
             exchanges += await self._exchanges()
             before, connections = connections, await awaited(self.subject.connections())
             served = {name for name, _ in delivered(before, connections)} & self.reach.subscribers
-            done = {*await self._stay_down(), *served}
+            done = {*await self.stay_down(), *served}
             idle = [
                 name for name in idle if name not in done and not self.reach.consumes(name, exchanges, broken)
             ]
@@ -333,10 +352,3 @@ class Breaker:
         works = await self._until_recovered(x, x.now, max(patience, self.down))
         await self.users.end(x)
         return works or bool(patience and await self.users.control(x, self.prover.regular & {*self.usual}))
-
-
-def _configuration(service: Service) -> list[str]:
-    """What a service runs, apart from numbers such as ports.  A standby shows no behaviour before a fault."""
-    variables = (f"{name}={value}" for name, value in sorted(service.environment.items()))
-    settings = [re.sub(r"\b\d+(?![\w.])", "", word) for word in (*service.command, *variables)]
-    return [*settings, service.folder, *(volume.source for volume in service.volumes)]

@@ -1,21 +1,19 @@
-"""Breaks the stand-ins for outside hosts as whole parts.  Faults at single calls need nothing of this."""
+"""What the outage of a stand-in for an outside host shows."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 import msgspec
 
 from polyarch.components.call_names import may_write
-from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.record import PROMISED, Gap
 from polyarch.diagnosis.checkers.findings import NOT_TRIED, Repeat
+from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.record import Finding
-from polyarch.diagnosis.runner.breaking import Observed
-from polyarch.diagnosis.runner.events import Operator
-from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.reach import Reach
 from polyarch.diagnosis.ways import REFUSALS, USUAL, WAYS
-from polyarch.experiment.studies.outage import Repair
 from polyarch.own_systems.stand_ins.records import OutsideHost
 
 _WAYS = ("crash", "pause", *REFUSALS)
@@ -26,25 +24,20 @@ _ADVICE = {
 """In place of the advice that only the host's owner could follow."""
 
 
-class OutsideOperator(Operator):
-    """Also breaks stand-ins."""
+class Outside(NamedTuple):
+    """The hosts that have been asked for."""
 
-    hosts: Sequence[OutsideHost] = ()
-
-    def look_outside(self) -> None:
-        """Learn which hosts have been asked for."""
-        self.hosts = self.subject.wait(self.subject.sandbox.outside_hosts)
+    hosts: Sequence[OutsideHost]
+    reach: Reach
 
     @property
     def stand_ins(self) -> list[str]:
         """Those that requests reach."""
         return sorted({one.name for one in self.hosts if one.resolved} & self.reach.services)
 
-    def outside_experiments(self, ways: Sequence[str]) -> list[tuple[str, str]]:
+    def experiments(self, ways: Sequence[str], chosen: Collection[str]) -> list[tuple[str, str]]:
         """The pairs of host and way, for the chosen stand-ins."""
-        hosts = [
-            name for name in self.stand_ins if self.subject.operations and name in (self.chosen or [name])
-        ]
+        hosts = [name for name in self.stand_ins if name in (chosen or [name])]
         return [(host, way) for way in _WAYS if way in ways or tuple(ways) == USUAL for host in hosts]
 
     def advised(self, finding: Finding) -> Finding:
@@ -61,7 +54,9 @@ class OutsideOperator(Operator):
         for seen in (seen for seen in observed if seen.part in written and seen.way != "pause"):
             host, outage = seen.part, seen.outage
             during = (done for done in outage.hit if outage.struck < done.start and done.end < outage.restart)
-            kinds = sorted({done.name for done in during if done.outcome == "ok"} & {*self.reaching(host)})
+            kinds = sorted(
+                {d.name for d in during if d.outcome == "ok" and host in seen.reaches.get(d.name, ())}
+            )
             if kinds and host not in found:
                 found[host] = Finding(
                     kind="risk", part=host, fault=seen.way, cause="outside-unnoticed", request=kinds[0],
@@ -71,20 +66,6 @@ class OutsideOperator(Operator):
                     service=host, repeat=repeat(host, seen.way),
                 )  # fmt: skip
         return list(found.values())
-
-    def peers(self, part: str) -> list[str]:
-        return super().peers(part) if part in self.subject.parts else []
-
-    def twins(self, part: str) -> list[str]:
-        return super().twins(part) or [part]
-
-    async def _strike(self, x: Experimenter, seen: Observed) -> Repair:
-        if seen.part not in self.stand_ins or (operations := self.subject.operations) is None:
-            return await super()._strike(x, seen)
-        seen.process, seen.outage.kill = seen.part, x.now
-        await awaited(operations.disturb_host(seen.part, seen.way))
-        seen.outage.struck = x.now
-        return lambda: awaited(operations.disturb_host(seen.part, ""))
 
 
 def gaps_outside(hosts: Sequence[OutsideHost], ignored: Collection[str]) -> list[Gap]:

@@ -1,0 +1,69 @@
+"""What an experiment is to do."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from polyarch.core.records import Record
+from polyarch.diagnosis.calls.aims import Aim
+from polyarch.diagnosis.runner.learning import Request
+from polyarch.faults import spec
+
+
+class Sent(NamedTuple):
+    """A request of a plan."""
+
+    request: Request
+    visit: int = 0
+    """Requests with the same number share their user and their value of ``{unique}``."""
+
+
+class Plan(NamedTuple):
+    """Single visits.  The faults strike the first request; a race holds it while the second runs."""
+
+    sent: tuple[Sent, ...]
+    aims: tuple[Aim, ...] = ()
+    before: tuple[Sent, ...] = ()
+    """What is sent first, and not observed."""
+    probes: tuple[Sent, ...] = ()
+
+
+def leading_to(sent: Sent) -> tuple[Sent, ...]:
+    """The earlier steps of its visit."""
+    return tuple(Sent(one, sent.visit) for one in sent.request.route.requests[: sent.request.at])
+
+
+def plan_of(request: Request, aims: Sequence[Aim] = (), times: int = 1) -> Plan:
+    """A request after the earlier steps of its visit."""
+    return Plan((Sent(request),) * times, tuple(aims), leading_to(Sent(request)))
+
+
+class Fault(Record, frozen=True, omit_defaults=True):
+    """A fault of one process.  Times are seconds since the schedule's first fault."""
+
+    process: str
+    way: str
+    start: float
+    seconds: float
+    given: spec.Fault | None = None
+    """For a link fault from ``--fault``: its links and its amount.  ``process`` is at one of their ends."""
+    call: str = ""
+    """The only call that it strikes, in the form of ``--call``.  Its times then mean nothing."""
+
+    @property
+    def kind(self) -> str:
+        return self.way
+
+
+class LoadPlan(NamedTuple):
+    """A steady load that meets a fault or an event of a whole part."""
+
+    part: str
+    way: str
+    schedule: Sequence[Fault] = ()
+    """Several faults instead, for which the part and the way stand."""
+    longest_timeout: float = 0.0
+    """The seconds for which the callers' timeouts are awaited."""
+    chosen: Collection[str] = ()
+    """The services that a deployment may replace; none: all."""
