@@ -16,11 +16,11 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
-import psutil
 
 from polyarch.core import Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.baseline import compared_timeout, is_new, is_new_need, was_examined, weaker_than
+from polyarch.diagnosis.calls.aims import AT_A_CALL
 from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.checkers.cards import card_for
@@ -29,6 +29,7 @@ from polyarch.diagnosis.checkers.needs import needs_of
 from polyarch.diagnosis.checkers.outside import Outside, gaps_outside
 from polyarch.diagnosis.copies.merging import merged, ranked
 from polyarch.diagnosis.copies.shares import Contribution, Share, Start, affordable, shared
+from polyarch.diagnosis.copies.turns import group_of, turns
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.caveats import Caveats
 from polyarch.diagnosis.load.costs import service_of
@@ -64,8 +65,8 @@ from polyarch.runtimes.base import SessionError
 
 __all__ = ["Costs", "Diagnosis", "Examiner", "Part", "Scope", "SessionError", "diagnose"]
 
-_BRIEF, _LONG = 7.0, 25.0
-"""Seconds that an experiment is expected to take; the second value: if it waits for timeouts."""
+_AT_A_CALL, _BRIEF, _LONG = 1.0, 7.0, 25.0
+"""Seconds that an experiment is expected to take; the last value: if it waits for timeouts."""
 _REPETITIONS = 2
 """Number of times that a finding must come again before it counts as new, unless it is about data."""
 
@@ -119,7 +120,7 @@ def _further_copy(
             record = examiner.examine()
         except Interrupted as interrupted:
             record = interrupted.record
-    return Contribution(record, examiner.done) if examiner.done else None
+    return Contribution(record, [one.key for one in examiner.done]) if examiner.done else None
 
 
 class Examiner(Auditor):
@@ -128,9 +129,8 @@ class Examiner(Auditor):
     def __init__(self, trial: Trial, users: Users, scope: Scope, share: Share | None = None) -> None:
         super().__init__(trial, users)
         self.scope, self.share = scope, share or Share()
-        self.done: list[tuple[str, str]] = []
-        """The experiments on whole parts that this copy has finished."""
-        psutil.cpu_percent()  # the next call tells how busy the cores have been since
+        self.done: list[Experiment] = []
+        """The shared experiments that this copy has finished."""
         self.prover = Prover(trial, users)
         self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
@@ -166,7 +166,8 @@ class Examiner(Auditor):
             copies = 1
         elif copies > 1 and not self.share.fixed:
             work = sum(_LONG if way in ("pause", "partition") else _BRIEF for _, way in self.experiments())
-            start, busy = time.monotonic() - self.trial.began, psutil.cpu_percent() / 100
+            work += _AT_A_CALL * len(self.prover.reach.caused) * len({*self.scope.ways} & {*AT_A_CALL})
+            start, busy = time.monotonic() - self.trial.began, self.prover.utilisation
             copies = min(copies, affordable(work, start, busy, sum(self.memory.values())))
         self.share.start(Start(copies, self.users.rate, sorted(self.prover.usual), sandbox.description.logs))
 
@@ -277,10 +278,9 @@ class Examiner(Auditor):
     def break_all(self) -> None:
         self.series = self.further_series()
         waiting = [experiment for series in self.series for experiment in series.planned()]
-        waiting = [] if self.share.number else waiting
         self.caller_was_killed = any(one.way == "crash" for one in waiting)
         waiting += [
-            Experiment(*one, functools.partial(self.break_one, *one), shared=True)
+            Experiment(*one, functools.partial(self.break_one, *one), group_of(self.load.topology, *one))
             for one in self.experiments()
         ]
         if invariants_in(self.subject.description):  # a mere repetition may break them for good
@@ -291,21 +291,22 @@ class Examiner(Auditor):
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
         if all(one.way == "retry" for one in waiting) and not self.scope.call:
             self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")
-        products = [name for name, service in self.subject.services.items() if service.what]
-        for one in [*waiting]:
-            is_whole = not self.share.number or self.load.usual == self.prover.usual
-            # What one store loses may show only at the kill of another, so one copy kills them all.
-            name = "kills" if one.way == "crash" and one.part in products else f"{one.part} {one.way}"
-            if is_whole and self.can_go_on and (not one.shared or self.share.takes(name)):
+        retries = [one for one in waiting if one.way == "retry"]
+        for one in turns(waiting, self.share, self.is_whole, cuts_power=self.cuts_power):
+            if self.can_go_on:
                 self.perform_one(one)
         if self.share.number:
+            if any(one.way == "retry" for one in waiting):
+                self.done = [one for one in self.done if not one.call]
             return
         if self.share.forks:
             self.trial.phase("waiting for the other copies")
             self.share.wait(lambda: self.subject.wait(lambda: asyncio.sleep(0.2)))
         self.remarks += [f"a further copy has failed: {why}" for why in self.share.failures[:1]]
         elsewhere = {place for one in self.share.contributions for place in one.done}
-        waiting[:] = [one for one in waiting if not one.shared or one[:2] not in elsewhere]
+        waiting[:] = [one for one in waiting if one.key not in elsewhere]
+        if any(one.call for one in waiting):  # a further copy has left them undone
+            waiting += [one for one in retries if one not in waiting]
         while waiting and self.can_go_on:
             self.perform_one(waiting[0])
         if waiting:
@@ -319,6 +320,19 @@ class Examiner(Auditor):
         """Whether some request works, and there is time left."""
         return bool(self.load.usual) and time.monotonic() < self.trial.began + self.scope.seconds
 
+    @property
+    def cuts_power(self) -> bool:
+        """Whether power cuts follow the experiments."""
+        return (
+            tuple(self.scope.ways) == USUAL
+            and not self.scope.only
+            and self.trial.question.runtime != "cluster"
+        )
+
+    def is_whole(self) -> bool:
+        """Whether this copy may take an experiment from the others."""
+        return self.can_go_on and (not self.share.number or self.load.usual == self.prover.usual)
+
     def perform_one(self, latest: Experiment) -> None:
         """Run an experiment, and let every series look at the system afterwards."""
         before = self.load.usual
@@ -326,7 +340,7 @@ class Examiner(Auditor):
         latest.run()
         for series in self.series:
             series.after(latest)
-        self.done += [(latest.part, latest.way)] * latest.shared
+        self.done += [latest] if latest.group else []
         given_up = ", ".join(kind for kind in before if kind not in self.load.usual)
         if given_up and self.untried and self.load.usual and not self.share.number:
             self.undecided.append(
@@ -346,7 +360,7 @@ class Examiner(Auditor):
     def cut_power(self) -> None:
         """End the usual diagnosis with a power cut of each store; see ``power.py``."""
         scope, subject, history = self.scope, self.subject, self.users.history
-        if tuple(scope.ways) != USUAL or scope.only or self.trial.question.runtime == "cluster":
+        if not self.cuts_power:
             return
         self.final, usual = self.final_work(), self.load.usual
         for part in stores_to_cut(self.observed, self.final[0], self.audit is not None):

@@ -14,8 +14,14 @@ class Experiment(NamedTuple):
     part: str
     way: str
     run: Callable[[], None]
-    shared: bool = False
-    """Whether any copy of the system may run it."""
+    group: str = ""
+    """If any copy of the system may run it: the name of the experiments that must run on the same one."""
+    call: str = ""
+
+    @property
+    def key(self) -> tuple[str, ...]:
+        """What it is called in all copies."""
+        return self.part, self.way, self.group, self.call
 
 
 class Series:

@@ -29,6 +29,7 @@ from polyarch.diagnosis.runner.learning import Request, name_of, names_a_write
 from polyarch.diagnosis.runner.perform import Runner
 from polyarch.diagnosis.runner.plans import Plan, plan_of
 from polyarch.diagnosis.runner.recovery import link_of
+from polyarch.diagnosis.runner.wire_log import digest
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.facts import Kind
@@ -69,6 +70,8 @@ class CallFaults(Series):
         self.load, self.visitor, self.learner = runner.load, runner.visitor, runner.learner
         self.limits: list[str] = []
         self.requests: list[Request] = []
+        self._planned: set[str] = set()
+        """The requests whose calls this copy or another is to break."""
         self._has_rested = False
         self.results: list[Result] = []
         self.undecided: list[str] = []
@@ -170,9 +173,23 @@ class CallFaults(Series):
             self.undecided.append(
                 f"no chosen fault applies to {self.choice.call!r}; the calls are {known or 'unknown'}"
             )
-        return [Experiment(aim.part, aim.way, functools.partial(self._run, r, aim)) for r, aim in aims]
+        self._planned = {request.name for request, _ in aims}
+        return [
+            Experiment(
+                aim.part, aim.way, functools.partial(self._run, r, aim), self._group(r, aim), str(aim.call)
+            )
+            for r, aim in aims
+        ]
+
+    def _group(self, request: Request, aim: Aim) -> str:
+        """Another copy must have learned the same calls.  Only the first breach of an invariant counts, so a
+        system that has some keeps these experiments in order."""
+        calls = digest(" ".join([request.label, *sorted(map(str, request.calls))]).encode())
+        return "" if self.invariants.states else f"{calls} {'quick' if self.choice.quick else aim.way}"
 
     def _run(self, request: Request, aim: Aim) -> None:
+        if self.runner.is_disturbed:
+            self.resume()
         wedged = {one.aims[0].call.caller for one in self.results if one.seen.recovery.cure == "restart"}
         if self.choice.quick and aim.call.caller in wedged:  # each further call would cost another long wait
             why = f"{aim.call.caller} stops working after a failed call, so --quick left out its others"
@@ -351,7 +368,7 @@ class CallFaults(Series):
         """None if no fault at a call was wanted, and no request writes."""
         if not (self.is_learned or self.limits):
             return None
-        struck = {one.request.name for one in self.results}
+        struck = self._planned | {one.request.name for one in self.results}
         others = [one for one in self.learner.requests if one.name not in struck]
         found = coverage(self.learner, self.requests, self.results, self.limits)
         return found.with_gaps(gaps_under_load(self.runner.loads.totals, others))

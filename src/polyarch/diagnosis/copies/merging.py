@@ -8,7 +8,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from polyarch.core import Verdict
+from polyarch.diagnosis.calls.aims import AT_A_CALL
 from polyarch.diagnosis.calls.coverage import UNMATCHED
+from polyarch.diagnosis.calls.record import Calls, RequestCalls
 from polyarch.diagnosis.record import CONFIRMED, Diagnosis, Finding
 from polyarch.own_systems.workload.job import ACCEPTED
 
@@ -33,9 +35,7 @@ def merged(first: Diagnosis, others: Sequence[Diagnosis], order: Sequence[tuple[
     counts = [one.writes_checked for one in every if one.writes_checked is not None]
     lost, calls = sum(one.writes_lost for one in every), first.calls
     if calls is not None:
-        struck = {one.request for one in calls.requests if any(call.struck for call in one.calls)}
-        gaps = (gap for one in others if one.calls for gap in one.calls.gaps)
-        calls = calls.with_gaps(gap for gap in gaps if gap.request not in struck and gap not in calls.gaps)
+        calls = _merged_calls(calls, [one.calls for one in others if one.calls])
     verdicts = combined(
         [*first.run.verdicts, *(v for one in others for v in one.run.verdicts if v.name != ACCEPTED)]
     )
@@ -43,7 +43,7 @@ def merged(first: Diagnosis, others: Sequence[Diagnosis], order: Sequence[tuple[
     verdicts = [
         replace(v, detail=missing) if v.name == CONFIRMED and (lost or v.holds) else v for v in verdicts
     ]
-    findings = [one for one in first.findings or () if one.call]
+    findings = _at_calls([one for one in joined("findings") if one.call], calls or Calls())
     findings += [one for one in in_turn("findings", "part", "fault") if not one.call]
     exercised = {part.name for part in joined("parts") if part.exercised}
     return replace(
@@ -59,6 +59,56 @@ def merged(first: Diagnosis, others: Sequence[Diagnosis], order: Sequence[tuple[
         workers_unchecked=any(one.workers_unchecked for one in every),
         run=replace(first.run, verdicts=tuple(verdicts)),
     )  # fmt: skip
+
+
+def _merged_calls(first: Calls, others: Sequence[Calls]) -> Calls:
+    """What a copy could not see counts for the requests that it has broken, and for those that none has."""
+
+    def broken(calls: Calls) -> set[str]:
+        return {one.request for one in calls.requests if any(call.struck for call in one.calls)}
+
+    def completed(request: RequestCalls) -> RequestCalls:
+        own = {one.call for one in request.calls}
+        same = [r for calls in every for r in calls.requests if {one.call for one in r.calls} == own]
+        struck = {(one.call, s.fault): s for r in reversed(same) for one in r.calls for s in one.struck}
+        results = (
+            replace(
+                one, struck=tuple(struck[one.call, way] for way in AT_A_CALL if (one.call, way) in struck)
+            )
+            for one in request.calls
+        )
+        return replace(request, calls=tuple(results))
+
+    every = [first, *others]
+    found = replace(first, requests=tuple(map(completed, first.requests)))
+    gaps = [gap for one in others for gap in one.gaps if gap.request not in broken(found) - broken(one)]
+    of_gaps = tuple(gap.reason for one in others for gap in one.gaps)
+    limits = (text for one in others if broken(one) for text in one.limits if not text.startswith(of_gaps))
+    hit = sum(any(s.outcome != "missed" for s in call.struck) for one in found.requests for call in one.calls)
+    found = replace(
+        found, hit=hit, judged=sum(one.judged for one in every), limits=_distinct([*first.limits, *limits])
+    )
+    return found.with_gaps(gap for gap in gaps if gap not in first.gaps)
+
+
+def _distinct(sentences: Sequence[str]) -> tuple[str, ...]:
+    """Without those that only list a part of what another lists."""
+
+    def is_part(one: str, other: str) -> bool:
+        head, _, items = one.partition(": ")
+        return one != other and other.startswith(f"{head}: ") and items.rstrip(".") in other
+
+    return tuple(one for one in sentences if not any(is_part(one, other) for other in sentences))
+
+
+def _at_calls(findings: Sequence[Finding], calls: Calls) -> list[Finding]:
+    """In the order of one copy, which ends the retries of a request at their first finding."""
+    ways = {way: at for at, way in enumerate(AT_A_CALL)}
+    requests = {one.request: at for at, one in enumerate(calls.requests)}
+    found: dict[object, Finding] = {}
+    for one in sorted(findings, key=lambda f: (ways.get(f.fault, len(ways)), requests.get(f.request, 0))):
+        found.setdefault(one.request if one.cause == "user-retry" else one, one)
+    return [*found.values()]
 
 
 def combined(verdicts: Iterable[Verdict]) -> list[Verdict]:

@@ -21,6 +21,8 @@ from polyarch.experiment.workers.pool import cores
 MOST = 16
 _LOOK, _STOPPING = 0.1, 20.0
 """Seconds between two looks at the others, and for them to end after Ctrl-C."""
+_BUSY = 0.7
+"""The share of the cores that the steady loads of all copies may take.  Restarts need the rest."""
 _OWN_MB = 250.0
 """The memory of Polyarch's own processes for a copy."""
 
@@ -38,8 +40,8 @@ class Contribution(NamedTuple):
     """The result of a further copy."""
 
     record: Diagnosis
-    done: Sequence[tuple[str, str]]
-    """The part and the way of each experiment that it has finished."""
+    done: Sequence[tuple[str, ...]]
+    """The key of each experiment that it has finished."""
 
 
 class Share:
@@ -66,6 +68,11 @@ class Share:
             self._say("start", start)
             self.forks = self.forks[: start.copies - 1]
 
+    @property
+    def copies(self) -> int:
+        """How many were told to run."""
+        return int(said[0][0]) if self.file >= 0 and (said := self._said("start")) else 1
+
     def started(self) -> Start | None:
         """In a fork: wait for the first copy.  None if this one is not needed."""
         parent = os.getppid()
@@ -74,10 +81,19 @@ class Share:
             time.sleep(_LOOK)
         return Start(*said[0]) if said and self.number < said[0][0] else None
 
+    def offered(self, groups: Sequence[str]) -> set[str]:
+        """The groups of experiments that the first copy has planned."""
+        if self.copies == 1:
+            return set()
+        if not self.number:
+            self._say("offered", [*filter(None, dict.fromkeys(groups))])
+        parent = os.getppid()
+        while not (said := self._said("offered")) and os.getppid() == parent:
+            time.sleep(_LOOK)
+        return {group for one in said for group in one}
+
     def takes(self, name: str) -> bool:
-        """Whether this copy was the first to ask for an experiment."""
-        if self.file < 0:
-            return True
+        """Whether this copy was the first to ask for a group of experiments."""
         self._say(name, self.number)
         return bool(self._said(name)[0] == self.number)
 
@@ -138,4 +154,4 @@ def affordable(work_s: float, start_s: float, busy: float, memory_mb: float) -> 
     """The number of copies that pay off and fit.  ``work_s``: the experiments that can be shared.  ``busy``:
     the share of all cores that is in use with one copy."""
     by_memory = 1 + psutil.virtual_memory().available / 2e6 / (memory_mb + _OWN_MB)
-    return max(1, int(min(1 + work_s / (1.5 * start_s), 1 / max(busy, 0.01), by_memory)))
+    return max(1, int(min(1 + work_s / (1.5 * start_s), _BUSY / max(busy, 0.01), by_memory)))

@@ -11,6 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 
 import msgspec
+import psutil
 
 from polyarch.components.ledger import Exchange
 from polyarch.core import Done
@@ -92,6 +93,8 @@ class Prover:
         """The processes that work under a steady load."""
         self.ended: dict[str, str] = {}
         """The services that have failed by themselves, for good or again and again, with the causes."""
+        self.utilisation = 1.0
+        """The share of this machine's cores that is in use under a steady load."""
         self.hindrance = ""
         """What has kept requests of the steady load from counting."""
         self._given = list(users.scripts) if isinstance(users, Scripted) else []
@@ -290,6 +293,7 @@ class Prover:
         self.users.rate = trial.question.rate = rate
         self.load = Load(duration=duration, rate=rate, name="calm")
         users, aside = self.users, len(self.users.set_aside)
+        psutil.cpu_percent()  # the next call measures from here
         if aside or (isinstance(users, Scripted) and users.scripts != self._given):
             trial.phase("all parts in order")
             self.calm = trial.perform(lambda x: self._evenly(x, duration))
@@ -299,6 +303,7 @@ class Prover:
             made = trial.history(self.result.first)
             self.calm = [done for done in made if done.code not in NO_VERDICT]
             users.set_aside += [done for done in made if done.code in NO_VERDICT]
+        self.utilisation = psutil.cpu_percent() / 100
         self.hindrance = next((NO_VERDICT[done.code] for done in users.set_aside[aside:]), "")
         return time.monotonic() - begin
 
