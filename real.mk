@@ -3,6 +3,8 @@
 #   APPS="kinto gitea"   only these; kinto:docker runs on a private engine, which needs root
 #   KEEP=FOLDER          where the drafted projects, their answers and their records are kept (out/real)
 #
+# tests/real/reproduce.py shows the known findings without Polyarch.
+#
 # WordPress, MariaDB and Chromium are Debian's, and Gitea is conda-forge's.  To upgrade the others:
 #   uv pip compile --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
 #       --upgrade tests/real/programs.in -o tests/real/programs.lock

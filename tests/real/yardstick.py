@@ -2,13 +2,12 @@
 
 ``make real`` installs the applications and runs this.  Polyarch, the application and its user run in a
 network namespace without a route out.  It fails if a draft reaches no write, if no call is broken, or if a
-finding that is known to be true is missed.  A kind of finding is decided unless it stands under "not tested";
+harm that ``known.py`` lists is missed.  A kind of finding is decided unless it stands under "not tested";
 "more twice" means that one was found, and that others may have gone unnoticed."""
 
 import argparse
 import json
 import os
-import re
 import shlex
 import shutil
 import subprocess
@@ -17,6 +16,7 @@ import time
 from pathlib import Path
 
 import msgspec
+from known import KNOWN
 from rich.console import Console
 from rich.table import Table
 from users import PASSWORD
@@ -26,20 +26,6 @@ from polyarch.diagnosis.calls.record import Calls
 HERE = Path(__file__).resolve().parent
 PROGRAMS = HERE.parents[1] / ".venv-real"
 NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())
-
-KNOWN = {
-    # See double_post.py.
-    "wordpress": [
-        ("twice", "wp_posts"),
-        ("twice", "wp_comments"),
-        ("race", "post_name"),
-        ("race", "wp_comments"),
-        ("race", "wp_term_taxonomy.count"),
-    ],
-    "oscar": [("race", "second POST /checkout/preview/")],  # see double_click.py
-    "gitea": [("partial", "action gains no row")],
-}
-"""The kind of each finding that has been reproduced without Polyarch, and a pattern for its evidence."""
 
 
 def polyarch(folder, log, *arguments):
@@ -83,11 +69,12 @@ def measure(choice, keep):
         not one["request"].startswith("GET ") and not one.get("no_verdict")
         for one in record["proof"]["asked"]
     )
-    matches = [
-        [one for one in findings if one["kind"] == kind and re.search(pattern, one["evidence"])]
-        for kind, pattern in KNOWN.get(name, ())
-    ]
-    true = [one for one in findings if any(one in those for those in matches)]
+    cases = KNOWN.get(name, ())
+    true = [one for one in findings if any(case.matches(one) for case in cases)]
+    found = {(case.kind, case.harm) for case in cases if any(map(case.matches, findings))}
+    missed = {(case.kind, case.harm) for case in cases if case.harm} - found
+    for kind, harm in sorted(missed):
+        print(f"  missed ({kind}): {harm}")
     known = msgspec.convert(calls, Calls)
     untested = [kind for kind in ("lost", "twice", "partial", "race") if known.unknown(kind)]
     untested = [f"more {kind}" if kind in (one["kind"] for one in findings) else kind for kind in untested]
@@ -98,7 +85,7 @@ def measure(choice, keep):
         kinds([one for one in findings if one not in true]), "; ".join(one[:80] for one in untested) or "-",
         f"{drafting} + {running}", str(lines),
     ]  # fmt: skip
-    return row, bool(writes and calls.get("hit") and all(matches) and lines <= 100)
+    return row, bool(writes and calls.get("hit") and not missed and lines <= 100)
 
 
 def kinds(findings):
