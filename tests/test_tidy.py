@@ -198,6 +198,8 @@ def test_everything_listens_on_the_loopback_address_only() -> None:
         for line, name, call in called(nodes(path.read_text())):
             if name in ("create_server", "start_server"):
                 hosts = [*call.args[1:2], *(k.value for k in call.keywords if k.arg == "host")]
+                if ast.unparse(call.func) == "socket.create_server":  # it takes (host, port)
+                    hosts = getattr(call.args[0], "elts", [])
                 if not hosts or getattr(hosts[0], "value", "127.0.0.1") in (None, ""):
                     wrong.append(f"{path}:{line}: {name} without a host listens everywhere; say 127.0.0.1")
     assert not wrong, "\n".join(wrong)

@@ -333,7 +333,7 @@ def _parameter_lines(kind: type[Architecture] | type[Job]) -> dict[str, str]:
 @contextlib.contextmanager
 def progress(*, quiet: bool, spins: bool = True) -> Iterator[Callable[[str, float, float | None], None]]:
     """Show a line on a terminal with the current phase and its progress; a phase without a name removes it.
-    ``spins``: also animate it between updates, which needs a thread; not possible while forks do the work.
+    ``spins``: also animate it between updates, until the first fork.
     Without a terminal, a plain line is printed now and then."""
     err = Console(stderr=True)
     if quiet:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import threading
 from collections.abc import Callable, Iterator
 
 from rich.console import Console
@@ -34,12 +36,30 @@ class _Done(ProgressColumn):
         return Text(f"{task.completed:.1f}{total} s")
 
 
+class _Animation:
+    """Redraws a line from a thread, which ends before a fork: it may hold the lock of standard error."""
+
+    def __init__(self, redraw: Callable[[], None]) -> None:
+        self._redraw, self._ended = redraw, threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
+        os.register_at_fork(before=self.end)
+
+    def _run(self) -> None:
+        while not self._ended.wait(0.1):
+            self._redraw()
+
+    def end(self) -> None:
+        self._ended.set()
+        self._thread.join()
+
+
 @contextlib.contextmanager
 def progress_line(err: Console, *, spins: bool) -> Iterator[Callable[[str, float, float | None], None]]:
     """See ``output.progress``."""
     what = TextColumn("{task.description}")
     columns = SpinnerColumn(), what, BarColumn(20), _Done(), TimeElapsedColumn()
-    bar = Progress(*columns, console=err, transient=True, auto_refresh=spins)
+    bar = Progress(*columns, console=err, transient=True, auto_refresh=False)
     line = bar.add_task("starting", total=None)
 
     def tell(phase: str, done: float, total: float | None) -> None:
@@ -53,7 +73,10 @@ def progress_line(err: Console, *, spins: bool) -> Iterator[Callable[[str, float
             bar.reset(line, description=said, total=total, completed=int(done))
         bar.update(line, description=said, completed=done, refresh=True)
 
+    animation = _Animation(bar.refresh) if spins else None
     try:
         yield tell
     finally:
+        if animation:
+            animation.end()
         bar.stop()

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
 import struct
 from collections.abc import Callable, Sequence
@@ -27,7 +28,21 @@ from polyarch.core.wire import encode
 from polyarch.runtimes.local.turn import Turns
 
 _HEAD = struct.Struct(">II")  # length and CRC-32 of the record that follows
-_flushers = ThreadPoolExecutor(max_workers=2, thread_name_prefix="disk")
+
+
+@functools.cache
+def _flushers() -> ThreadPoolExecutor:
+    return ThreadPoolExecutor(max_workers=2, thread_name_prefix="disk")
+
+
+def _end_flushers() -> None:
+    """A fork would inherit the pool without its threads, and wait for them."""
+    old = _flushers()
+    _flushers.cache_clear()
+    old.shutdown()
+
+
+os.register_at_fork(before=_end_flushers)
 
 
 class LocalDisk(Journal):
@@ -53,7 +68,7 @@ class LocalDisk(Journal):
             error = future.exception()
             self._process.event(done, None if error is None else Broken(f"the disk failed: {error}"))
 
-        future = asyncio.get_running_loop().run_in_executor(_flushers, self._append_to_file, changes)
+        future = asyncio.get_running_loop().run_in_executor(_flushers(), self._append_to_file, changes)
         future.add_done_callback(written)
 
     def _append_to_file(self, changes: Sequence[Change]) -> None:

@@ -172,7 +172,7 @@ async def _at_a_port(serve: Callable[[Any], Awaitable[T]], port: int | str) -> T
 def loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
     """uvloop if it is installed; None for asyncio's own loop."""
     try:
-        import uvloop
+        from polyarch.runtimes.local.event_loop import EventLoop
     except ImportError:
         return None
-    return uvloop.new_event_loop
+    return EventLoop
