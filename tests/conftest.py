@@ -12,7 +12,7 @@ from collections.abc import Generator
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, given, settings, strategies
 
 from polyarch.supervise.permissions import permits_private_network, remedy
 from ray_hosts import RayNodes
@@ -64,6 +64,18 @@ def namespaces():
         pytest.skip(f"user namespaces are restricted; {remedy()}")
 
 
+@pytest.fixture(scope="module", autouse=True)
+def frozen_heap():
+    """Keep what earlier files have left out of garbage collections.  A simulation would thaw it at its end.
+    Tests of garbage override this fixture."""
+    gc.collect()
+    gc.freeze()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(gc, "freeze", lambda: None)
+        patch.setattr(gc, "unfreeze", lambda: None)
+        yield
+
+
 @pytest.fixture(autouse=True)
 def _interruptible():
     """The command ignores Ctrl-C when it ends.  Later tests and their children must not inherit that."""
@@ -83,7 +95,12 @@ def pytest_runtest_setup(item):
         pytest.fail("a deterministic test gets no second try: see its first failure", pytrace=False)
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
+    first = {}
+    for item in items:
+        if item.get_closest_marker("repeated") and first.setdefault(item.function, item) is not item:
+            item.add_marker("slow")
     if config.getoption("--quick"):
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("slow")])
         items[:] = [item for item in items if not item.get_closest_marker("slow")]
@@ -92,6 +109,8 @@ def pytest_collection_modifyitems(config, items):
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, Any, Any]:
     """Collecting creates many objects that stay."""
+    # Hypothesis's first test warns if it cannot find what refers to its generator, as after a freeze.
+    given(strategies.none())(lambda _: None)()
     gc.disable()
     try:
         return (yield)

@@ -136,6 +136,7 @@ def test_each_lost_copy_of_the_database_costs_about_one_failover(described, styl
 
 
 @pytest.mark.parametrize(("rate", "bound"), [(100, 99.99), (900, 99.9), (900, 99.97), (1200, 99.995)])
+@pytest.mark.repeated
 def test_the_planner_finds_what_an_exhaustive_search_finds(described, rate, bound):
     model = Model(read(described(f"rate: {rate}", *MIXED, f"expect: [availability>{bound}%]")))
     space = {
@@ -201,6 +202,7 @@ MECHANISMS = {
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
+@pytest.mark.repeated
 def test_the_simulation_and_the_estimate_give_the_exact_mean(described, mechanism):
     rate, steps, more, exact = MECHANISMS[mechanism]
     path = described(f"rate: {rate}", f"requests: {{get: {{steps: [{steps}]}}}}", more, FREE)

@@ -37,6 +37,7 @@ def recorded(name: str, seed: int = 0) -> RunRecord:
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.repeated
 def test_a_consistent_store_answers_nobody_in_the_minority_and_all_others(seed: int) -> None:
     record = recorded("raft", seed)
     figures = record.metrics

@@ -395,6 +395,7 @@ def test_the_log_is_discarded_and_who_is_behind_gets_a_snapshot_in_chunks() -> N
 
 
 @pytest.mark.parametrize("scenario", [chaos.wreck, chaos.late_snapshots, chaos.power])
+@pytest.mark.repeated
 def test_with_snapshots_all_the_time_nothing_is_violated(scenario: chaos.Scenario) -> None:
     for snapshot_every, chunk in ((1, 1_000_000), (5, 40)):
         found = chaos.search(scenario, range(3), snapshot_every=snapshot_every, chunk=chunk, think=0.01)

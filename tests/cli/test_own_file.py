@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import textwrap
 from pathlib import Path
@@ -90,11 +91,13 @@ def test_show_and_check_take_a_file_with_a_job_of_its_own(polyarch, write):
         ("from polyarch import gather; await gather([self.log.note(text)])", "as in pa.gather(*calls)"),
     ],
 )
+@pytest.mark.filterwarnings("ignore:coroutine .*_wrap_awaitable")  # asyncio's own word on this mistake
 def test_who_waits_in_another_way_learns_how_nodes_do_it(polyarch, write, body, says):
     code, out, _ = polyarch("run", write(body), "--duration", 0.1, "--expect", "p99<9ms")
     assert code == 1
     assert says in " ".join(out.split())
     assert "p99<9ms was not measured: no operation succeeded." in out
+    gc.collect()
 
 
 @pytest.mark.parametrize(

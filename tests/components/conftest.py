@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 
 import pytest
@@ -25,7 +26,10 @@ class Local:
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run as a task of asyncio."""
-        return self.loop.run_until_complete(asyncio.wait_for(coroutine, 20))
+        threads = ThreadPoolExecutor()
+        self.loop.set_default_executor(threads)
+        with threads:  # they end here, because some tests fork
+            return self.loop.run_until_complete(asyncio.wait_for(coroutine, 20))
 
     def drive(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run as one of Polyarch's own tasks."""

@@ -115,6 +115,7 @@ def test_lasting_alone_is_refused():
 
 
 @pytest.mark.parametrize("kind", [Raft, Backlog, Watchdog])
+@pytest.mark.repeated
 def test_waits_raise_no_false_alarm_and_replay_without_the_strategy(kind, always):
     made = setting(kind())
     results = [attempt(made, seed) for seed in range(6)]

@@ -57,6 +57,7 @@ def test_a_request_that_takes_effect_after_its_caller_has_gone_on_is_found(archi
 
 @pytest.mark.parametrize("kind", [Raft, Synod, Viewstamped, Precopy, Journal])
 @pytest.mark.usefixtures("only_preemptions")
+@pytest.mark.repeated
 def test_correct_protocols_pass_and_replay(kind):
     made, faults = setting(kind()), []
     for seed in range(5):

@@ -63,6 +63,7 @@ class Tiers(Architecture):
 
 
 @pytest.mark.parametrize(("rate", "target"), [(1300, "p90<20ms"), (800, "p90<5ms")])
+@pytest.mark.repeated
 def test_it_finds_as_few_cores_as_an_exhaustive_search(rate: int, target: str) -> None:
     given = {"rate": rate, "duration": 0.3, "expect": target}
     enough = []

@@ -96,6 +96,7 @@ def test_an_asgi_application_is_started_and_asked(fails: bool, capfd: pytest.Cap
     service = together.Service(["users"], [], "/", {})
     service.application = application
     answer = service.answer("POST", "/users?a=1", [("Host", "users")], b"!")
+    service.loop.call_soon_threadsafe(service.loop.stop)
     assert answer[0] == (500 if fails else 201)
     assert fails or answer[1:] == ([("x-a", "b")], b"lifespan.startup!")
     assert ("no such user" in capfd.readouterr().err) is fails

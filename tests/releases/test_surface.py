@@ -36,11 +36,11 @@ def on_the_python_kernel(call, pinned=None):
     return json.loads(done.stdout)
 
 
-@each_release
-def test_every_released_name_is_there_or_names_its_replacement(pinned):
-    assert on_the_python_kernel("surface.missing(pinned)", pinned["names"]) == [], (
-        "add rows to moved/table.py"
+def test_every_released_name_is_there_or_names_its_replacement():
+    missing = on_the_python_kernel(
+        "{n: surface.missing(one['names']) for n, one in pinned.items()}", RELEASES
     )
+    assert missing == {name: [] for name in RELEASES}, "add rows to moved/table.py"
 
 
 def test_every_row_of_the_table_leads_somewhere():
@@ -85,11 +85,13 @@ TWO_ORDERS = {
 """Two releases disagree about the order of their parameters; the earlier one holds."""
 
 
-@pytest.mark.parametrize("release", sorted(name.replace("surface", "calls") for name in RELEASES))
-def test_every_released_function_and_method_can_be_called_as_before(release):
-    pinned = json.loads(Path(__file__).with_name(f"{release}.json").read_text())
-    known = TWO_ORDERS if release == "calls-fac4880" else CHANGED.get(release, ())
-    assert [one for one in on_the_python_kernel("calls.broken(pinned)", pinned) if one not in known] == []
+def test_every_released_function_and_method_can_be_called_as_before():
+    releases = sorted(name.replace("surface", "calls") for name in RELEASES)
+    pinned = [json.loads(Path(__file__).with_name(f"{name}.json").read_text()) for name in releases]
+    found = on_the_python_kernel("list(map(calls.broken, pinned))", pinned)
+    for release, broken in zip(releases, found, strict=True):
+        known = TWO_ORDERS if release == "calls-fac4880" else CHANGED.get(release, ())
+        assert [one for one in broken if one not in known] == [], release
 
 
 def test_a_changed_signature_is_noticed():

@@ -17,6 +17,11 @@ from polyarch.runtimes.sim.agenda import no_collector
 from polyarch.runtimes.sim.kernel import Kernel
 
 
+@pytest.fixture(scope="module")
+def frozen_heap():
+    """These tests need the collector as programs have it."""
+
+
 class Peer(Node):
     @rpc
     async def answer(self, after: float = 0.0) -> None:

@@ -79,14 +79,6 @@ def files() -> int:
     return len(os.listdir("/proc/self/fd"))
 
 
-@pytest.fixture(scope="module", autouse=True)
-def only_new_objects() -> Iterator[None]:
-    """``objects`` need not search those of earlier tests."""
-    gc.freeze()
-    yield
-    gc.unfreeze()
-
-
 def objects() -> int:
     """Connections of servers that somebody holds."""
     gc.collect()
