@@ -438,6 +438,8 @@ class Wires(Pairs[Side]):
             if exchange is not None:
                 if not exchange[7]:
                     if link.mute and self.random.random() < link.mute:
+                        if self.watching and self.watching.orders.only:  # the reply shows that it was done
+                            self.intercepts(self.watching, end, data)
                         self.reset(end)
                         return
                     exchange[8] = data[:12]

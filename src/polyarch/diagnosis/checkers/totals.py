@@ -11,7 +11,7 @@ from polyarch.diagnosis.checkers.wording import ignore_entry, told
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.usual.facts import KEY, TIME, UNIQUE, Fact, Kind, facts_of
 from polyarch.diagnosis.usual.requests import Usual
-from polyarch.diagnosis.usual.sent import as_changes
+from polyarch.diagnosis.usual.sent import as_changes, recognises_repeats
 from polyarch.own_systems.feeds.feed import Change, net
 
 
@@ -228,7 +228,7 @@ class Rates:
         ]
         if any(http.may_have_key for http in sent):
             return False
-        return place.store not in self.context.products or len({http.reply for http in sent}) == len(sent)
+        return place.store not in self.context.products or not recognises_repeats(sent)
 
     def _may_carry_over(self, name: str, total: Total) -> bool:
         """Whether the rest of a failed visit, such as a full basket, may change this total."""

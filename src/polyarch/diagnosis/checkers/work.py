@@ -17,7 +17,7 @@ from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.usual.effects import Comparison, Pattern
 from polyarch.diagnosis.usual.facts import KEY, MARK, TIME, Fact, Kind, Place, clocks_of, facts_of
 from polyarch.diagnosis.usual.requests import Usual
-from polyarch.diagnosis.usual.sent import is_write
+from polyarch.diagnosis.usual.sent import is_write, recognises_repeats
 
 _COUNTS_ATTEMPTS = re.compile(r"(?i)attempt|tries|retry|version")
 """If such a column rises by 2 instead of 1, the verdict is withheld."""
@@ -242,8 +242,7 @@ def _may_be_harmless(usual: Usual, seen: Observation, work: Pattern, writes: Seq
     if kind.place.store not in usual.context.products:
         return any(one.may_have_key for one in sent)
     earlier = (one.http for one in _writes_to(usual, [*usual.calls.values()], kind) if one.http)
-    replies = [one.reply for one in (*sent, *earlier) if one.reply]
-    is_recognised = len({*replies}) < len(replies) or len({one.status for one in sent}) > 1
+    is_recognised = recognises_repeats(sent, earlier)
     may_be_stored = any(kind.place.store in place.store.split("+") for place in usual.stored.places)
     is_found_once = seen.answers[-1].found == 1 and not usual.stored.patterns
     return is_recognised or may_be_stored or is_found_once or any(one.may_have_key for one in sent)

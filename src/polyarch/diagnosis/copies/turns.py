@@ -25,8 +25,8 @@ def group_of(topology: Topology, part: str, way: str) -> str:
 def turns(
     planned: Sequence[Experiment], share: Share, is_whole: Callable[[], bool], *, cuts_power: bool
 ) -> Iterator[Experiment]:
-    """A copy finishes one group before it asks for the next.  The one that kills the stores goes straight on to
-    their power cuts, so that must not be the first, which does what the others leave."""
+    """A copy finishes one group before it asks for the next.  The one that kills the stores goes straight on
+    to their power cuts, so that must not be the first, which does what the others leave."""
     planned = [*planned]
     offered = share.offered([one.group for one in planned])
     left = offered - {_KILLS} if cuts_power and not share.number else {*offered}

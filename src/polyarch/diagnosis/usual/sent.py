@@ -3,11 +3,11 @@ leaves no trace."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from polyarch.components.call_names import may_write
 from polyarch.diagnosis.calls.aims import Call
-from polyarch.diagnosis.observation import Timed
+from polyarch.diagnosis.observation import Http, Timed
 from polyarch.own_systems.feeds.feed import Change
 
 PUBLISHES = ("basic.publish", "PUBLISH", "SPUBLISH", "PUB", "HPUB", "Produce")
@@ -23,6 +23,12 @@ def verb_of(call: Call) -> str:
 def is_write(timed: Timed) -> bool:
     """Whether it may change anything.  The end of a transaction is not counted a second time."""
     return timed.asked and may_write(timed.call.name) and verb_of(timed.call) not in ("COMMIT", "EXEC")
+
+
+def recognises_repeats(sent: Sequence[Http], earlier: Iterable[Http] = ()) -> bool:
+    """Whether the receiver's replies suggest that it has taken some of these writes for the same."""
+    replies = [one.reply for one in (*sent, *earlier) if one.reply]
+    return len({*replies}) < len(replies) or len({one.status for one in sent}) > 1
 
 
 def as_changes(writes: Iterable[Timed]) -> Iterator[Change]:
