@@ -9,6 +9,7 @@ import pickle
 import socket
 import stat
 from collections.abc import Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -55,6 +56,11 @@ def caddy(local: Any) -> CaddyServer:
 
 def as_stranger(attempt: Callable[[], T]) -> T:
     """What ``attempt`` returns, or raises, when another user makes it."""
+    return begin_as_stranger(attempt)()
+
+
+def begin_as_stranger(attempt):
+    """Returns a function that waits for the outcome."""
     read, write = os.pipe()
     if (pid := os.fork()) == 0:
         try:
@@ -67,12 +73,22 @@ def as_stranger(attempt: Callable[[], T]) -> T:
         os.write(write, pickle.dumps(outcome))
         os._exit(0)
     os.close(write)
+    return lambda: outcome_of(pid, read)
+
+
+def outcome_of(pid, read):
     with os.fdopen(read, "rb") as pipe:
         outcome = pickle.load(pipe)
     os.waitpid(pid, 0)
     if isinstance(outcome, Exception):
         raise outcome
     return outcome
+
+
+async def in_a_thread(*call):
+    """The thread ends with the call, so that a fork may follow."""
+    with ThreadPoolExecutor() as thread:
+        return await asyncio.wrap_future(thread.submit(*call))
 
 
 def listening(pids: list[int]) -> list[int]:
@@ -150,16 +166,15 @@ def test_a_system_that_is_measured_answers_no_other_user_and_one_that_is_served_
         def handler(method: str, target: str, headers: Any, body: bytes, respond: Any) -> None:
             respond(200, b"", "text/plain")
 
-        loop = asyncio.get_running_loop()
         for public in (False, True):
             async with HttpServer(handler, private=not public) as server:
                 switch = TransportSwitchServer([f"127.0.0.1:{server.port}"])
                 switch.public = public
                 await switch.start(local.janitor, tmp_path / str(public))
                 for port in (server.port, switch.port):
-                    assert await loop.run_in_executor(None, ask, port) == b"HTTP/1.1 200"
+                    assert await in_a_thread(ask, port) == b"HTTP/1.1 200"
                     try:
-                        answer = await loop.run_in_executor(None, as_stranger, lambda port=port: ask(port))
+                        answer = await in_a_thread(begin_as_stranger(lambda port=port: ask(port)))
                     except ConnectionError:
                         answer = b""
                     refused = b"HTTP/1.1 403" if port == server.port else b""
@@ -189,7 +204,7 @@ def test_who_listens_at_the_port_of_a_killed_nats_learns_nothing(local: Any, nat
             await queue.publish("topic", Job("secret"), id="1")
 
     async def both() -> bytes:
-        pretending = asyncio.get_running_loop().run_in_executor(None, as_stranger, pretend)
+        pretending = asyncio.get_running_loop().run_in_executor(None, begin_as_stranger(pretend))
         await asyncio.get_running_loop().run_in_executor(None, os.read, ready, 1)
         await publish()
         return await pretending
