@@ -8,6 +8,7 @@
 #   make readme-test  in a fresh clone: install as the README says, and run its commands
 #   make systems  other people's programs, run unmodified and broken
 #   make real    six released applications, from polyarch init to an answer (see real.mk)
+#   make predictions  predictions about real programs against live runs; needs an idle machine
 #   make docker-test  --on docker, on a private engine that it installs and starts; needs root and Debian
 #                (ENGINE=podman tries Podman; make docker-bench measures there)
 #   make languages  nodes in eight runtimes, 1,000 repeats each; installs Go, Rust, Java, Ruby and Node.js from
@@ -213,6 +214,7 @@ bench: install $(INSTALLED_BENCH)
 	$(BIN)/python benchmarks/costs.py --json out/benchmarks/costs.json
 	$(BIN)/python benchmarks/overlays.py --sizes 100,1000,10000 --json out/benchmarks/overlays.json
 	$(BIN)/python benchmarks/waiting.py --json out/benchmarks/waiting.json
+	$(BIN)/python benchmarks/traces.py --json out/benchmarks/traces.json
 
 # The two lines before `venv` name what is missing: Debian ships python3 without ensurepip.
 $(BIN)/python:

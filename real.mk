@@ -16,14 +16,23 @@ chosen = $(if $(filter $(1),$(APPS)),$(2))
 REAL_PACKAGES := iproute2 $(call chosen,wordpress gitea oscar wagtail,chromium) \
 	$(call chosen,wordpress,wordpress wordpress-theme-twentytwentythree php php-cgi php-cli php-xml nginx-light mariadb-server)
 
-.PHONY: real
-real: $(INSTALLED_DEV) $(call chosen,wordpress gitea oscar wagtail,$(INSTALLED_BROWSER)) \
+.PHONY: real real-packages predictions
+real: real-packages $(INSTALLED_DEV) $(call chosen,wordpress gitea oscar wagtail,$(INSTALLED_BROWSER)) \
 		$(call chosen,oscar wagtail synapse kinto%,$(REAL)/.installed) $(call chosen,gitea,$(REAL)/conda/bin/gitea) \
 		$(call chosen,%:docker,$(FOR_ENGINE)/.installed-$(ENGINE))
+	$(call chosen,%:docker,$(ON_ENGINE)) $(BIN)/python tests/real/yardstick.py --keep $(KEEP) $(APPS)
+
+# Predictions against live runs, on an idle machine and without a route out.  ONLY=lock,kinto selects some.
+predictions: install real-packages $(REAL)/.installed $(REAL)/conda/bin/gitea
+	mkdir -p out/benchmarks
+	PATH="$(CURDIR)/$(REAL)/bin:$$PATH:/usr/sbin:$(CURDIR)/$(REAL)/conda/bin" \
+		unshare --net $$(test "$$(id -u)" = 0 || echo --map-root-user) sh -c 'ip link set lo up && exec "$$@"' - \
+		$(BIN)/python benchmarks/predictions.py --only "$(ONLY)" --keep out/benchmarks --json out/benchmarks/predictions.json
+
+real-packages:
 	@dpkg --status $(REAL_PACKAGES) >/dev/null 2>&1 || { test "$$(id -u)" = 0 || { \
 		echo "polyarch: run this first: sudo apt-get install $(REAL_PACKAGES)" >&2; exit 1; }; apt-get update -qq && \
 		RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(REAL_PACKAGES) >/dev/null; }
-	$(call chosen,%:docker,$(ON_ENGINE)) $(BIN)/python tests/real/yardstick.py --keep $(KEEP) $(APPS)
 
 # With byte code beside the sources, because what a service writes is gone with its run.
 $(REAL)/.installed: tests/real/programs.lock | $(BIN)/python
