@@ -90,7 +90,7 @@ def test_jaeger_and_a_load_generator(tmp_path):
 def test_a_server_may_share_the_id_of_its_client(tmp_path):
     spans = [zipkin(1, "a"), zipkin(1, "b", "a", 1, 8, "CLIENT"), zipkin(1, "b", "a", 2, 6, service="back")]
     *_, text = drafted(tmp_path, [[*spans, zipkin(1, "c", "b", 3, 4, "CLIENT", "back")]])
-    assert " ".join(text.split()).endswith("web 1ms - back 1ms - wait 4ms - back 1ms - web 1ms")
+    assert " ".join(text.split()).endswith("web 1ms - wait 1ms - back 1ms - wait 4ms - back 1ms - web 1ms")
 
 
 def test_broken_traces_are_counted_and_left_out(tmp_path):

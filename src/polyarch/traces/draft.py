@@ -27,7 +27,7 @@ _UNKNOWN = (
     "Traces do not tell the sampling rate or the peak, so put your own peak into rate. If slow or failed "
     "requests were sampled more often, the shares and the times are biased too.",
     "Workers, pools and locks are unknown. A cache appears as data, and the time between a call and the "
-    "service that answers it is left out.",
+    "service that answers it as a wait, as far as it exceeds 1 ms.",
 )
 Requests = dict[str, list[tuple[str, Span]]]
 """By name, the requests with the ids of their traces."""

@@ -11,6 +11,8 @@ from polyarch.traces.spans import Span
 
 _DEEPEST = 100
 _LONGEST = 3600.0
+_NETWORK = 0.001
+"""So much of the time between a call and its server is left out, because simulations have a network."""
 _OVERLAP = 0.1
 """Calls follow each other if they overlap by less than this part of the shorter one."""
 
@@ -87,8 +89,10 @@ class Trace:
         gaps = [max(0.0, b - a) for a, b in zip([span.start, *ends], [*starts, span.end])]
         own = max(0.0, span.end - span.start - sum(b - a for a, b in zip(starts, ends)))
         steps, scale = [], own / (sum(gaps) or 1.0)
+        if span.kind == "client" and round(own, 4) > _NETWORK:
+            steps.append(Step("wait", "", own - _NETWORK))
         for gap, group in zip(gaps, [*groups, []]):
-            if span.kind != "client":  # that time is the network's, which a simulation adds itself
+            if span.kind != "client":
                 steps.append(Step("compute", span.service, gap * scale))
             branches = ([step for one in lane for step in self._steps(one, later)] for lane in _lanes(group))
             steps += in_parallel(branches)
