@@ -98,13 +98,22 @@ MAY_IMPORT = {
         "components.call_faults",
         "components.protocols",
         "components.wires",
-        "blocks.traffic.slots",
-        "experiment.results.limits",
-        "experiment.results.profile",  # the records from which a model is built
         "runtimes.base",
         "runtimes.loading",
         "runtimes.hints",
         "supervise",
+        "own_systems",
+    ],
+    # Once it is measured, such a system is simulated as an application
+    "own_systems.model": ["core", "jobs.workload", "applications", "own_systems"],
+    "own_systems.system": [
+        "core",
+        "jobs.pay_per_use",
+        "components.base",
+        "experiment.results.profile",
+        "runtimes.base",
+        "supervise",
+        "applications",
         "own_systems",
     ],
     # What learners write and read imports polyarch, as their own files do
@@ -130,6 +139,7 @@ MAY_IMPORT = {
         "components.declared",
         "components.simulated_queue",
         "own_systems.readers.located_yaml",
+        "experiment.results.profile",
         "experiment.results.targets",
         "applications",
     ],
@@ -178,7 +188,7 @@ MAY_IMPORT = {
     "__main__": ["cli", "compiled"],
     "compiled": [],
     "moved": ["moved"],
-    "moved.adapters": ["core", "diagnosis", "own_systems", "blocks", "architectures"],
+    "moved.adapters": ["core", "diagnosis", "experiment.results", "own_systems", "blocks", "architectures"],
     # L4
     "report": [
         "core",

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import runpy
+import shlex
 from pathlib import Path
 
 import pytest
@@ -13,11 +14,13 @@ from polyarch.diagnosis.limits import loading, sampling
 from polyarch.diagnosis.limits.counting import counted
 from polyarch.diagnosis.limits.naming import capacity_of
 from polyarch.diagnosis.limits.slots import Call, Count, limits_in, sites_of
+from polyarch.diagnosis.limits.workers import with_more_workers
 from polyarch.experiment.results.limits import Limit
 from polyarch.experiment.results.profile import Span
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.description import Service
 from polyarch.report.limits import limit_sentences
 
 PROJECTS = Path(__file__).parents[2] / "benchmarks/limited/projects.py"
@@ -66,6 +69,12 @@ def test_slots_are_per_process_and_need_a_full_burst(is_full, has_free_worker, e
         (100, [WORKERS], {"processor": {"web": 0.0095}}, ("web", "thread", 1, "processor")),
         (190, [], {"processor": {"web": 0.01}, "parallel": ("web",)}, ("web", "cores", 2, "processor")),
         (100, [], {"residence": IN_DB | {("client", "web"): 3}}, ("web", "workers", 1, "little")),
+        (
+            100,
+            [WORKERS],
+            {"processor": {"web": 0.0065, "db": 0.005}, "forwarding": 0.004},
+            ("web", "cores", 2, "processor"),
+        ),
         (40, [WORKERS], {}, None),
         (155, [WORKERS], {"unsaturated": "requests fail"}, None),
     ],
@@ -73,6 +82,20 @@ def test_slots_are_per_process_and_need_a_full_burst(is_full, has_free_worker, e
 def test_a_limit_is_named_only_if_it_explains_the_throughput(per_s, counts, changes, expected):
     limit = capacity(per_s, counts, **changes).limit
     assert (limit and (limit.service, limit.kind, limit.slots, limit.evidence)) == expected
+
+
+@pytest.mark.parametrize(
+    ("command", "changed", "variables"),
+    [
+        ("gunicorn -w 3 app:app", "gunicorn -w 6 app:app", {}),
+        ("sh -c 'nc -w 1 db; uvicorn a:b --workers=2'", "sh -c 'nc -w 1 db; uvicorn a:b --workers=4'", {}),
+        ("gunicorn app:app", "gunicorn app:app", {"WEB_CONCURRENCY": "2"}),
+        ("node -w 3", "node -w 3", {}),
+    ],
+)
+def test_workers_are_doubled_where_their_number_is_set(command, changed, variables):
+    service = with_more_workers(Service(name="web", folder=".", command=tuple(shlex.split(command))))
+    assert (shlex.join(service.command), service.environment) == (changed, variables)
 
 
 def test_calls_are_told_apart_by_time():

@@ -72,6 +72,20 @@ def test_distance_counts_for_each_round_trip_and_for_new_connections(project: Pa
     assert far.latency_ms.p50 - near.latency_ms.p50 == pytest.approx(4 * one, rel=0.05)
 
 
+def test_a_delay_adds_to_the_latency_and_brings_saturation_closer(project):
+    delay = "delay:25ms:web|users@0-60"
+    assert predicted(project, rate=10, faults=delay).latency_ms.p50 == pytest.approx(117.7, abs=1)
+    workers = Limit(service="web", kind="workers", slots=1, evidence="count")
+    change(project, capacity=replace(CAPACITY, limit=workers))
+    assert not predicted(project, rate=8).predicted.doubt
+    assert "may be saturated" in predicted(project, rate=8, faults=delay).predicted.doubt
+
+
+def test_a_model_that_is_right_only_for_sparse_requests_predicts_no_others(project):
+    change(project, highest_rate=5.0)
+    assert [predicted(project, rate=rate).predicted.refused for rate in (5, 6)] == [False, True]
+
+
 @pytest.mark.parametrize("rate", [80, 1000])
 def test_the_latency_of_a_system_that_is_full_is_not_predicted(project: Path, rate: int) -> None:
     run = predicted(project, rate=rate)
@@ -183,5 +197,5 @@ def test_a_live_run_tells_what_requests_cost(project: Path, monkeypatch: pytest.
     assert learned.span.work > 0
     assert asked.connects
     assert "computes (ms)" in found.text()
-    assert {one.setup for one in found.checked} >= {"users 10 ms away", "2 x web"}
+    assert {one.setup for one in found.checked} >= {"users 5 ms away", "3 x web"}
     assert "- users " in (project / "a.yaml").read_text()

@@ -2,6 +2,7 @@
 
 * ``description``, ``reader``, ``quantities``, ``places``: what the file says.
 * ``keys``: the popularity of its data.
+* ``measured``: the application and the layout of a system that ``calibrate`` has measured.
 * ``layout``: the roles of one candidate, and their machines.
 * ``model/``: the arithmetic that proposes layouts.  ``experiment/studies/application/`` confirms them.
 * ``nodes/``, ``building``: the system of a layout.

@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
+from polyarch.applications.description import Application
 from polyarch.applications.layout import CONSUMER, DATABASE, MONITOR, QUEUE, Layout, Tier
 from polyarch.applications.model.demands import edge_misses
 from polyarch.applications.model.model import Model
@@ -162,6 +163,15 @@ class Builder:
             MONITOR.name, ShardMonitor(servers=servers, lease=lease, shards=layout.shards),
             count=layout.shards, together=layout.shards, cores=self.model.cores(layout, MONITOR), cost=0.0,
         )  # fmt: skip
+
+
+def declare_processes(system: System, application: Application, layout: Layout) -> dict[str, tuple[str, ...]]:
+    """Declare a system as it is deployed, in which stores are modules too.  Returns their addresses."""
+    services = {tier.module: system.addresses(tier.name, count) for tier, count in layout.sizes}
+    for tier, count in layout.sizes:
+        server = Server(application=application, services=services)
+        system.role(tier.name, server, count=count, cores=application.machine.cores)
+    return services
 
 
 def _warm(running: float, requests: float, most: int) -> int:

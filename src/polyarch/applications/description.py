@@ -19,13 +19,14 @@ SIZES = (2, 4, 8, 16, 32, 64)
 class Step(Record, frozen=True):
     """One thing that a request does."""
 
-    action: Literal["compute", "read", "write", "wait", "parallel"]
+    action: Literal["compute", "read", "write", "wait", "parallel", "call", "acquire", "release"]
+    """The last three occur only in a measured system."""
     subject: str
-    """The module that computes, or the data that is read or written."""
+    """The module that computes or is called, the data that is read or written, or a semaphore."""
     mean: float
     distribution: Distribution = "exponential"
     branches: tuple[tuple[Step, ...], ...] = ()
-    """What a parallel step starts at once, and waits for."""
+    """What a parallel step starts at once, and waits for; for a call, what the callee does."""
 
 
 def leaves(steps: Iterable[Step]) -> Iterator[Step]:
@@ -97,6 +98,14 @@ class Module(Record, frozen=True):
     pool: int = 0
     event_loop: bool = False
     """Whether each computation keeps its core until it is done."""
+
+
+class Semaphore(Record, frozen=True):
+    """Places that requests hold from one step to another, such as a lock or the connections of a pool."""
+
+    slots: int
+    is_shared: bool = False
+    """Whether all processes of its module use the same places, as with a lock in a database."""
 
 
 class Prices(Record, frozen=True):
@@ -193,6 +202,7 @@ class Application(Record, frozen=True, kw_only=True):
     prices: Prices = Prices()
     responses: dict[str, Data] = {}
     """For each kind of request that suits an edge server, its different responses."""
+    semaphores: dict[str, Semaphore] = {}
 
     @property
     def stored(self) -> float:

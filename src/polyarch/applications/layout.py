@@ -34,7 +34,7 @@ class Tier(NamedTuple):
     """A role: machines that do the same work in one region."""
 
     kind: str
-    """A key of ``COUNTS``, or ``monitor``, ``queue``, ``gateway`` or ``function``."""
+    """A key of ``COUNTS``, or ``monitor``, ``queue``, ``gateway``, ``function`` or a measured ``process``."""
     region: str = ""
     """Empty in the home region, which has the primary database."""
     module: str = ""
@@ -43,6 +43,8 @@ class Tier(NamedTuple):
     @property
     def name(self) -> str:
         """``server``, ``booking-service``, ``cache-dallas``"""
+        if self.kind == "process":
+            return self.module
         stem = f"{slug(self.module)}-service" if self.module else self.kind
         return f"{stem}-{slug(self.region)}" if self.region else stem
 

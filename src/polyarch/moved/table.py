@@ -134,6 +134,7 @@ own_systems.outside -> own_systems.sandbox.egress
 own_systems.records -> own_systems.sandbox.messages
 own_systems.functions -> own_systems.sandbox.metering
 own_systems.modelled -> own_systems.model
+own_systems.model:ModelledService,ModelledUser,ServiceCaller -> moved.adapters.modelled
 own_systems.together -> own_systems.monolith_main
 experiment.settings.resolve:check_file -> experiment.settings.paths
 experiment.settings.resolve:check_folder -> experiment.settings.paths

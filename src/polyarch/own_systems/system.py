@@ -32,7 +32,6 @@ from polyarch.own_systems.description import (
 )
 from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.logs import log_folder
-from polyarch.own_systems.model import ModelledRequests, ModelledService, ModelledUser, name_of
 from polyarch.own_systems.readers.detect import described, is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
@@ -138,24 +137,22 @@ class Modelled(OwnSystem):
         super().__init__(**own.values)
         self.learned = learned
         self.profile: Profile | None = None
-        self.delays: dict[str, float] = {}
-        """By service, the seconds that are added to its round trips."""
 
     def modelled(self, job: Job, profile: Profile | None) -> tuple[Architecture, Job]:
         return self, job
 
     def build(self, system: System) -> None:
+        from polyarch.applications.building import declare_processes
+        from polyarch.applications.measured import application_of, layout_of
+        from polyarch.own_systems.model import MeasuredUsers
+
         processes = {s.name: s.replicas for s in self.description.services if not s.completes}
-        common: dict[str, Any] = {"processes": processes, "delays": self.delays}
+        application = application_of(self.learned, list(processes), self.profile)
+        services = declare_processes(system, application, layout_of(processes))
         pacing: dict[str, Any] = {}
         if self.profile and (capacity := self.profile.capacity):
-            common["limits"] = capacity.limits
             pacing = {"pace": self.profile.pace, "crowd": min(2 * capacity.knee, capacity.clients - 1)}
-        for name, count in processes.items():
-            system.role(name, ModelledService(**common), count=count)
-        spans = {one.request: one.span for one in self.learned}
-        learned = {one.request: one for one in self.learned if one.samples}
-        system.clients(ModelledUser(**common, **pacing, spans=spans, learned=learned))
+        system.clients(MeasuredUsers(application=application, services=services, **pacing))
 
 
 def modelled(
@@ -163,6 +160,8 @@ def modelled(
 ) -> tuple[Architecture, Job]:
     """The simulated system and its users.  ``parameters``: those of the measurement.  ``ValueError`` names
     what was not measured."""
+    from polyarch.own_systems.model import ModelledRequests, name_of
+
     if not learned:
         raise ValueError(f"--profile: this is not a profile of {own.name}: {_calibration(own)}")
     if own.setup != parameters.get("setup"):

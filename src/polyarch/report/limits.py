@@ -51,7 +51,14 @@ def replica_sentence(service: str, sizes: tuple[int, int], before: float, after:
     more = (
         f"A second replica of {service}" if sizes == (1, 2) else f"Running {sizes[1]} replicas of {service}"
     )
-    return f"{more} {'helps' if after > _HELPS * before else 'does not help'} (measured: {number(after)}/s)."
+    return remedy_sentence(more, before, after)
+
+
+def remedy_sentence(remedy: str, before: float, after: float) -> str:
+    """What a change was measured to do to the throughput."""
+    return (
+        f"{remedy} {'helps' if after > _HELPS * before else 'does not help'} (measured: {number(after)}/s)."
+    )
 
 
 def limit_sentences(capacity: Capacity, per_s: float, tried: Sequence[str] = ()) -> str:

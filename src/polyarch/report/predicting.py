@@ -179,6 +179,11 @@ def profile_document(made: Profile) -> Document:
     answer = [limit_sentences(made.capacity, made.capacity.per_s)] if made.capacity else []
     if errors:
         answer += [f"Simulations with it predict {' and '.join(errors)}.", UNPREDICTED]
+    if made.highest_rate and "p50" in made.errors:
+        answer.append(
+            "Requests are much slower when they follow each other closely, so latency is predicted only up "
+            f"to {made.highest_rate:g} requests/s."
+        )
     if made.requests and (lacking := [words for name, words in _FIGURES.items() if name not in made.errors]):
         answer.append(f"Live runs did not confirm the model, so it predicts no {' and no '.join(lacking)}.")
     return Document(

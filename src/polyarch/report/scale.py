@@ -14,7 +14,14 @@ from polyarch.measure.scalability import usl
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture
 from polyarch.report.figures import counted, number, percent
-from polyarch.report.limits import disturbances, limit_name, limit_sentences, load_picture, replica_sentence
+from polyarch.report.limits import (
+    disturbances,
+    limit_name,
+    limit_sentences,
+    load_picture,
+    remedy_sentence,
+    replica_sentence,
+)
 from polyarch.report.own_system.service_map import limit_map
 from polyarch.report.predicting import errors_of
 from polyarch.report.verdict import targets
@@ -74,6 +81,9 @@ def _own_sentences(scale: Scale, capacity: Capacity) -> str:
     if capacity.limit and capacity.doubled_per_s:
         count = least.nodes[service := capacity.limit.service]
         tried.append(replica_sentence(service, (count, 2 * count), capacity.per_s, capacity.doubled_per_s))
+    if capacity.limit and capacity.more_workers_per_s:
+        remedy = f"Doubling the workers of {capacity.limit.service}"
+        tried.append(remedy_sentence(remedy, capacity.per_s, capacity.more_workers_per_s))
     return " ".join([limit_sentences(capacity, per_s, tried), *_overloads(scale)])
 
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import math
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -16,7 +17,7 @@ from polyarch.applications.nodes.base import Health, Host
 from polyarch.applications.nodes.stores import Cache, Database, ReadReplica, Shards
 from polyarch.blocks.ports.queue import Delivery, Queue
 from polyarch.blocks.traffic.slots import Slots
-from polyarch.core import Broken, Failure, Future, Http, Record, Request, Response, gather
+from polyarch.core import Broken, Failure, Future, Http, Record, Request, Response, gather, rpc
 from polyarch.core.http import failure_of, failure_response
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.workload.durations import Durations
@@ -41,6 +42,8 @@ class Position(NamedTuple):
     """The path of its branch, such as ``1.0.``."""
     moves: bool = True
     """Whether other services compute their own modules."""
+    pace: float = 1.0
+    """The factor of its times.  Computing never gets faster, since it is measured under saturation."""
 
     def branches(self, at: int) -> Iterator[Position]:
         """The beginnings of a step's branches."""
@@ -84,10 +87,17 @@ class Server(Host, Http):
         self.primaries = [list(members) for members in self.databases]
         """The members of each shard, beginning with the last one that answered as its primary."""
         self.keys = {name: keys_of(data) for name, data in self.application.data.items()}
-        self.routes: dict[str, Position] = {}
+        self.semaphores = {name: Slots(self, one.slots) for name, one in self.application.semaphores.items()}
+        self.turns = dict.fromkeys(self.services, 0)
+
+    @cached_property
+    def routes(self) -> dict[str, Position]:
+        """By the target of an HTTP request, where it begins."""
+        routes = {}
         for kind in self.application.requests:
-            self.routes[request_for(kind).target] = start = Position(kind, kind.steps)
-            self.routes |= {request_for(kind, f"{p.branch}{p.first}").target: p for p in start.onward()}
+            routes[request_for(kind).target] = start = Position(kind, kind.steps)
+            routes |= {request_for(kind, f"{p.branch}{p.first}").target: p for p in start.onward()}
+        return routes
 
     def slots(self, name: str, module: str) -> Slots | None:
         """The ``workers`` or the ``pool`` of a module, if they are limited."""
@@ -160,14 +170,20 @@ class Server(Host, Http):
                     if workers and not own and workers not in held:
                         await workers.acquire()
                         own = workers
-                    module, due = step.subject, due + seconds
+                    module, due = step.subject, due + seconds * max(1.0, position.pace)
                     continue
                 await self.compute_in(module, due + call * (step.action in ("read", "write")))
                 due = 0.0
                 if step.action == "parallel":
                     await gather(*(self.perform(b, module, 0.0, (*held, own)) for b in position.branches(at)))
                 elif step.action == "wait":
-                    await self.sleep(seconds)
+                    await self.sleep(seconds * position.pace)
+                elif step.action == "call":
+                    await self.call(step, position.pace)
+                elif step.action == "acquire":
+                    await self.semaphores[step.subject].acquire()
+                elif step.action == "release":
+                    self.semaphores[step.subject].release()
                 else:
                     await self.query(kind, module, step, seconds)
             await self.compute_in(module, due)
@@ -185,6 +201,20 @@ class Server(Host, Http):
                 self.loops.release()
         elif seconds:
             await self.compute(seconds)
+
+    async def call(self, step: Step, pace: float) -> None:
+        """Call the processes of a module in turn.  The first one keeps the semaphores that they share."""
+        (steps,), addresses, known = step.branches, self.services[step.subject], self.application.semaphores
+        self.turns[step.subject] += bool(steps)  # a call without steps only opens a connection
+        is_shared = any(known[one.subject].is_shared for one in steps if one.subject in known)
+        address = addresses[0 if is_shared else self.turns[step.subject] % len(addresses)]
+        await self.at(address, Server, timeout=math.inf).answer(step.subject, steps, pace)
+
+    @rpc
+    async def answer(self, module: str, steps: tuple[Step, ...], pace: float) -> None:
+        """Perform the steps of a call."""
+        position = Position(RequestKind(module, 1.0, steps), steps, moves=False, pace=pace)
+        await self.perform(position, module, 0.0, ())
 
     async def forward(self, module: str, request: Request) -> None:
         """Call another service."""

@@ -26,6 +26,8 @@ _LOOK, _QUIET = 0.02, 0.3
 _HELD = 7.0
 """The most seconds for which calls are held, since users give up after ten."""
 _PREPARING = 3.0
+_THOROUGH = 5.0
+"""After so many seconds with one kind of request, only its most telling calls are held."""
 _KINDS = 3
 """The kinds of request that are counted: those that take most of the time."""
 _NO_PAGE = "/polyarch-has-no-such-page"
@@ -54,7 +56,10 @@ class _Bursts:
 
     async def run(self, x: Experimenter) -> list[Count]:
         counts, burst = list[Count](), BURST
-        for site in sites_of(self.request.span):
+        sites, end = sites_of(self.request.span), x.now + _THOROUGH
+        for site in sites:
+            if x.now > end and not (site.opens or "COMMIT" in site.call.name or site == sites[-1]):
+                continue
             count = await self._count(x, site, burst)
             if count.waits_in_caller and not site.before:
                 count = count._replace(has_free_worker=await self._has_free_worker(x, count))

@@ -31,6 +31,10 @@ _FLAT = 1.25
 _WARM_UP, _WRONG = 30.0, 2.0
 """Seconds for which a system may return only errors at first; the second value: if they show that it is
 broken."""
+_WARMING, _STEADY = 10, 1.08
+"""The most loads that warm a system up, and the gain from one to the next below which it is warm."""
+_FOR_A_POINT, _FOR_A_CAPACITY = 25, 120
+"""Numbers of answers.  A slow system is loaded for longer, to come closer to them."""
 _BUSY = 0.25
 """A thread counts if it computes at least this fraction of the busiest one's time."""
 _PARALLEL = ("PostgreSQL", "MySQL", "MongoDB", "Elasticsearch")
@@ -67,10 +71,26 @@ def warm_up(trial: Trial, seconds: float) -> None:
             break
 
 
-def closed(trial: Trial, clients: int, seconds: float, per_s: float) -> LoadResult:
+def until_warm(trial: Trial, clients: int) -> float:
+    """Load a system until it gets no faster, as its caches fill and its code is compiled.  Returns the rough
+    throughput."""
+    best = 0.0
+    for _ in range(_WARMING):
+        begin = time.monotonic()
+        result = trial.load(Load(duration=SECONDS / 4, clients=clients, account=0), phase="warming up")
+        before, best = best, max(best, result.ok / (time.monotonic() - begin))
+        if best < _STEADY * before:
+            break
+    return best
+
+
+def closed(
+    trial: Trial, clients: int, seconds: float, per_s: float, answers: int = _FOR_A_CAPACITY
+) -> LoadResult:
     """A closed loop.  It lasts longer if each client would get few answers at the expected throughput."""
     cycle = min(clients / per_s, 3.0)
     settle = max(seconds / 4, cycle)
+    seconds = min(max(seconds, answers / per_s), 3 * seconds)
     load = Load(duration=settle + max(seconds, 3 * cycle), settle=settle, clients=clients, account=0)
     return trial.load(load, phase=f"{clients} clients")
 
@@ -85,12 +105,13 @@ def saturate(trial: Trial, most_clients: int) -> Loaded:
     warm_up(trial, SECONDS / 6)
     curve, unsaturated = _ramp(trial, most_clients)
     subject, clients = Subject(trial), curve[-1].clients
+    expected = until_warm(trial, clients) or curve[-1].throughput_per_s
     subject.wait(subject.sandbox.exchanges)
     spent, forwarded = trial.perform(_spent), subject.wait(subject.sandbox.spent)
     roles: dict[str, Costs] = {}
     with threads_watched(trial, roles):
         begin = time.monotonic()
-        result = closed(trial, clients, SECONDS, curve[-1].throughput_per_s)
+        result = closed(trial, clients, SECONDS, expected)
         done = max(1.0, throughput(result) * (time.monotonic() - begin))  # with the unmeasured ones
     processor = {name: max(0.0, s - spent.get(name, 0.0)) / done for name, s in trial.perform(_spent).items()}
     forwarding = (subject.wait(subject.sandbox.spent) - forwarded) / done
@@ -125,9 +146,9 @@ def _ramp(trial: Trial, most_clients: int) -> tuple[list[LoadPoint], str]:
     clients, flat = 1, 0
     while flat < 2 and clients <= most_clients:
         before = curve[-1].throughput_per_s if curve else 0.0
-        result = closed(trial, clients, SECONDS / 5, 2 * before or 100.0)
+        result = closed(trial, clients, SECONDS / 5, 2 * before or 100.0, 2 * _FOR_A_POINT)
         if result.in_time < 3:
-            result = closed(trial, clients, 2 * SECONDS, 2 * before or 100.0)
+            result = closed(trial, clients, 2 * SECONDS, 2 * before or 100.0, 0)
         point = point_of(clients, [result])
         if failures := _failures(result, clients):
             if not curve and not point:

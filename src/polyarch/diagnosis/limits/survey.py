@@ -16,6 +16,7 @@ from polyarch.diagnosis.limits.counting import counted
 from polyarch.diagnosis.limits.naming import capacity_of, spans_of
 from polyarch.diagnosis.limits.sampling import learned, sampled
 from polyarch.diagnosis.limits.slots import limits_in
+from polyarch.diagnosis.limits.workers import processes_in, throughput_with_workers
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.profile import Learned, Span
@@ -68,15 +69,16 @@ def with_work(requests: Sequence[Learned], processor: Mapping[str, float]) -> li
     ]
 
 
-def doubled(question: Question, service: str) -> Question | None:
-    """The question with twice the processes of a service; None unless that is a program of the user's."""
+def doubled(question: Question, service: str, more: int = 0) -> Question | None:
+    """The question with twice the processes of a service, and ``more``; None unless that is a program of
+    the user's."""
     own = cast("OwnSystem", question.architecture)
     before = {one.name: one.replicas for one in own.description.services}
     if not any(
-        one.name == service and not one.what and one.replicas <= 32 for one in own.description.services
+        one.name == service and not one.what and one.replicas < 32 for one in own.description.services
     ):
         return None
-    changed = OwnSystem(**{**own.values, "replicated": service, "replicas": 2 * before[service]})
+    changed = OwnSystem(**{**own.values, "replicated": service, "replicas": 2 * before[service] + more})
     if any(one.replicas != before[one.name] for one in changed.description.services if one.name != service):
         return None  # only one service can differ from the file
     return dataclasses.replace(question, architecture=changed, options=dict(question.options))
@@ -89,7 +91,11 @@ def with_limit(scale: Scale, question: Question, clients: int | None) -> Scale:
     try:
         with contextlib.closing(Trial(question)) as trial:
             capacity = survey(trial, most).capacity
+            processes = processes_in(trial, capacity.limit.service) if capacity.limit else 0
         scale = replace(scale, limit=(limit := capacity.limit), capacity=capacity)
+        if limit and limit.kind in ("workers", "thread", "dependency"):
+            per_s = throughput_with_workers(question, limit.service, processes, 2 * most)
+            scale = replace(scale, capacity=(capacity := replace(capacity, more_workers_per_s=per_s)))
         is_untried = limit and limit.service != scale.service and limit.kind != "cores"
         if limit and is_untried and (remedy := doubled(question, limit.service)):
             with contextlib.closing(Trial(remedy)) as trial:

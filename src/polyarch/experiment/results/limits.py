@@ -51,6 +51,8 @@ class Capacity(Record, frozen=True, kw_only=True, omit_defaults=True):
     doubled_per_s: float | None = None
     """The throughput with twice the processes of the limit's service, if that was tried separately."""
     other_programs_percent: float | None = None
+    more_workers_per_s: float | None = None
+    """The throughput with twice the workers in each of its replicas, if that was tried."""
 
     @property
     def limits(self) -> tuple[Limit, ...]:

@@ -117,6 +117,8 @@ class Checked(Record, frozen=True, kw_only=True):
     """How the setup differed from the one that was measured."""
     replicated: str = ""
     """The service that had more processes in it."""
+    processes: int = 0
+    """How many it had."""
 
     @property
     def error(self) -> float:
@@ -149,6 +151,8 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
     """The factor of its times under saturation, when threads wait for each other, but need no waking."""
     fingerprints: dict[str, str] = {}
     """By service, what it was when it was measured."""
+    highest_rate: float | None = None
+    """If requests change when they follow each other closely, latency is predicted only up to this rate."""
 
     @property
     def exit_code(self) -> int:
@@ -172,11 +176,12 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
 
     def prediction(self, system: System) -> Prediction:
         """The known errors of a simulation with these costs: none, if it has other roles, or more than twice
-        as many processes."""
+        as many processes, unless that number was checked."""
         beyond = [
             f"{role.count} x {name}: {self.nodes[name]} {'was' if self.nodes[name] == 1 else 'were'} measured"
             for name, role in system.roles.items()
             if name in self.nodes and not 0.5 <= role.count / self.nodes[name] <= 2
+            if not any((one.replicated, one.processes) == (name, role.count) for one in self.checked)
         ]
         if unknown := [name for name in system.roles if name not in self.machine.roles]:
             beyond.append(f"{', '.join(unknown)}: never measured")

@@ -6,17 +6,19 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
+from polyarch.core.control import Experimenter
 from polyarch.core.suggestions import suggested
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Prediction, RunRecord
-from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.spec import Question, faults_of
+from polyarch.faults.spec import disturb
 
 _NEAR = 0.8
 """Above this part of the least likely capacity, a small error in capacity is a large one in latency."""
@@ -33,7 +35,7 @@ def prediction_of(question: Question, figure: str, command: str, **options: obje
     if not profile.requests:
         return made
     values = question.architecture.values
-    kept = (*values, "ask", "place", "expect", "nodes")
+    kept = (*values, "ask", "place", "expect", "nodes", "faults")
     made = replace(made, live=suggested(command, values["file"], options=options, only=kept))
     if capacity is None:
         return replace(
@@ -43,7 +45,7 @@ def prediction_of(question: Question, figure: str, command: str, **options: obje
     changed = [name for name, role in system.roles.items() if role.count != profile.nodes.get(name)]
     if untried := [name for name in changed if name not in tried]:
         return _refused(made, f"the model was not checked with another number of {untried[0]}")
-    if not tried or (question.placement.places and "" not in tried):
+    if not tried or ((question.placement.places or question.faults) and "" not in tried):
         return _refused(made, "requests failed in the setup against which the model was to be checked")
     if figure == "capacity" and capacity.limit is None:
         return _refused(made, f"the limit is not known, because {capacity.unknown}")
@@ -80,6 +82,8 @@ def predicted(record: RunRecord, question: Question, trial_of: Callable[[Questio
         clients=record.clients,
         duration=30,
     )
+    if rate and not made.refused and rate > (highest := profile.highest_rate or rate):
+        made = _refused(made, f"the model's median latency was right only up to {highest:g} requests/s")
     if rate and profile.capacity and not made.refused:
         most = _capacity(question, profile.capacity, rate, trial_of)
         if "capacity" not in profile.errors:
@@ -91,12 +95,23 @@ def predicted(record: RunRecord, question: Question, trial_of: Callable[[Questio
     return replace(record, predicted=made, utilisation={} if made.refused else record.utilisation)
 
 
+def keep_delays(trial: Any, faults: Sequence[str]) -> None:
+    """Put delays in force until the trial ends, whatever their times."""
+
+    async def delay(x: Experimenter) -> None:
+        for fault in faults_of(dataclasses.replace(trial.question, faults=faults), trial.system):
+            await disturb(x.control, fault)
+
+    trial.perform(delay)
+
+
 def _capacity(
     question: Question, measured: Capacity, rate: float, trial_of: Callable[[Question], Any]
 ) -> float:
     """The model's throughput with enough clients for three times the rate."""
     quiet = dataclasses.replace(question, recording=None, steering=None, progress=lambda *_: None)
     with contextlib.closing(trial_of(quiet)) as trial:
+        keep_delays(trial, question.faults)
         alone = trial.load(Load(duration=max(1.0, 20 * measured.knee / measured.per_s), clients=1, account=0))
         seconds = alone.seconds / max(1, alone.in_time)
         clients = min(max(measured.clients, round(3 * rate * seconds)), 4096)

@@ -70,8 +70,9 @@ class Question:
             self.architecture, self.job = real.modelled(self.job, profile)
         if self.architecture is real:
             return
-        if self.faults or self.churn or self.trace:
-            given = "--fault" if self.faults else "--churn" if self.churn else "--trace"
+        breaks = any(not fault.startswith("delay:") for fault in self.faults)
+        if breaks or self.churn or self.trace:
+            given = "--fault" if breaks else "--churn" if self.churn else "--trace"
             raise ValueError(f"{given} requires your running system: leave out --profile")
         if (there := self.placement).places:  # its users are in one place, as in live runs
             places = {**there.places, CLIENT: there.clients[:1]}
