@@ -1,4 +1,4 @@
-"""Small applications with one kind of limit each."""
+"""Small applications with one kind of limit each, and released ones with their users' visits."""
 
 import json
 import os
@@ -6,6 +6,11 @@ import shutil
 import sys
 from pathlib import Path
 
+import yaml
+
+HERE = Path(__file__).resolve().parent
+RELEASED = ("kinto", "wordpress", "gitea", "oscar")
+"""The model was developed with the first two, and without the others."""
 CORES = len(os.sched_getaffinity(0))
 PROJECTS = {
     "workers": ("workers=3 calls=1 wait=10", "wait=30", ("web", "workers", 3)),
@@ -23,6 +28,21 @@ DATABASE = {
 }
 
 
+def released(name: str, folder: Path) -> Path:
+    """Copy a project of ``make real``, add the files of its folder here, and return its Compose file."""
+    shutil.copytree(HERE.parents[1] / "tests/real/projects" / name, folder)
+    for addition in (HERE / name).iterdir():
+        file = folder / addition.name
+        before, added = file.read_text() if file.exists() else "", addition.read_text()
+        if file.name == "polyarch.yaml":
+            first, second = yaml.safe_load(before) or {}, yaml.safe_load(added)
+            setup = first.get("setup", []) + second.get("setup", [])
+            file.write_text(yaml.safe_dump(second | {"setup": setup}))
+        else:
+            file.write_text(before + added)
+    return folder / "compose.yaml"
+
+
 def written(name: str, folder: Path) -> Path:
     """Write a project, and return its Compose file."""
 
@@ -37,4 +57,5 @@ def written(name: str, folder: Path) -> Path:
     folder.mkdir(exist_ok=True)
     shutil.copy(Path(__file__).with_name("service.py"), folder)
     (folder / "compose.yaml").write_text(json.dumps({"services": services}, indent=2))
+    (folder / "polyarch.yaml").write_text("ask: [GET /]\n")
     return folder / "compose.yaml"
