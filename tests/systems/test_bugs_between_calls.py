@@ -203,7 +203,7 @@ def test_a_load_with_a_fault_is_judged_by_its_totals(namespaces):
     assert found.exit_code == 1
     assert {one.target: one.met for one in found.targets[1:]} == {
         "findings.twice=0": False,
-        "findings.lost=0": True,
+        "findings.lost=0": None,  # in one counter, repeated work may hide lost work
     }
     assert broken.detail.endswith(f"instead of {5 * found.operations.attempted}")
 

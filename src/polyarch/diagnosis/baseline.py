@@ -211,7 +211,7 @@ def unmeasured(found: Diagnosis) -> set[str]:
     asked = found.proof.asked if found.proof else ()
     if all(one.no_verdict or one.request.startswith(_READS) for one in asked):
         return set()
-    if found.writes_checked:
+    if found.writes_checked or (found.calls and found.calls.loads):
         return {"partial"}
     return {"partial", "twice"} if found.stores_checked else {"partial", "lost", "twice"}
 

@@ -70,6 +70,7 @@ class OwnTrial(Trial):
         breaches, (writes, gaps) = totals.breaches(0), accounted(loads.learner)
         gaps += gaps_outside(self.hosts, loads.visitor.stores.ignored)
         doubts = [totals.doubt(one.usual, [0]) for one in loads.learner.requests]
+        doubts += ["one wrong total may hide another"] if breaches else []
         for kind, name in _VERDICTS.items():
             known = found.get(name)
             doubt = next(filter(None, [*(one.reason for one in gaps if kind in one.kinds), *doubts]), "")

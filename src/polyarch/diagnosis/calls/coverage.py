@@ -69,12 +69,7 @@ def gaps_under_load(totals: LoadChecker, requests: Sequence[Request]) -> Iterato
     """For requests that met a broken part, and whose calls were not broken one by one."""
     for request in requests:
         name, usual = request.name, request.usual
-        called = {service for call in usual.calls for service in (call.caller, call.callee)}
-        met = [
-            at
-            for at, one in enumerate(totals.loads)
-            if one.outage and one.outage.part in (*called, *one.outage.reaches.get(request.label, ()))
-        ]
+        met = totals.met(request.label, usual)
         if name in usual.context.ignored or usual.is_read or not met or not usual.effect.patterns:
             continue
         kinds = tuple(kind for kind in PROMISED if kind != "lost" or not usual.is_read_back)

@@ -16,6 +16,7 @@ from polyarch.diagnosis.calls.record import Race, ignoring
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.checkers.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.checkers.races import Overlap, accepted_in
+from polyarch.diagnosis.checkers.wording import name_of
 from polyarch.diagnosis.checkers.work import Item, differences
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Finding, Kind
@@ -165,7 +166,12 @@ def _consequence(result: Result, cause: str) -> str:
         told = f"the user gets the usual {status}"
     work = {"twice": "is done twice", "lost": "is lost"}.get(result.outcome, "is only partly done")
     halves = found.right if result.outcome == "partial" else (), found.wrong
+    if len(halves[0]) > 1:  # rows of one table on both sides would read as a contradiction
+        places = {one.kind.place for one in found.wrong}
+        halves = [one for one in halves[0] if one.kind.place not in places] or halves[0], found.wrong
     said = ", while ".join(_clauses(items) for items in halves if items)
+    if len({name_of(one.kind) for half in halves for one in half[:2]}) == 1 and all(halves):
+        said += " elsewhere" if found.wrong[0].kind.verb in ("rise", "fall", "set") else " besides"
     key = ", without a common idempotency key" if cause == "outside-retry" else ""
     return f"{told}, but the work {work}: {said}{key}"
 

@@ -128,6 +128,8 @@ class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
     raced: int | None = None
     """The number of races that were run; None if none was wanted."""
     races: tuple[Race, ...] = ()
+    loads: int = 0
+    """The number of faults of whole parts that met writes, and after which the totals were compared."""
 
     def with_gaps(self, gaps: Iterable[Gap]) -> Calls:
         """The record with further gaps, which are also among its limits."""

@@ -371,7 +371,10 @@ class CallFaults(Series):
         struck = self._planned | {one.request.name for one in self.results}
         others = [one for one in self.learner.requests if one.name not in struck]
         found = coverage(self.learner, self.requests, self.results, self.limits)
-        return found.with_gaps(gaps_under_load(self.runner.loads.totals, others))
+        totals = self.runner.loads.totals
+        writes = (one for one in self.learner.requests if one.usual.effect.patterns and not one.usual.is_read)
+        loads = {at for one in writes for at in totals.met(one.label, one.usual) if totals.loads[at].answers}
+        return replace(found, loads=len(loads)).with_gaps(gaps_under_load(totals, others))
 
     def recorded(self, found: Diagnosis) -> Diagnosis:
         """A confirmed write that its read-back misses fails the run, as it does after any other fault."""

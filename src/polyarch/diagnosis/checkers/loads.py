@@ -63,6 +63,16 @@ class LoadChecker:
         )
         return self.rates.breaches(joined, self.unreliable) if self.rates else []
 
+    def met(self, label: str, usual: Usual) -> list[int]:
+        """The loads in which a part was broken that works on a request."""
+        called = {service for call in usual.calls for service in (call.caller, call.callee)}
+        return [
+            at
+            for at, one in enumerate(self.loads)
+            if (outage := one.outage)
+            and {*called, *outage.reaches.get(label, ())} & {f.part for f in outage.faults or [outage]}
+        ]
+
     def doubt(self, usual: Usual, loads: Collection[int]) -> str:
         """Why wrong work of a request may have gone unnoticed in these loads; empty if it would show."""
         doubts = [self.loads[at].gap for at in loads]

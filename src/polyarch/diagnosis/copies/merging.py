@@ -86,7 +86,11 @@ def _merged_calls(first: Calls, others: Sequence[Calls]) -> Calls:
     limits = (text for one in others if broken(one) for text in one.limits if not text.startswith(of_gaps))
     hit = sum(any(s.outcome != "missed" for s in call.struck) for one in found.requests for call in one.calls)
     found = replace(
-        found, hit=hit, judged=sum(one.judged for one in every), limits=_distinct([*first.limits, *limits])
+        found,
+        hit=hit,
+        loads=sum(one.loads for one in every),
+        judged=sum(one.judged for one in every),
+        limits=_distinct([*first.limits, *limits]),
     )
     return found.with_gaps(gap for gap in gaps if gap not in first.gaps)
 

@@ -137,7 +137,20 @@ async def _deploy(x: Experimenter, load: SteadyLoad, seen: Observed) -> None:
         await _replace(load, seen, process)
         if slowed is not None:
             await slowed
+    if seen.part in load.consumers and load.reach.careless(seen.part) and not seen.not_back:
+        await _stop_with_backlog(x, load, seen)
     await load.users.end(x)
+
+
+async def _stop_with_backlog(x: Experimenter, load: SteadyLoad, seen: Observed) -> None:
+    """A worker that waits for a late answer has made its write already.  With a backlog, it is also stopped
+    before that."""
+    await load.until_whole(x)
+    await x.control.pause(seen.process)
+    await x.sleep(_SLOWED)
+    await x.control.resume(seen.process)
+    await x.sleep(_ACCEPTED / 10)
+    await _replace(load, seen, seen.process)
 
 
 async def _replace(load: SteadyLoad, seen: Observed, process: str) -> None:

@@ -83,6 +83,8 @@ def conclusion(found: Diagnosis) -> Iterator[str]:
         some = f"{lost} were" if lost > 1 else f"{lost or 'none'} was"
         if lost or not any(one.kind == "lost" and one.call for one in found.findings):
             yield f"Of {counted(found.writes_checked, 'confirmed write')} checked, {some} lost{when}."
+    elif found.calls and found.calls.loads:
+        yield f"The stores were compared after {counted(found.calls.loads, 'fault')} under load."
     elif found.experiments and found.writes_checked is None and not found.undecided:
         yield "No write was read back."
     if found.workers_unchecked:
