@@ -215,3 +215,11 @@ def test_copies_share_the_experiments_and_give_one_record(namespaces):
     assert [card.role for card in found.failures] == ["web", "bank", "worker", "redis"]
     assert {card.role for card in found.failures if card.stopped} == {"web", "redis"}
     assert (found.undecided, found.writes_lost) == ((), 0)
+
+
+def test_each_value_of_a_list_that_leads_to_other_writes_is_broken(namespaces, monkeypatch):
+    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    ask = "POST /by_method/{visa,amex,wallet,giro,cash}"
+    found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, fault_kinds="mute", workers=1)
+    assert [(one.kind, one.call) for one in found.findings] == [("twice", f"{ask}: web>redis INCRBY credit")]
+    assert found.calls.writes.compared == 2

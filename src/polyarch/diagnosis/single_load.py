@@ -111,6 +111,8 @@ def held_to(targets: Sequence[str], run: RunRecord) -> RunRecord:
     verdicts = {kind: one for kind, name in _VERDICTS.items() for one in run.verdicts if one.name == name}
     if "lost" not in verdicts:  # nothing is written, so lost=0 is only about requests
         targets = [one for one in targets if not one.strip().startswith("lost")]
+    elif run.operations.lost and any(one.strip().startswith("lost") for one in targets):
+        say("the target lost also counts requests that fail; for confirmed writes alone, use findings.lost=0")
     findings = [
         Finding(kind=kind, part="", fault="", evidence=one.detail, repeat="", advice="")
         for kind, one in verdicts.items()

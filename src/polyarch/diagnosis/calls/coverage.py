@@ -48,6 +48,10 @@ def accounted(learner: Learner) -> tuple[Writes, list[Gap]]:
             writes.append((request.name, one._replace(unknown=kinds)))
     for name, why in learner.failed.items():
         writes.append((name, Write("ignored" if name in ignored else "hidden", name, why, name)))
+    for call in learner.rare:
+        why = f"{call.name} is sent only for some random values, and not when they are repeated"
+        if call.request not in ignored:
+            writes.append((call.request, Write("hidden", call.callee, why, call.name.split()[-1])))
     states, hidden = (
         Counter(one.state for _, one in writes),
         [one for one in writes if one[1].state == "hidden"],

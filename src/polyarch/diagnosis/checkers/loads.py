@@ -81,5 +81,7 @@ class LoadChecker:
             {one.kind for one in self.rates.compared if one not in self.unreliable} if self.rates else ()
         )
         if any(summed(p.kind) not in compared for p in usual.effect.patterns if not usual.is_optional(p)):
-            doubts.append(f"some work of {usual.name} does not add up to a total")
+            varies = self.rates is None or any(one.varies for one in self.rates.steps.values())
+            hint = ", as can happen with random values in requests" if varies else ""
+            doubts.append(f"some work of {usual.name} does not add up to a total{hint}")
         return next(filter(None, doubts), "")

@@ -127,11 +127,15 @@ def combined(verdicts: Iterable[Verdict]) -> list[Verdict]:
 
 
 def ranked(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """The worst first.  Wrong totals are left out if a fault at one call, or a read-back, shows the same."""
+    """The worst first.  Wrong totals are left out if a fault at one call, or a read-back, shows the same.  A
+    loss stays, or its experiment would look harmless."""
 
     def is_explained(one: Finding) -> bool:
         others = (other for other in findings if other.kind == one.kind and other.cause != "totals")
-        return one.cause == "totals" and any(other.call or other.place == one.place for other in others)
+        return one.cause == "totals" and any(
+            other.place == one.place or (other.call and one.kind != "lost" and other.request in one.evidence)
+            for other in others
+        )
 
     def turn(one: Finding) -> tuple[object, ...]:
         # A crash is easier to understand from a plain outage than from a fault at one call.

@@ -17,8 +17,9 @@ from polyarch.diagnosis.calls.aims import Call
 from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.runner.visits import QUIET, Visitor, begun, mark_of
 from polyarch.diagnosis.subject import awaited
-from polyarch.diagnosis.usual.facts import UNIQUE
+from polyarch.diagnosis.usual.facts import UNIQUE, place_of
 from polyarch.diagnosis.usual.requests import SAMPLES, Usual
+from polyarch.diagnosis.usual.sent import is_write
 from polyarch.own_systems.feeds.feed import WAITING, net
 from polyarch.own_systems.workload.job import is_confirmed
 from polyarch.own_systems.workload.templates import Template
@@ -29,6 +30,8 @@ IDLE, _DRAINING = 2.2, 60.0
 _FIRST, _WORKERS, _QUEUED = 0.5, 2.2, 6.0
 """Seconds of silence that end the first request of a kind: as a rule, if there are workers, and while a
 queue has grown."""
+_DRAWS, _MOST_DRAWS = 8, 50
+"""Visits with other random values that look for further writes; the second value: for long lists."""
 _RANDOM = re.compile(r"\{(?:\d+-\d+|[\w.@+-]+(?:,[\w.@+-]+)+)\}")
 
 
@@ -92,6 +95,8 @@ class Learner:
         self.routes: list[Route] = []
         self.failed: dict[str, str] = {}
         """The requests that could not be learned, with the reasons."""
+        self.rare: list[Call] = []
+        """Writes that some random values cause, but not when the visit is repeated."""
 
     @property
     def requests(self) -> list[Request]:
@@ -110,6 +115,8 @@ class Learner:
                 continue
             if has_rested and (route := await self._route(x, script)):
                 self.routes.append(route)
+                if route.varies and names_a_write(script):
+                    await self._branches(x, script, route)
             else:
                 why = "its visit fails when it is repeated" if has_rested else "the stores never came to rest"
                 writes = [step for step in script.steps if step.request.method != "GET"] or script.steps
@@ -169,23 +176,64 @@ class Learner:
         nothing, as when a seat is booked again."""
         route = Route(self.visitor, script)
         if route.varies:
-            route.script = replace(
-                script, steps=tuple(replace(s, request=self._fixed(s.request)) for s in script.steps)
-            )
+            route.script = self._fixed(script)
             if await self.visits(x, route) and any(one.usual.effect.patterns for one in route.requests):
                 return route
         route = Route(self.visitor, script)
         return route if await self.visits(x, route) else None
 
-    def _fixed(self, request: Template) -> Template:
+    def _fixed(self, script: Script, turn: int | None = None) -> Script:
+        """With one choice of its random values.  ``turn``: which value of each list."""
+
         def value(found: re.Match[str]) -> str:
+            listed = found[0][1:-1].split(",")
+            if turn is not None and listed[1:]:
+                return listed[turn % len(listed)]
             return Template(target=found[0]).concrete(self.visitor.random, "calls").target
 
-        if request.is_literal:
-            return request
-        return replace(
-            request, target=_RANDOM.sub(value, request.target), body=_RANDOM.sub(value, request.body)
-        )
+        def fixed(request: Template) -> Template:
+            if request.is_literal:
+                return request
+            return replace(
+                request, target=_RANDOM.sub(value, request.target), body=_RANDOM.sub(value, request.body)
+            )
+
+        return replace(script, steps=tuple(replace(one, request=fixed(one.request)) for one in script.steps))
+
+    async def _branches(self, x: Experimenter, script: Script, first: Route) -> None:
+        """Other random values may lead to other writes.  Each such choice becomes a route of its own."""
+        texts = (f"{step.request.target} {step.request.body}" for step in script.steps)
+        longest = max((one.count(",") + 1 for text in texts for one in _RANDOM.findall(text)), default=0)
+        known, unlearned = {call for one in first.requests for call in one.calls}, Counter[Call]()
+        for turn in range(min(_MOST_DRAWS, longest + _DRAWS)):
+            route = Route(self.visitor, script)
+            route.script = self._fixed(script, turn if turn < longest else None)
+            new = [call for call in await self._writes(x, route.script, first) if call not in known]
+            if {*new} - {*unlearned} and await self.visits(x, route):
+                calls = {call for one in route.requests for call in one.calls}
+                if calls & {*new}:
+                    self.routes.append(route)
+                    known |= calls
+            unlearned.update(new)
+        self.rare += [call for call, times in unlearned.items() if times > 1 and call not in known]
+        if self.has_workers or self.visitor.idle:  # their jobs must not end up in the next observation
+            await self.visitor.silence(x, _WORKERS)
+
+    async def _writes(self, x: Experimenter, script: Script, like: Route) -> list[Call]:
+        """Those of one visit, apart from what reads write, known jobs, and keys that expire."""
+        visitor, found = self.visitor, list[Call]()
+        for request, operation in zip(like.requests, visitor.visit(script)):
+            await visitor.watch(x, mark_of(operation))
+            if (await visitor.send(x, operation)).outcome != "ok":
+                break
+            usual = request.usual
+            await visitor.silence(x, QUIET + usual.gap if usual.later else 0.0)
+            calls = (one.call for one in visitor.calls(request.name) if is_write(one) and not usual.is_read)
+            found += (call for call in calls if call.occurrence == 1 and not usual.is_ignored(call))
+        cached = {place_of(one) for one in await awaited(visitor.changes.read()) if one.expires}
+        late = {(call.caller, call.name) for one in like.requests for call in one.usual.later}
+        found = [call for call in found if (call.caller, call.name) not in late]
+        return [call for call in found if not any(place.is_named_by(call) for place in cached)]
 
     async def visits(self, x: Experimenter, route: Route) -> bool:
         """Add samples.  Returns whether enough visits succeeded.  The first of all is left out, because it

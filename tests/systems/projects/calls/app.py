@@ -70,6 +70,13 @@ def retried_counter(name):
     retried(lambda: redis(f"HSET credits {name} 5" if SOUND else "INCRBY credit 5"))
 
 
+def by_method(method):
+    if method == "wallet":
+        retried_counter(method)
+    else:
+        redis("INCR cards")
+
+
 def two_commits(name):
     writes = "DECRBY account:ada 5", "INCRBY account:bob 5"
     for commands in [("MULTI", *writes, "EXEC")] if SOUND else zip(writes):
