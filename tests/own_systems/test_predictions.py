@@ -86,6 +86,12 @@ def test_a_model_that_is_right_only_for_sparse_requests_predicts_no_others(proje
     assert [predicted(project, rate=rate).predicted.refused for rate in (5, 6)] == [False, True]
 
 
+def test_only_requests_that_follow_others_closely_are_warm(project):
+    change(project, warm_pace=0.2)
+    medians = [predicted(project, **load).latency_ms.p50 for load in ({"rate": 5}, {"clients": 1})]
+    assert medians == pytest.approx([17.7, 13.7], abs=0.3)
+
+
 @pytest.mark.parametrize("rate", [80, 1000])
 def test_the_latency_of_a_system_that_is_full_is_not_predicted(project: Path, rate: int) -> None:
     run = predicted(project, rate=rate)

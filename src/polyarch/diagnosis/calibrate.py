@@ -46,7 +46,7 @@ _SIMULATED = 300
 _DOUBTFUL = 0.2
 """One short load cannot tell such an error from chance, so there is a second.  Both count."""
 _CLOSE = 0.04
-_PACES = 0.1, 2.0
+_PACES, _WARM_PACES = (0.1, 2.0), (0.0, 1.3)
 
 
 def learned_from(trial: Trial) -> tuple[Learned, ...]:
@@ -108,13 +108,20 @@ def _paced(question: Question, profile: Profile, found: Survey) -> Profile:
 
 
 def _at_light_load(trial: Trial, profile: Profile, found: Survey) -> Profile:
-    """Find out whether requests are much slower if they follow each other closely, as with TCP's delayed
+    """The profile with the warm pace at which its model comes closest to the median under an open loop.
+
+    Requests may instead be much slower if they follow each other closely, as with TCP's delayed
     acknowledgements.  The model is then checked, and predicts, only where they do not."""
-    rate = _RATE * found.capacity.per_s
-    if rate > 3 * _SPARSE and median_in(trial, rate, loading.SECONDS) > 3 * _median(
-        trial.question, profile, rate
-    ):
-        return replace(profile, highest_rate=_SPARSE)
+    rate, (low, high) = _RATE * found.capacity.per_s, _WARM_PACES
+    live = median_in(trial, rate, 1.5 * loading.SECONDS)
+    for _ in range(4 if live else 0):
+        ratio = _median(trial.question, profile, rate) / live
+        if ratio < 1 / 3 and rate > _SPARSE:
+            return replace(profile, highest_rate=_SPARSE)
+        if abs(ratio - 1) < 2 * _CLOSE:
+            break
+        low, high = (low, profile.warm_pace) if ratio > 1 else (profile.warm_pace, high)
+        profile = replace(profile, warm_pace=round((low + high) / 2, 3))
     return profile
 
 

@@ -27,10 +27,13 @@ class MeasuredUsers(Server, Asking):
     pace: float = 1.0
     crowd: float = 0.0
     """The pace applies while more requests than this are in progress."""
+    warm_pace: float = 1.0
+    cooling: float = 1.0
+    """Otherwise the warm pace applies.  It fades while the system is idle for so many seconds."""
 
     async def start(self) -> None:
         await super().start()
-        self.in_progress = 0
+        self.in_progress, self.answered_at = 0, self.now
         self.ways: dict[str, list[RequestKind]] = defaultdict(list)
         for kind in self.application.requests:
             self.ways[kind.name].append(kind)
@@ -45,9 +48,11 @@ class MeasuredUsers(Server, Asking):
         return Answer(200, "", "")
 
     async def _request(self, kind: RequestKind, answered: Future[None]) -> None:
+        cold = 0.0 if self.in_progress else min(1.0, (self.now - self.answered_at) / self.cooling)
         self.in_progress += 1
-        await self.answer(CLIENT, kind.steps, self.pace if self.in_progress > self.crowd else 1.0)
-        self.in_progress -= 1
+        pace = self.pace if self.in_progress > self.crowd else cold + (1 - cold) * self.warm_pace
+        await self.answer(CLIENT, kind.steps, pace)
+        self.in_progress, self.answered_at = self.in_progress - 1, self.now
         answered.set(None)
         await self.answer(CLIENT, kind.later, 1.0)
 

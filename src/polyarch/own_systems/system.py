@@ -20,7 +20,7 @@ from polyarch.core.messages import schema_of
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import suggested
 from polyarch.core.system import Component
-from polyarch.experiment.results.profile import Learned, Profile
+from polyarch.experiment.results.profile import PAUSE, Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
 from polyarch.own_systems.description import (
     WEB_SERVERS,
@@ -152,6 +152,7 @@ class Modelled(OwnSystem):
         pacing: dict[str, Any] = {}
         if self.profile and (capacity := self.profile.capacity):
             pacing = {"pace": self.profile.pace, "crowd": min(2 * capacity.knee, capacity.clients - 1)}
+            pacing |= {"warm_pace": self.profile.warm_pace, "cooling": PAUSE}
         system.clients(MeasuredUsers(application=application, services=services, **pacing))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from polyarch.core.control import Experimenter
 from polyarch.diagnosis.limits import loading
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.results.limits import Capacity
@@ -11,6 +12,7 @@ from polyarch.experiment.trial.trial import Trial
 
 _FOR_A_MEDIAN = 60
 """Requests."""
+_EXPIRY = 4.1
 _CLIENTS = 16, 64
 _QUEUE = 1.0
 """Within those bounds, there are as many clients as requests are answered in so many seconds."""
@@ -27,7 +29,16 @@ def capacity_in(trial: Trial, before: Capacity, seconds: float) -> tuple[int, fl
     fewest, most = _CLIENTS
     expected = loading.until_warm(trial, min(max(before.clients, fewest // 2), loading.MOST_CLIENTS))
     clients = min(max(fewest, round(_QUEUE * expected)), max(most, 2 * before.clients), loading.MOST_CLIENTS)
-    return clients, throughput_in(trial, clients, expected or 1.0, seconds)
+    per_s = throughput_in(trial, clients, expected or 1.0, seconds)
+    if max(trial.nodes().values()) > 1:
+        trial.perform(_pause)
+    return clients, per_s
+
+
+async def _pause(x: Experimenter) -> None:
+    """Let the users' connections expire.  Saturation leaves them sorted by replica, so a light load would
+    reach one replica at a time."""
+    await x.sleep(_EXPIRY)
 
 
 def throughput_in(trial: Trial, clients: int, expected: float, seconds: float) -> float:

@@ -18,7 +18,7 @@ from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.load.costs import parents_of, service_of
 from polyarch.diagnosis.subject import Subject, awaited
-from polyarch.experiment.results.profile import Learned, Span
+from polyarch.experiment.results.profile import PAUSE, Learned, Span
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.model import name_of
 from polyarch.own_systems.sandbox.messages import CLIENT
@@ -29,8 +29,6 @@ SECONDS = 5.0
 _FEWEST, _MOST = 5, 40
 """Visits of each kind."""
 _LONGEST = 30.0
-_PAUSE = 0.06
-"""Requests that follow each other within 40 ms meet TCP's delayed acknowledgements, unlike those of users."""
 _SAME_TIME = 1e-5
 STORES = ("PostgreSQL", "MySQL", "MongoDB", "Redis", "memcached", "Elasticsearch")
 
@@ -54,7 +52,7 @@ def sampled(trial: Trial) -> list[Learned]:
         begin = x.now
         await x.client.ask(*arguments)
         seconds = x.now - begin
-        await x.sleep(_PAUSE)
+        await x.sleep(PAUSE)
         exchanges = await awaited(sandbox.exchanges())
         named = _named(exchanges, (await awaited(sandbox.calls("look"))).messages)
         return tree_of(seconds, named, connections, stores)

@@ -22,6 +22,8 @@ from polyarch.runtimes.sim.costs import default_costs as default_costs
 
 LIVE = 0.12
 """Median difference between two identical live runs: no prediction claims a smaller error."""
+PAUSE = 0.06
+"""The seconds before each timed request.  Within 40 ms it would meet TCP's delayed acknowledgements."""
 TOLERATED = 0.3
 """If the model of a user's own system is further off in a changed setup, that figure is not predicted."""
 
@@ -153,6 +155,8 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
     """By service, what it was when it was measured."""
     highest_rate: float | None = None
     """If requests change when they follow each other closely, latency is predicted only up to this rate."""
+    warm_pace: float = 1.0
+    """The factor of its times under a moderate load.  The samples were timed after a ``PAUSE``."""
 
     @property
     def exit_code(self) -> int:

@@ -36,6 +36,7 @@ def prediction_of(question: Question, figure: str, command: str, **options: obje
         return made
     values = question.architecture.values
     kept = (*values, "ask", "place", "expect", "nodes", "faults")
+    options |= {"on": "docker"} if profile.parameters.get("engine") else {}
     made = replace(made, live=suggested(command, values["file"], options=options, only=kept))
     if capacity is None:
         return replace(
