@@ -76,9 +76,9 @@ def _requests(found: Collected) -> tuple[Requests, dict[str, int]]:
     served: Requests = defaultdict(list)
     unmarked: Requests = defaultdict(list)
     left_out: Counter[str] = Counter()
-    for key, spans in found.traces.items():
+    for key in found.traces:
         try:
-            trace = Trace(spans)
+            trace = Trace(found.spans_of(key))
         except Unusable as why:
             left_out[str(why)] += 1
             continue
@@ -114,5 +114,5 @@ def _observed(name: str, requests: Sequence[tuple[str, Span]], found: Collected)
     random = Random(0)
     in_order = sorted(requests, key=lambda one: one[1].start)
     chosen = sorted(in_order, key=lambda _: random.random())[:_SAMPLES]
-    traces = {key: Trace(found.traces[key]) for key in dict(chosen)}
+    traces = {key: Trace(found.spans_of(key)) for key in dict(chosen)}
     return Observed(name, len(requests), [traces[key].sample(span) for key, span in chosen])

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from msgspec import DecodeError, Raw
+from msgspec import DecodeError, Raw, msgpack
 
 from polyarch.core.limits import SPANS, PastLimit
 from polyarch.core.text import encoding_of
@@ -19,6 +19,8 @@ from polyarch.traces.spans import Span
 MOST_SPANS = 2_000_000
 _NAME = re.compile(r"(?i)[^.].*\.(json|jsonl|ndjson)(\.gz)?")
 _LINE = re.compile(rb"\n(?=[{\[])")
+_EMPTY_ARRAY, _LENGTH = b"\xdd\0\0\0\0", slice(1, 5)
+_unpacked = msgpack.Decoder(list[Span | None]).decode
 _SPACE = b" \t\r\n\0"
 
 
@@ -26,11 +28,23 @@ _SPACE = b" \t\r\n\0"
 class Collected:
     """The content of all files."""
 
-    traces: dict[str, list[Span | None]] = dataclasses.field(default_factory=dict)
+    traces: dict[str, bytearray] = dataclasses.field(default_factory=dict)
+    """The spans of each as an array of MessagePack, which needs far less memory than objects."""
     spans: int = 0
     size: int = 0
     unreadable: int = 0
     """The number of lines or files that are damaged, or that hold no span."""
+
+    def add(self, trace: str, span: Span | None) -> None:
+        """Keep a span; None stands for a damaged one."""
+        packed = self.traces.setdefault(trace, bytearray(_EMPTY_ARRAY))
+        packed += msgpack.encode(span)
+        packed[_LENGTH] = (int.from_bytes(packed[_LENGTH]) + 1).to_bytes(4)
+        self.spans += 1
+
+    def spans_of(self, trace: str) -> list[Span | None]:
+        """The spans of a trace."""
+        return _unpacked(self.traces[trace])
 
 
 def files_in(path: Path) -> list[Path]:
@@ -62,8 +76,7 @@ def _add(document: bytearray, found: Collected, file: Path) -> str:
     """Add the spans of a document.  Returns what is wrong with it."""
     try:
         for trace, span in spans_in(Raw(document)):
-            found.traces.setdefault(trace, []).append(span)
-            found.spans += 1
+            found.add(trace, span)
             if found.spans > MOST_SPANS:
                 raise PastLimit(f"{file}: too many spans: the limit is {MOST_SPANS:,}")
     except PastLimit:

@@ -24,7 +24,7 @@ _SQL = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "REPLACE", "MERGE")
 _READS = ("SELECT", "WITH", "SHOW", "FIND", "QUERY", "SEARCH", "AGGREGATE", "COUNT", "PING", "CONNECT")
 
 
-class Span(msgspec.Struct, gc=False):
+class Span(msgspec.Struct, gc=False, array_like=True):
     """Its times are in seconds."""
 
     id: str
