@@ -19,6 +19,7 @@ from polyarch.diagnosis.limits import loading
 from polyarch.diagnosis.limits.figures import capacity_in, delay_of, median_in, throughput_in
 from polyarch.diagnosis.limits.loading import threads_watched as threads_watched
 from polyarch.diagnosis.limits.loading import warm_up as warm_up
+from polyarch.diagnosis.limits.naming import spans_of
 from polyarch.diagnosis.limits.survey import Survey, doubled, survey
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.load.generator import Load
@@ -41,6 +42,8 @@ _RATE = 0.4
 """The part of its capacity at which the latency of a setup is checked."""
 _SPARSE = 5.0
 """At this rate most requests are as far apart as those that were timed."""
+_STALLED = 2.0
+"""Requests stall each other if they take so many times as long as the samples under every closed loop."""
 _SIMULATED = 300
 """Requests."""
 _DOUBTFUL = 0.2
@@ -113,11 +116,12 @@ def _at_light_load(trial: Trial, profile: Profile, found: Survey) -> Profile:
     Requests may instead be much slower if they follow each other closely, as with TCP's delayed
     acknowledgements.  The model is then checked, and predicts, only where they do not."""
     rate, (low, high) = _RATE * found.capacity.per_s, _WARM_PACES
+    alone = sum(often * span.elapsed for _, often, span in spans_of(found.requests) if span.service == CLIENT)
+    if rate > _SPARSE and all(point.mean_ms / 1e3 > _STALLED * alone for point in found.capacity.curve):
+        return replace(profile, highest_rate=_SPARSE)
     live = median_in(trial, rate, 1.5 * loading.SECONDS)
     for _ in range(4 if live else 0):
         ratio = _median(trial.question, profile, rate) / live
-        if ratio < 1 / 3 and rate > _SPARSE:
-            return replace(profile, highest_rate=_SPARSE)
         if abs(ratio - 1) < 2 * _CLOSE:
             break
         low, high = (low, profile.warm_pace) if ratio > 1 else (profile.warm_pace, high)

@@ -61,6 +61,8 @@ class Loaded:
     """The services whose processes compute on several cores."""
     cores: int
     other_programs_percent: float | None
+    connections: frozenset[int] = frozenset()
+    """Those that were in use."""
 
 
 def warm_up(trial: Trial, seconds: float) -> None:
@@ -131,6 +133,7 @@ def saturate(trial: Trial, most_clients: int) -> Loaded:
         curve=(*curve[:-1], *point_of(clients, [result])), processor=processor, forwarding=forwarding,
         residence=dict(residence), parallel=tuple(sorted(parallel)), cores=len(processors()),
         other_programs_percent=trial.elsewhere.percent,
+        connections=frozenset(one.connection for one in exchanges),
     )  # fmt: skip
 
 

@@ -38,13 +38,13 @@ def orders_for(subject: Subject) -> Orders:
     return Orders(services={**{name: service_of(name) for name in subject.programs}, CLIENT: CLIENT})
 
 
-def sampled(trial: Trial) -> list[Learned]:
+def sampled(trial: Trial, opened: Collection[int] = ()) -> list[Learned]:
     """Each kind of request with its samples, in which all time still counts as waiting.  ``SessionError`` if
-    one never succeeds."""
+    one never succeeds.  ``opened``: the connections of earlier loads."""
     subject, random = Subject(trial), Random(trial.question.seed).fork("samples")
     sandbox, samples = subject.sandbox, defaultdict[str, list[Span]](list)
     stores = [name for name, service in subject.services.items() if service.what in STORES]
-    connections: set[int] = set()
+    connections = set(opened)
 
     async def timed(x: Experimenter, arguments: Sequence[object]) -> Span:
         connections.update(one.connection for one in await awaited(sandbox.exchanges()))

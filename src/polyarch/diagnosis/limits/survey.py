@@ -44,7 +44,7 @@ def survey(trial: Trial, most_clients: int | None = None) -> Survey:
     """Measure the system of a trial."""
     loaded = loading.saturate(trial, most_clients or loading.MOST_CLIENTS)
     client = loaded.processor.get(CLIENT, 0.0) + loaded.forwarding
-    requests = with_work(sampled(trial), {**loaded.processor, CLIENT: client})
+    requests = with_work(sampled(trial, loaded.connections), {**loaded.processor, CLIENT: client})
     limits = limits_in(counted(trial, requests), trial.nodes())
     return Survey(capacity_of(loaded, requests, limits, trial.nodes()), requests, loaded)
 
