@@ -146,6 +146,7 @@ def _doubts(results: Sequence[Result]) -> Iterator[Gap]:
             or _WHY.get(found.outcome)
             or f"{shown or 'its work is incomplete'}, which may be intended"
         )
+        why += f" ({shown})" if found.note and shown else ""
         more = f" The same goes for {counted(len(others), 'other fault')}." if others else ""
         when = clause(first.request, first.aims[0]) + (" and the user tries again" if first.is_retry else "")
         kinds = {kind for one in every for kind in one.judgement.unknown if kind != "lost" or not one.found}
