@@ -21,8 +21,8 @@ from polyarch.experiment.workers.pool import cores
 MOST = 16
 _LOOK, _STOPPING = 0.1, 20.0
 """Seconds between two looks at the others, and for them to end after Ctrl-C."""
-_BUSY = 0.7
-"""The share of the cores that the steady loads of all copies may take.  Restarts need the rest."""
+_BUSY = 0.9
+"""The share of the cores that the steady loads of all copies may take.  They seldom all run at once."""
 _OWN_MB = 250.0
 """The memory of Polyarch's own processes for a copy."""
 

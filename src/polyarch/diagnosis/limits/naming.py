@@ -51,11 +51,13 @@ def capacity_of(
             alone[span.service, call.service] += often * call.elapsed
     way = _queue(alone, loaded, {limit.service for limit in busy})
     found = None if loaded.unsaturated else _limit(loaded, requests, busy, way, processes)
+    unexplained = "no worker, pool, lock or core explains that figure"
+    unexplained += f", although requests queue in {way[-1]}" if way[1:] else ""
     return Capacity(
         per_s=round(loaded.per_s, 1), clients=loaded.clients, saturated=not loaded.unsaturated,
         curve=loaded.curve, limit=found, others=tuple(one for one in busy if one != found),
         calls=tuple(alone),
-        unknown="" if found else loaded.unsaturated or "no worker, pool, lock or core explains that figure",
+        unknown="" if found else loaded.unsaturated or unexplained,
         other_programs_percent=loaded.other_programs_percent,
     )  # fmt: skip
 
