@@ -223,3 +223,11 @@ def test_each_value_of_a_list_that_leads_to_other_writes_is_broken(namespaces, m
     found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, fault_kinds="mute", workers=1)
     assert [(one.kind, one.call) for one in found.findings] == [("twice", f"{ask}: web>redis INCRBY credit")]
     assert found.calls.writes.compared == 2
+
+
+def test_work_that_a_program_does_well_after_its_answer_belongs_to_the_request(namespaces, monkeypatch):
+    monkeypatch.undo()  # this program does have a timer
+    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    ask = "POST /after_the_answer/{unique}"
+    found = pa.run(PROJECT / "without-worker.yaml", on="local", ask=ask, fault_kinds="mute", workers=1)
+    assert [(one.kind, one.call) for one in found.findings] == [("twice", f"{ask}: web>redis INCRBY credit")]

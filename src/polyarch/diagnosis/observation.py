@@ -24,7 +24,7 @@ class Http(Record, frozen=True, omit_defaults=True):
 
 
 class Timed(Record, frozen=True, omit_defaults=True):
-    """A call on the wires, in seconds since the first."""
+    """A call on the wires, in seconds since the request."""
 
     call: Call
     begin: float

@@ -27,9 +27,9 @@ from polyarch.own_systems.workload.visits import Script, label
 
 IDLE, _DRAINING = 2.2, 60.0
 """Seconds for which the idle system is watched, and in which it must work off the load before."""
-_FIRST, _WORKERS, _QUEUED = 0.5, 2.2, 6.0
-"""Seconds of silence that end the first request of a kind: as a rule, if there are workers, and while a
-queue has grown."""
+_BRIEF, _WORKERS, _QUEUED = 0.5, 2.2, 6.0
+"""Seconds of silence that end a request whose work may be incomplete: as a rule, if it may go on after the
+answer, and while a queue has grown."""
 _DRAWS, _MOST_DRAWS = 8, 50
 """Visits with other random values that look for further writes; the second value: for long lists."""
 _RANDOM = re.compile(r"\{(?:\d+-\d+|[\w.@+-]+(?:,[\w.@+-]+)+)\}")
@@ -216,8 +216,8 @@ class Learner:
                     known |= calls
             unlearned.update(new)
         self.rare += [call for call, times in unlearned.items() if times > 1 and call not in known]
-        if self.has_workers or self.visitor.idle:  # their jobs must not end up in the next observation
-            await self.visitor.silence(x, _WORKERS)
+        if self.has_workers or self.visitor.idle or any(one.usual.later for one in first.requests):
+            await self.visitor.silence(x, _WORKERS)  # late work must not end up in the next observation
 
     async def _writes(self, x: Experimenter, script: Script, like: Route) -> list[Call]:
         """Those of one visit, apart from what reads write, known jobs, and keys that expire."""
@@ -267,9 +267,9 @@ class Learner:
     def _patience(self, request: Request, seen: Observation) -> float:
         is_read = request.step.request.method == "GET"
         works_later = (self.has_workers or self.visitor.idle) and not is_read
-        if not request.samples:
+        if not request.samples:  # a program may also keep a queue or a timer to itself
             has_queued = any(one.unit in ("entry", WAITING) and one.after for one in seen.changes)
-            return (_QUEUED if has_queued else _WORKERS) if works_later else 0.0 if is_read else _FIRST
+            return 0.0 if is_read else _QUEUED if has_queued and works_later else _WORKERS
         usual = request.usual
         compared = usual.compare(seen)
         if works_later and any(map(usual.is_queued, compared.strays)):
@@ -279,4 +279,4 @@ class Learner:
         )
         if len(seen.calls) >= len(usual.calls) and not lacks_files:
             return 0.0
-        return _WORKERS if works_later else _FIRST
+        return _WORKERS if works_later or (usual.later and not is_read) else _BRIEF

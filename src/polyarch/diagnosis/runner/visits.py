@@ -131,7 +131,8 @@ class Visitor:
         """Those since ``watch``."""
         struck = {hit.point: self.faults[hit.point] for hit in self.hits}
         pages = (one.time for one in self.asked[1:] if one.point.name.startswith("GET "))
-        return calls_in(request, self.messages, struck, self.texts, min(pages, default=math.inf))
+        asked = self.asked[0].time if self.asked else math.inf
+        return calls_in(request, self.messages, struck, self.texts, min(pages, default=math.inf), asked)
 
     async def silence(self, x: Experimenter, seconds: float, answered: Collection[Call] = ()) -> None:
         """Wait until the wires are silent, and no call is open that is usually ``answered``."""

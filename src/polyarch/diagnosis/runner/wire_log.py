@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import math
 import re
 from collections.abc import Mapping, Sequence
 
@@ -22,12 +23,13 @@ def calls_in(
     struck: Mapping[Point, str],
     texts: Mapping[Point, bytes],
     redirected: float,
+    asked: float = math.inf,
 ) -> tuple[Timed, ...]:
     """``struck``: the faults that have hit, with their actions.  ``redirected``: when the user followed a
-    redirection."""
+    redirection.  Times count from when the user ``asked``, or from the first message."""
     found: dict[Call, Timed] = {}
     for message in messages:
-        point, at = message.point, round(message.time - messages[0].time, 6)
+        point, at = message.point, round(message.time - min(asked, messages[0].time), 6)
         call = Call(request, point.caller, point.callee, point.name, point.occurrence)
         if message.answers and call in found:
             found[call] = replace(

@@ -37,8 +37,8 @@ class Usual:
         self.workers = {call.caller for call, timed in self.calls.items() if not timed.asked}
         self.later = [call for call in self.calls if not self.is_awaited(call)]
         moments = sorted(at for one in self.calls.values() for at in (one.begin, one.end))
-        self.gap = max((b - a for a, b in itertools.pairwise(moments)), default=0.0)
-        """The longest silence between its messages."""
+        self.gap = max((b - a for a, b in itertools.pairwise([0.0, *moments])), default=0.0)
+        """The longest silence before one of its messages."""
         self.refilled = {place_of(one) for one in context.of_reads if one.unit == "key" and not one.before}
         """The families of keys that reads add, as they do to a cache."""
         self.logs = {place_of(one) for one in (*context.of_reads, *context.background) if one.unit == "line"}

@@ -77,6 +77,10 @@ def by_method(method):
         redis("INCR cards")
 
 
+def after_the_answer(name):
+    threading.Timer(1.2, retried_counter, [name]).start()
+
+
 def two_commits(name):
     writes = "DECRBY account:ada 5", "INCRBY account:bob 5"
     for commands in [("MULTI", *writes, "EXEC")] if SOUND else zip(writes):

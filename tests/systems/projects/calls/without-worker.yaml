@@ -1,0 +1,4 @@
+services:
+  web: {extends: {file: compose.yaml, service: web}}
+  redis: {extends: {file: compose.yaml, service: redis}}
+volumes: {data: {}}
