@@ -46,6 +46,12 @@ def test_prepared_statements_and_commits_are_named_by_their_text():
     assert namer.request(packet(b"Q", b"COMMIT\0"), new_turn=True) == "COMMIT of INSERT INTO orders"
 
 
+def test_a_commit_is_not_named_after_a_write_before_its_transaction():
+    namer = Namer(POSTGRESQL)
+    statements = b"UPDATE seen SET n = 1", b"BEGIN READ WRITE", b"SELECT n FROM seen", b"COMMIT"
+    assert [namer.request(packet(b"Q", one + b"\0"), new_turn=True) for one in statements][-1] == "COMMIT"
+
+
 def test_a_fault_waits_for_the_poll_that_brings_work_and_strikes_once():
     poll, talk = ("worker", "redis", "SMEMBERS jobs"), Conversation(Namer(b""))
     idle, faults = frozenset({(*poll, REQUEST), (*poll, 3)}), ((Point(*poll, True, 1), "drop"),)

@@ -38,6 +38,8 @@ class Namer:
             name = OPAQUE[2]
         if name in ("COMMIT", "EXEC", "ROLLBACK"):
             name, self.written = f"{name} of {self.written}" if self.written else name, ""
+        elif name and name.split()[0] in ("BEGIN", "START", "MULTI"):
+            self.written = ""  # that write was no part of this transaction
         elif name and name != SESSION and may_write(name):
             self.written = name
         return name or None
