@@ -201,7 +201,7 @@ class SteadyLoad:
             seen.before = await awaited(self.stores.watched(seen.part))
         seen.outage.kill = x.now
         if seen.way == "crash" and self.subject.operations:
-            await awaited(self.subject.operations.withdraw(seen.process))
+            await awaited(self.subject.operations.withdraw(seen.process, has_peers=bool(seen.peers)))
         if seen.given is None:
             repair = await break_process(x.control, seen.process, seen.way)
         else:

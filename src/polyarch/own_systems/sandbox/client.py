@@ -134,7 +134,7 @@ class Lab(Commander):
         output to a file."""
         return int(await self.ask("execute", process=process, command=command, log=log))
 
-    async def withdraw(self, process: str) -> None:
+    async def withdraw(self, process: str, *, has_peers: bool = True) -> None:
         """Take a service of a Compose file off the network until its next start."""
         await self.ask("withdraw", process=process)
 

@@ -45,9 +45,9 @@ class Operations(Protocol):
         """Run a command inside a process, as ``docker exec`` does.  Returns its exit status, and appends its
         output to a file."""
 
-    async def withdraw(self, process: str) -> None:
+    async def withdraw(self, process: str, *, has_peers: bool = True) -> None:
         """Prepare a kill that looks like ``docker kill``: the name of the process will be unknown, and
-        connections to its address will get no answer."""
+        connections to its address will get no answer.  ``has_peers``: whether others can do its work."""
 
     async def written(self, services: Sequence[str]) -> Any:
         """What has changed in the files of these services since the last call (``Files.changes``)."""

@@ -51,6 +51,8 @@ _LONGEST_START = 900.0
 """Seconds for which one-off tasks and health checks may delay the start."""
 _PATIENCE = 30.0
 """Seconds within which the engine must report the end of a killed container."""
+_REFUSING = 0.5
+"""Seconds for which the network of a killed container without peers refuses connections."""
 _THREADS = 32
 _UDP = "UDP between services can be cut and lost, but it is neither delayed nor counted."
 _APPENDS = "On an engine, a power cut drops only appended data in volumes; --on local drops more."
@@ -82,6 +84,7 @@ class Containers:
         """By network: its processes start and end one at a time."""
         self._open: set[str] = set()
         """The networks whose holders run."""
+        self._refusing: set[str] = set()
         self._stopped: set[str] = set()
         """The processes whose networks stay, like those of containers that do not listen yet."""
         self._threads = ThreadPoolExecutor(_THREADS)
@@ -320,6 +323,10 @@ class Containers:
                 alone = all(one is container or one.down.is_set() for one in sharers)
                 if network and alone and self._up and not returns and container.process not in self._stopped:
                     self._open.discard(network)
+                    if network in self._refusing:
+                        self._refusing.discard(network)
+                        await self.hub.ask("hang_up", process=network)
+                        await asyncio.sleep(_REFUSING)
                     await container.close_network()
                 elif network and alone:
                     await self.hub.ask("hang_up", process=network)
@@ -374,10 +381,14 @@ class Containers:
             await asyncio.wait_for(container.down.wait(), _PATIENCE)
         return bool((await container.inspect())["State"]["ExitCode"] != 128 + signal.SIGKILL)
 
-    async def withdraw(self, process: str) -> None:
+    async def withdraw(self, process: str, *, has_peers: bool = True) -> None:
         """Let its network answer no new connection.  That network outlives a killed container for a moment,
-        and a single refusal would tell a balancer to avoid it."""
-        if [one.process for one in self.containers.values() if one.member.network == process] == [process]:
+        and a single refusal would tell a balancer to avoid it.  A process without peers refuses for a while
+        instead: the engine forgets its name only after its address, and a caller that connects in between
+        waits through a short outage without ever seeing an error."""
+        if not has_peers:
+            self._refusing.add(process)
+        elif [one.process for one in self.containers.values() if one.member.network == process] == [process]:
             await self.hub.ask("withdraw", process=process)
 
     async def connections(self) -> list[Connection]:
