@@ -110,6 +110,13 @@ def test_the_tail_is_kept_and_names_in_paths_are_not(tmp_path):
     ]
 
 
+def test_any_file_is_read_and_paths_that_were_not_found_stay_out(tmp_path):
+    tags = {"http.method": "GET", "http.status_code": "404", "http.path": "/invite/secret"}
+    (file := tmp_path / "spans.log").write_text(json.dumps([zipkin(1, "a", name="GET", **tags)]))
+    found = pa.calibrate(file, describe=tmp_path / "app.yaml")
+    assert [one.request for one in found.requests] == ["GET /not-found"]
+
+
 def test_too_many_steps_are_merged_without_losing_time(tmp_path):
     queries = [zipkin(1, f"q{n}", "a", 2 * n, 1, "CLIENT", **{"sql.query": "select 1"}) for n in range(200)]
     _, application, text = drafted(tmp_path, [zipkin(1, "a", ms=400), *queries])

@@ -19,11 +19,14 @@ def traces_in(*given: object) -> list[Path]:
     named = [one for some in given for one in (some if isinstance(some, list | tuple) else [some]) if one]
     if not named or not isinstance(named[0], str | Path) or is_system(str(named[0])):
         return []
-    if Path(named[0]).is_dir():  # a folder may happen to have the name of an architecture
+    first = Path(named[0])
+    if first.is_file() and first.suffix.lower() in (".py", ".yaml", ".yml"):
+        return []
+    if first.is_dir() or str(named[0]).isidentifier():  # it may happen to have the name of an architecture
         with contextlib.suppress(ValueError, LookupError):
             architecture(named[0])
             return []
-    return [Path(str(one)) for one in named] if files_in(Path(named[0])) else []
+    return [Path(str(one)) for one in named] if first.exists() or files_in(first) else []
 
 
 def describe_traces(paths: list[Path], file: str | Path | None, others: Mapping[str, object]) -> Traced:

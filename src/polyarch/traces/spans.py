@@ -17,6 +17,7 @@ _OPERATION = ("db.operation.name", "db.operation")
 _SYSTEM = ("db.system.name", "db.system", "db.type")
 _TABLE = ("db.collection.name", "db.sql.table", "db.mongodb.collection", "db.cassandra.table")
 _PATH = ("url.path", "http.target", "http.path", "http.url", "url.full")
+_STATUS = ("http.response.status_code", "http.status_code")
 _STORE = re.compile(r"(?i)(my|ms|postgre)sql|postgres|mariadb|mongo|redis|valkey|memcache|cassandra")
 _LITERAL = re.compile(r"(?s)/\*.*?(\*/|$)|--[^\n]*|['$].*")
 _SOURCE = re.compile(r"(?i)\b(?:from|into|update)\s+(?:[\"`]?\w+[\"`]?\.)?[\"`]?([a-z_]\w*)")
@@ -84,6 +85,8 @@ def _request(name: str, tags: Mapping[str, Any]) -> str:
     method = _first(tags, ("http.request.method", "http.method"))
     if route := tags.get("http.route"):
         name = f"{method} {route}"
+    elif method and _first(tags, _STATUS) == "404":  # its path is whatever somebody has typed
+        name = f"{method} /not-found"
     elif method and name.upper().removeprefix("HTTP ") == method.upper():
         name = f"{method} {_first(tags, _PATH)}"
     return _plain(name[:300])
