@@ -19,9 +19,10 @@ from polyarch.experiment.results.limits import Limit
 from polyarch.experiment.results.profile import Span
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.studies.saturation import Effort, Saturated
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description import Service
-from polyarch.report.limits import limit_sentences
+from polyarch.report.limits import limit_sentences, overhead_sentences
 
 PROJECTS = Path(__file__).parents[2] / "benchmarks/limited/projects.py"
 ASKED = Call("client", "web", "GET /")
@@ -98,6 +99,12 @@ def test_workers_are_doubled_where_their_number_is_set(command, changed, variabl
     assert (shlex.join(service.command), service.environment) == (changed, variables)
 
 
+def test_the_overhead_is_mentioned_only_where_the_cores_run_short():
+    found = capacity(155, [WORKERS], processor={"web": 0.003, "client": 0.0004}, forwarding=0.0006)
+    assert overhead_sentences(found, 155) == []
+    assert "takes about 25 % of the processor time" in overhead_sentences(found, 400)[0]
+
+
 def test_calls_are_told_apart_by_time():
     calls = ("client", "web-0", 0, 20, 1), ("web-0", "a-0", 1, 6, 2), ("web-0", "b-0", 1, 7, 3)
     calls += ("web-0", "a-0", 9, 14, 2), ("worker-0", "a-0", 3, 4, 4)
@@ -131,10 +138,24 @@ def test_a_pool_and_a_locked_row_of_postgresql_are_counted(written):
 @pytest.mark.local
 def test_scale_names_the_workers_and_shows_them(written, tmp_path):
     found = pa.scale(
-        written("workers"), ask="GET /", on="local", nodes="1,2,3", rounds=1, duration=0.5, clients=8
+        written("workers"), ask="GET /", on="local", nodes="1,2", rounds=1, duration=0.5, clients=8
     )
     assert found.to_dict()["limit"].items() >= {"service": "web", "kind": "workers", "slots": 3}.items()
     assert "A second replica of web helps" in found.sentence
     page = found.report(tmp_path / "page").read_text()
     assert "web: the limit: workers" in page
     assert "latency against load" in page
+
+
+@pytest.mark.slow
+@pytest.mark.local
+def test_a_later_round_waits_for_a_server_that_listens_long_before_it_answers(written):
+    file = written("workers")
+    script = file.with_name("service.py")
+    late = "import socketserver as s, time\nserve = s.BaseServer.serve_forever\n"
+    late += "s.BaseServer.serve_forever = lambda self: time.sleep(3) or serve(self)\n"
+    assert "serve_forever()" in script.read_text()
+    script.write_text(late + script.read_text())
+    with contextlib.closing(Trial(resolve.question(file, None, Conditions(on="local"), {}))) as trial:
+        _, result = loading.measured_warm(trial, Saturated(4, 70.0), Effort(seconds=0.5))
+    assert result.in_time > 10

@@ -263,7 +263,7 @@ def scale(
     which must be met by some size.  The other arguments are those of ``run``.
 
     Given a Compose file or a Procfile, ``nodes`` specifies the number of processes of one service:
-    ``shop=1,2,4``.  The result's ``limit`` then names what limits the smallest size.
+    ``shop=1,2``.  The result's ``limit`` then names what limits the smallest size.
     """
     if isinstance(architecture, str | Path) and is_system(str(architecture)):
         of = "replicas"
@@ -294,11 +294,12 @@ def scale(
             return dataclasses.replace(*reporting([questions[size]], tell))
 
         def measure() -> Scale:
-            found = _scale(ask, list(questions), effort, parameter=parameter)
             if on not in ("local", "docker") or not resolve.is_own(first.architecture):
-                return found
+                return _scale(ask, list(questions), effort, parameter=parameter)
+            from polyarch.diagnosis.limits.loading import measured_warm
             from polyarch.diagnosis.limits.survey import with_limit
 
+            found = _scale(ask, list(questions), effort, parameter=parameter, measure=measured_warm)
             return with_limit(found, ask(min(questions)), clients)
 
         return in_words(measure, lambda found: scaled(held_against(expected, found)))

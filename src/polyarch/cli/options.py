@@ -197,7 +197,10 @@ class Sizes(Place):
     """The options of a scaling experiment."""
 
     duration: Annotated[
-        float | None, Option(help="Seconds per measurement.  [default: 1; on sim, 2,000 operations]")
+        float | None,
+        Option(
+            help="Seconds per measurement.  [default: 1; for your own system, 3; on sim, 2,000 operations]"
+        ),
     ] = None
     clients: Annotated[
         int | None,

@@ -190,6 +190,9 @@ def calibrate_(
     costs.profile.json.  That profile serves all architectures.  Given a system, it measures that one more
     precisely, and its profile applies only to that system.  Either runs live for about a minute.
 
+    Given a Compose file, it measures your own system for some minutes, and checks the model against more
+    replicas of its front, or of ``--replicated SERVICE``.
+
     Given files or a folder of traces (OTLP JSON, Jaeger or Zipkin), it only drafts a description.
     """
     if traces := traces_in(architecture, job, more):

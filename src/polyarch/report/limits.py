@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 
 from polyarch.experiment.results.limits import Capacity, Limit
@@ -10,8 +11,10 @@ from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Picture
 from polyarch.report.figures import counted, number
 
-_HELPS = 1.2
+HELPS = 1.2
 """A smaller gain may be the difference between two live runs."""
+_CROWDED, _OVERHEAD = 0.6, 10.0
+"""The share of the cores from which programs wait for them, and the per cent of overhead that then matter."""
 
 
 def limit_name(limit: Limit) -> str:
@@ -56,9 +59,7 @@ def replica_sentence(service: str, sizes: tuple[int, int], before: float, after:
 
 def remedy_sentence(remedy: str, before: float, after: float) -> str:
     """What a change was measured to do to the throughput."""
-    return (
-        f"{remedy} {'helps' if after > _HELPS * before else 'does not help'} (measured: {number(after)}/s)."
-    )
+    return f"{remedy} {'helps' if after > HELPS * before else 'does not help'} (measured: {number(after)}/s)."
 
 
 def limit_sentences(capacity: Capacity, per_s: float, tried: Sequence[str] = ()) -> str:
@@ -68,12 +69,24 @@ def limit_sentences(capacity: Capacity, per_s: float, tried: Sequence[str] = ())
     if limit is None:
         said.append(f"Its limit is not known: {capacity.unknown}.")
     else:
-        said.append(f"The limit is {limit_name(limit)}{_evidence(limit)}.")
+        # A busy system is often quicker than an idle one, and the figures must not seem to contradict.
+        is_quicker = limit.evidence == "count" and per_s * limit.held_ms / 1e3 > HELPS * limit.slots
+        said.append(f"The limit is {limit_name(limit)}{_evidence(limit)}{' in an idle system' * is_quicker}.")
     said += tried
     if capacity.others:
         which = "next" if limit else "tightest"
         said.append(f"The {which} limit that was counted is {limit_name(capacity.others[0])}.")
     return " ".join(said)
+
+
+def overhead_sentences(capacity: Capacity, per_s: float) -> list[str]:
+    """A caveat if Polyarch has competed with the system for the cores at this throughput."""
+    if per_s < _CROWDED * (capacity.cores_full_per_s or math.inf) or capacity.overhead_percent < _OVERHEAD:
+        return []
+    return [
+        f"At {number(per_s)}/s this machine's cores are mostly busy, and Polyarch itself takes about "
+        f"{capacity.overhead_percent:.0f} % of the processor time, so the system alone may handle more."
+    ]
 
 
 def disturbances(capacity: Capacity | None) -> list[str]:

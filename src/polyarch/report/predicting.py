@@ -11,7 +11,7 @@ from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, number, percent, several
-from polyarch.report.limits import disturbances, limit_sentences
+from polyarch.report.limits import disturbances, limit_sentences, overhead_sentences
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 _WORK = {
@@ -154,6 +154,7 @@ def profile_document(made: Profile) -> Document:
                 (name, service, number(1e3 * work * machine.costs(service).work), number(1e3 * wait))
                 for name, service, work, wait in parts
             ],
+            note="Processor time is measured for each service, and shared among requests by their length.",
             folds=True,
         )  # fmt: skip
     else:
@@ -177,8 +178,9 @@ def profile_document(made: Profile) -> Document:
     busy, tried = made.other_programs_percent, "setup" if made.capacity else "load"
     others = "" if busy is None else f"; other programs used {number(busy)} % of the processors"
     answer = [limit_sentences(made.capacity, made.capacity.per_s)] if made.capacity else []
+    answer += overhead_sentences(made.capacity, made.capacity.per_s) if made.capacity else []
     if errors:
-        answer += [f"Simulations with it predict {' and '.join(errors)}.", UNPREDICTED]
+        answer += [f"Simulations with this profile predict {' and '.join(errors)}.", UNPREDICTED]
     if made.highest_rate and "p50" in made.errors:
         answer.append(
             "Requests are much slower when they follow each other closely, so latency is predicted only up "
@@ -193,7 +195,12 @@ def profile_document(made: Profile) -> Document:
         warnings=disturbances(made.capacity),
         brief=[
             costs,
-            Grid("Simulated and live", ["validated figure", tried, "simulated", "live", "error"], checked),
+            Grid(
+                "Simulated and live",
+                ["validated figure", tried, "simulated", "live", "error"],
+                checked,
+                note="Latencies are in ms, and capacities in requests/s.",
+            ),
         ],
         notes=[]
         if made.capacity

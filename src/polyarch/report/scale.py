@@ -15,10 +15,12 @@ from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture
 from polyarch.report.figures import counted, number, percent
 from polyarch.report.limits import (
+    HELPS,
     disturbances,
     limit_name,
     limit_sentences,
     load_picture,
+    overhead_sentences,
     remedy_sentence,
     replica_sentence,
 )
@@ -76,15 +78,25 @@ def _own_sentences(scale: Scale, capacity: Capacity) -> str:
     least, following = scale.points[:2]
     per_s, tried = least.throughput_per_s.median, []
     if capacity.saturated and following.unsuccessful <= _FAILS:
-        sizes = least.size, following.size
-        tried.append(replica_sentence(scale.service, sizes, per_s, following.throughput_per_s.median))
+        sizes, one, more = (least.size, following.size), least.throughput_per_s, following.throughput_per_s
+        tried.append(replica_sentence(scale.service, sizes, per_s, more.median))
+        if more.low <= one.high if more.median > HELPS * per_s else more.high > HELPS**2 * one.low:
+            tried.append("The rounds differ too much to be sure of that.")
+    best = max(point.throughput_per_s.median for point in scale.points)
+    enough = next(point for point in scale.points if HELPS * point.throughput_per_s.median >= best)
+    if least.size < enough.size < scale.points[-1].size and all(point.saturated for point in scale.points):
+        tried.append(
+            f"More than {enough.size} replicas add little on this machine (at most {number(best)}/s)."
+        )
     if capacity.limit and capacity.doubled_per_s:
         count = least.nodes[service := capacity.limit.service]
         tried.append(replica_sentence(service, (count, 2 * count), capacity.per_s, capacity.doubled_per_s))
     if capacity.limit and capacity.more_workers_per_s:
         remedy = f"Doubling the workers of {capacity.limit.service}"
         tried.append(remedy_sentence(remedy, capacity.per_s, capacity.more_workers_per_s))
-    return " ".join([limit_sentences(capacity, per_s, tried), *_overloads(scale)])
+    return " ".join(
+        [limit_sentences(capacity, per_s, tried), *overhead_sentences(capacity, best), *_overloads(scale)]
+    )
 
 
 def _law(scale: Scale) -> ScaleLaw:
@@ -178,6 +190,8 @@ def scale_document(scale: Scale) -> Document:
     law, rows = scale.law, []
     for p in scale.points:
         x, one = p.throughput_per_s, law.one_per_s.value if law else 0.0
+        if scale.service and scale.points[0].saturated:
+            one = scale.points[0].throughput_per_s.median / scale.points[0].size
         spread = f" ± {number(float(f'{x.plus_minus:.2g}'))}" if len(x.runs) > 1 else ""
         latency, cost = p.latency_ms, p.cost_per_operation
         rows.append([

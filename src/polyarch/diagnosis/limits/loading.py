@@ -15,7 +15,7 @@ from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import LoadPoint
-from polyarch.experiment.studies.saturation import point_of, throughput
+from polyarch.experiment.studies.saturation import Effort, Saturated, point_of, throughput
 from polyarch.experiment.trial.trial import Trial
 from polyarch.measure.machine import processors
 from polyarch.own_systems.sandbox.messages import CLIENT
@@ -87,14 +87,14 @@ def until_warm(trial: Trial, clients: int) -> float:
 
 
 def closed(
-    trial: Trial, clients: int, seconds: float, per_s: float, answers: int = _FOR_A_CAPACITY
+    trial: Trial, clients: int, seconds: float, per_s: float, answers: int = _FOR_A_CAPACITY, account: int = 0
 ) -> LoadResult:
     """A closed loop.  It lasts longer if each client would get few answers at the expected throughput."""
     cycle = min(clients / per_s, 3.0)
     settle = max(seconds / 4, cycle)
     seconds = min(max(seconds, answers / per_s), 3 * seconds)
-    load = Load(duration=settle + max(seconds, 3 * cycle), settle=settle, clients=clients, account=0)
-    return trial.load(load, phase=f"{clients} clients")
+    load = Load(duration=settle + max(seconds, 3 * cycle), settle=settle, clients=clients, account=account)
+    return trial.load(load, phase=f"{clients} client{'s' * (clients > 1)}")
 
 
 def fails(result: LoadResult) -> bool:
@@ -135,6 +135,19 @@ def saturate(trial: Trial, most_clients: int) -> Loaded:
         other_programs_percent=trial.elsewhere.percent,
         connections=frozenset(one.connection for one in exchanges),
     )  # fmt: skip
+
+
+def measured_warm(trial: Trial, known: Saturated | None, effort: Effort) -> tuple[Saturated, LoadResult]:
+    """One round of ``scale``.  Each has a fresh copy of the system, whose replicas may still be starting."""
+    warm_up(trial, SECONDS / 6)
+    if known is None and effort.clients is None:
+        until_warm(trial, max(trial.nodes().values()))
+        curve, unsaturated = _ramp(trial, effort.most_clients)
+        known = Saturated(curve[-1].clients, curve[-1].throughput_per_s, reached=not unsaturated)
+    known = known or Saturated(effort.clients or 1, 0.0)
+    if not (per_s := until_warm(trial, known.clients) or known.throughput):
+        raise SessionError(f"no request succeeds with {known.clients} clients")
+    return known, closed(trial, known.clients, effort.seconds if effort.timed else SECONDS, per_s, account=1)
 
 
 def _failures(result: LoadResult, clients: int) -> str:

@@ -51,14 +51,21 @@ def capacity_of(
             alone[span.service, call.service] += often * call.elapsed
     way = _queue(alone, loaded, {limit.service for limit in busy})
     found = None if loaded.unsaturated else _limit(loaded, requests, busy, way, processes)
-    unexplained = "no worker, pool, lock or core explains that figure"
-    unexplained += f", although requests queue in {way[-1]}" if way[1:] else ""
+    unexplained = "nothing that was counted explains that figure"
+    if way[1:]:
+        unexplained += f". Requests queue in {way[-1]}, perhaps for a lock that cannot be seen from outside"
+    if loaded.other_programs_percent is None:
+        unexplained += ". If other programs were busy on this machine, try again without them"
+    whole = sum(loaded.processor.values()) + loaded.forwarding
+    overhead = loaded.processor.get(CLIENT, 0.0) + loaded.forwarding
     return Capacity(
         per_s=round(loaded.per_s, 1), clients=loaded.clients, saturated=not loaded.unsaturated,
         curve=loaded.curve, limit=found, others=tuple(one for one in busy if one != found),
         calls=tuple(alone),
         unknown="" if found else loaded.unsaturated or unexplained,
         other_programs_percent=loaded.other_programs_percent,
+        cores_full_per_s=round(loaded.cores / whole, 1) if whole else None,
+        overhead_percent=round(100 * overhead / whole, 1) if whole else 0.0,
     )  # fmt: skip
 
 

@@ -53,6 +53,10 @@ class Capacity(Record, frozen=True, kw_only=True, omit_defaults=True):
     other_programs_percent: float | None = None
     more_workers_per_s: float | None = None
     """The throughput with twice the workers in each of its replicas, if that was tried."""
+    cores_full_per_s: float | None = None
+    """The throughput at which the measured processor times would fill all cores of the machine."""
+    overhead_percent: float = 0.0
+    """The part of those times that Polyarch's load generator and proxies took."""
 
     @property
     def limits(self) -> tuple[Limit, ...]:

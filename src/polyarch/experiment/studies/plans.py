@@ -302,7 +302,7 @@ def scaling(
             clients=c.clients or 4,
             options=dict(session),
         )
-        for size in _sizes(chosen.kind, name, sizes, runtime)
+        for size in _sizes(chosen.kind, name, sizes, runtime, needs_a_law="file" not in chosen.settings)
     }
     for question in questions.values():
         resolve.check_question(question)
@@ -326,7 +326,9 @@ def _size_parameter(kind: type[Architecture], of: str | None) -> str:
     return main
 
 
-def _sizes(kind: type[Architecture], parameter: str, given: Any, runtime: str) -> list[int]:
+def _sizes(
+    kind: type[Architecture], parameter: str, given: Any, runtime: str, *, needs_a_law: bool = True
+) -> list[int]:
     p = kind.parameters[parameter]
     least, most = p.least if p.least is not None else 1, p.most if p.most is not None else 10**7
     if given is None:
@@ -338,8 +340,9 @@ def _sizes(kind: type[Architecture], parameter: str, given: Any, runtime: str) -
         sizes = [int(size) for size in (given.split(",") if isinstance(given, str) else given)]
     except (TypeError, ValueError):
         raise BadUse(f"--nodes takes sizes such as 1,2,4,8, not {given!r}") from None
-    if len(set(sizes)) < 3 or len(set(sizes)) < len(sizes):
-        raise BadUse(f"--nodes takes three different sizes or more, not {given!r}")
+    fewest, words = (3, "three") if needs_a_law else (2, "two")
+    if len(set(sizes)) < fewest or len(set(sizes)) < len(sizes):
+        raise BadUse(f"--nodes takes {words} different sizes or more, not {given!r}")
     wrong = [size for size in sizes if not max(1, least) <= size <= most]
     if wrong:
         raise BadUse(f"--nodes {wrong[0]}: {kind.name}'s --{p.option} takes {p.wanted}")

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import math
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
@@ -200,7 +201,23 @@ def size_parameter(kind: type[Architecture]) -> str | None:
     return next((name for name in names if name in kind.parameters), None)
 
 
-def scale(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, *, parameter: str) -> Scale:
+Measure = Callable[[Trial, Saturated | None, Effort], tuple[Saturated, LoadResult]]
+"""One round of one size.  It finds the clients that saturate the system, unless an earlier round has."""
+
+
+def _measured(trial: Trial, known: Saturated | None, effort: Effort) -> tuple[Saturated, LoadResult]:
+    known = known or saturated(trial, effort)
+    return known, at_saturation(trial, known, effort, account=1)
+
+
+def scale(
+    ask: Callable[[int], Question],
+    sizes: Sequence[int],
+    effort: Effort,
+    *,
+    parameter: str,
+    measure: Measure = _measured,
+) -> Scale:
     """Measure and fit.  ``ask``: returns the question for a size."""
     question = ask(sizes[0])
     predicted = {
@@ -227,7 +244,7 @@ def scale(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, 
                 raise
         found = [points[at] for at in sorted(points)]
     else:
-        found = _in_turn(ask, sizes, effort)
+        found = _in_turn(ask, sizes, effort, measure)
     values = {**question.architecture.values, **question.job.values}
     about: dict[str, Any] = {}
     if predicted:
@@ -256,7 +273,9 @@ def scale(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, 
     return result
 
 
-def _in_turn(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort) -> list[ScalePoint]:
+def _in_turn(
+    ask: Callable[[int], Question], sizes: Sequence[int], effort: Effort, measure: Measure = _measured
+) -> list[ScalePoint]:
     """Measure round by round, with ascending and descending sizes in turn, so that a temporarily slow machine
     affects all sizes."""
     found: dict[int, Saturated] = {}
@@ -267,14 +286,16 @@ def _in_turn(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effor
         for round_ in range(effort.rounds):
             for size in sizes if round_ % 2 == 0 else reversed(sizes):
                 question = ask(size)
-                question = dataclasses.replace(question, seed=question.seed + round_)
+                step = (
+                    f"size {size}, run {1 + sum(map(len, results.values()))} of {effort.rounds * len(sizes)}"
+                )
+                tell = functools.partial(_with_step, question.progress, step)
+                question = dataclasses.replace(question, seed=question.seed + round_, progress=tell)
                 with no_collector() if question.runtime == "sim" else contextlib.nullcontext():
                     trial = Trial(question)
                     try:
                         nodes[size] = trial.nodes()
-                        if size not in found:
-                            found[size] = saturated(trial, effort)
-                        result = at_saturation(trial, found[size], effort, account=1)
+                        found[size], result = measure(trial, found.get(size), effort)
                         results[size] += trial.with_backlog([result])
                         caused[size].append(trial.caused())
                     finally:
@@ -304,6 +325,10 @@ def _in_turn(ask: Callable[[int], Question], sizes: Sequence[int], effort: Effor
         for size in sizes
         if results[size]
     ]
+
+
+def _with_step(tell: Callable[..., None], step: str, phase: str, *figures: float | None) -> None:
+    tell(f"{phase} ({step})", *figures)
 
 
 def fitted(points: Sequence[ScalePoint], *, parameter: str, **about: Any) -> Scale:

@@ -81,7 +81,7 @@ def predicted(record: RunRecord, question: Question, trial_of: Callable[[Questio
         **setup,
         rate=rate,
         clients=record.clients,
-        duration=30,
+        duration=question.duration if question.faults else 30,  # faults have their times
     )
     if rate and not made.refused and rate > (highest := profile.highest_rate or rate):
         made = _refused(made, f"the model's median latency was right only up to {highest:g} requests/s")
