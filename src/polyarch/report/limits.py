@@ -37,7 +37,7 @@ def limit_name(limit: Limit) -> str:
 
 
 def _evidence(limit: Limit) -> str:
-    time = f"{number(float(f'{limit.held_ms:.2g}'))} ms"
+    time = f"{float(f'{limit.held_ms:.2g}'):,g} ms"
     if limit.evidence == "processor":
         return ""
     if limit.evidence == "little":

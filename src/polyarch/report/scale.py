@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from itertools import compress
 
 from polyarch.experiment.results.backlog import grows
 from polyarch.experiment.results.limits import Capacity
@@ -204,6 +205,9 @@ def scale_document(scale: Scale) -> Document:
             Cell(percent(p.unsuccessful, 2), "bad") if p.unsuccessful else "0",
         ])  # fmt: skip
     names = [_name(scale), "throughput /s", "of linear", "p99 (ms)", "messages", "clients", "failed"]
+    if scale.service:
+        filled = [any(column) for column in zip(*rows)]
+        names, rows = [*compress(names, filled)], [[*compress(row, filled)] for row in rows]
     return Document(
         title=f"{scale.architecture}: {scale.job} on {scale.runtime} with more {_name(scale)}",
         about="; ".join(filter(None, (counted(scale.rounds, "round"), scale.placement))),
