@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.load.costs import cost_of, service_of
+from polyarch.diagnosis.usual.costs import cost_of, service_of
 
 
 def call(source: str, target: str, start: float, end: float, what: str = "", **more: object) -> Exchange:

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.load.costs import Call, RequestCost, Step
 from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Part, Proof
+from polyarch.diagnosis.usual.costs import Call, RequestCost, Step
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.own_system.diagnosis import diagnosis_document, outcome
 from polyarch.report.own_system.service_map import calls, service_map, state_of

@@ -32,7 +32,6 @@ from polyarch.diagnosis.copies.shares import Contribution, Share, Start, afforda
 from polyarch.diagnosis.copies.turns import group_of, turns
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.caveats import Caveats
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.guessing import way_out
 from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.load.traffic import Traffic
@@ -49,6 +48,7 @@ from polyarch.diagnosis.runner.workers import needs_no_workers
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import held
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.ways import EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of

@@ -30,13 +30,13 @@ from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.series import CallFaults, Choice
 from polyarch.diagnosis.diagnose import Examiner, Scope
 from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.record import Diagnosis, Finding, Proof
 from polyarch.diagnosis.runner.plans import LoadPlan
 from polyarch.diagnosis.runner.schedules import PROMISES, Fault, Saved, draw, is_cache, suspect
 from polyarch.diagnosis.stores import counted, held
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.experiment.check.loop.driver import Budget, Loop
 from polyarch.experiment.check.loop.exit_codes import exit_code
 from polyarch.experiment.check.loop.target import Batch, Searched, Target

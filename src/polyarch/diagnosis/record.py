@@ -7,7 +7,7 @@ from typing import Any, ClassVar, Literal, get_args
 
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.record import Calls
-from polyarch.diagnosis.load.costs import RequestCost
+from polyarch.diagnosis.usual.costs import RequestCost
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, RunRecord, worst
 from polyarch.experiment.results.stored import DIAGNOSIS, Format

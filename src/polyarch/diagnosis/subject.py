@@ -10,8 +10,8 @@ from typing import Any, TypeVar, cast
 from polyarch.components.base import ComponentError
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.parts import Parts
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description import Service, is_dashboard, possible_fronts
 from polyarch.own_systems.products.known import product_of

@@ -220,7 +220,7 @@ diagnosis.users -> diagnosis.load.users
 diagnosis.traffic -> diagnosis.load.traffic
 diagnosis.proof -> diagnosis.load.proof
 diagnosis.reach -> diagnosis.usual.reach
-diagnosis.costs -> diagnosis.load.costs
+diagnosis.costs -> diagnosis.usual.costs
 diagnosis.guessing -> diagnosis.load.guessing
 diagnosis.caveats -> diagnosis.load.caveats
 diagnosis.fix -> diagnosis.remedies.fix

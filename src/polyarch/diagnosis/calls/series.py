@@ -20,7 +20,6 @@ from polyarch.diagnosis.calls.record import WRONG, Calls
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.checkers.findings import Repeat
 from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import CONFIRMED, Diagnosis, Finding
@@ -32,6 +31,7 @@ from polyarch.diagnosis.runner.recovery import link_of
 from polyarch.diagnosis.runner.wire_log import digest
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.usual.facts import Kind
 from polyarch.diagnosis.usual.requests import SAMPLES
 from polyarch.own_systems.sandbox.messages import CLIENT

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 import psutil
 
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import LoadPoint
 from polyarch.experiment.studies.saturation import Effort, Saturated, point_of, throughput

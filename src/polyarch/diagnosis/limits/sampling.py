@@ -16,8 +16,8 @@ from polyarch.components.call_names import OPAQUE, may_write
 from polyarch.components.ledger import Exchange
 from polyarch.core import Failure, Random
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.load.costs import parents_of, service_of
 from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.usual.costs import parents_of, service_of
 from polyarch.experiment.results.profile import PAUSE, Learned, Span
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.model import name_of

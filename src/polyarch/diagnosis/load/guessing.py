@@ -7,10 +7,10 @@ import contextlib
 from polyarch.components.base import ComponentError
 from polyarch.core import Failure, Operation, Response
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.first_aid import error_since, logs_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.own_systems.sandbox.interface import Sandbox
 from polyarch.own_systems.workload.guessing.discovery import Discovery
 from polyarch.own_systems.workload.job import is_confirmed

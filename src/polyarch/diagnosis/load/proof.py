@@ -18,13 +18,13 @@ from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.load.costs import RequestCost, cost_of, service_of
 from polyarch.diagnosis.load.first_aid import MIGRATE, SHOW, error_since, logs_of
 from polyarch.diagnosis.load.guessing import Guesser, way_out
 from polyarch.diagnosis.load.traffic import Traffic
 from polyarch.diagnosis.load.users import Scripted, Users
 from polyarch.diagnosis.record import Asked, Diagnosis, Proof
 from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.usual.costs import RequestCost, cost_of, service_of
 from polyarch.diagnosis.usual.reach import Reach
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.trial.aggregate import never_done

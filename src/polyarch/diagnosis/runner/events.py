@@ -10,13 +10,13 @@ from collections.abc import Collection, Sequence
 from polyarch.components.base import ComponentError
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.runner.probes import Probe, prepared
 from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.diagnosis.stores import Loss, counted
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.ways import BACKLOG, DEPLOY, IDLE_RESTART, LATE_START
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.workload.statuses import words_of

@@ -14,11 +14,11 @@ from polyarch.core.control import Experimenter
 from polyarch.core.limits import SCHEDULE
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.aims import AT_A_CALL, parse_call
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.outages import Observed, is_cache
 from polyarch.diagnosis.runner.plans import Fault
 from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.ways import kills
 from polyarch.experiment.check.shrinking.reducer import rebased
 from polyarch.experiment.results.stored import SYSTEM_CHECK

@@ -13,13 +13,13 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.checkers.consequences import Answers
-from polyarch.diagnosis.load.costs import repeated_writes, service_of
 from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.outages import BACKING_OFF, LiveOutage, Observed, is_cache
 from polyarch.diagnosis.record import Wait
 from polyarch.diagnosis.runner.plans import LoadPlan
 from polyarch.diagnosis.stores import Stores, loss_of
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.costs import repeated_writes, service_of
 from polyarch.diagnosis.usual.reach import Call, call_of, delivered
 from polyarch.diagnosis.usual.topology import Topology
 from polyarch.diagnosis.ways import POWER, WAYS, kills

@@ -14,10 +14,10 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Task
 from polyarch.core.control import Experimenter
 from polyarch.core.durations import parse_duration
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.record import Wait
 from polyarch.diagnosis.runner.probes import Probe
 from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.usual.reach import Call, Reach, call_of
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.sandbox.operations import Connection

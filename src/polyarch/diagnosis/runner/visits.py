@@ -14,13 +14,13 @@ from polyarch.components.call_faults import Action, Hit, Message, Orders, Point
 from polyarch.core import Done, Failure, Operation, Random
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import Call
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.runner.changes import Changes
 from polyarch.diagnosis.runner.wire_log import calls_in
 from polyarch.diagnosis.stores import Stores
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.own_systems.feeds.feed import net
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.workload.job import is_expected, names_of

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.load.costs import service_of
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.runner.steady import SteadyLoad
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.own_systems.workload.job import is_confirmed
 
 

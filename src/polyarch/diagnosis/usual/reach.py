@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.load.costs import service_of
+from polyarch.diagnosis.usual.costs import service_of
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.sandbox.operations import Connection
 

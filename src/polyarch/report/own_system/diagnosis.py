@@ -6,8 +6,8 @@ import itertools
 from collections.abc import Iterator, Sequence
 
 from polyarch.diagnosis.checkers.findings import PHRASES
-from polyarch.diagnosis.load.costs import RequestCost
 from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
+from polyarch.diagnosis.usual.costs import RequestCost
 from polyarch.diagnosis.ways import LATE_START, WAYS
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.document import Cell, Document, Grid, Row
