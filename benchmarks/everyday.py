@@ -47,7 +47,7 @@ def alarms(bug: str, part: str, way: str, on: str, save: Path | None) -> set[tup
         if seen.before:
             seen.before.folder = ""  # a path of this machine
         products = {name: one.what for name, one in examiner.subject.services.items()}
-        data = msgspec.json.encode([products, [*examiner.prover.fronts], sorted(examiner.prover.links), seen])
+        data = msgspec.json.encode([products, [*examiner.usual.fronts], sorted(examiner.usual.links), seen])
         (save / f"{bug or f'{way}-of-{part}-twin'}.json.gz").write_bytes(gzip.compress(data, mtime=0))
     found = set(PLANTED["alarms"](record))
     print(f"{bug or 'twin'}, {way} of {part}: {sorted(found)}", file=sys.stderr)

@@ -188,7 +188,17 @@ MAY_IMPORT = {
     "__main__": ["cli", "compiled"],
     "compiled": [],
     "moved": ["moved"],
-    "moved.adapters": ["core", "diagnosis", "experiment.results", "own_systems", "blocks", "architectures"],
+    "moved.adapters": [
+        "core",
+        "components.ledger",
+        "diagnosis",
+        "experiment.results",
+        "experiment.trial",
+        "own_systems",
+        "blocks",
+        "architectures",
+        "moved.adapters",
+    ],
     # L4
     "report": [
         "core",
@@ -403,6 +413,7 @@ def test_checkers_and_what_they_learn_from_need_no_sandbox_and_no_clock() -> Non
     )
     records += "diagnosis.outages", "diagnosis.parts", "diagnosis.record", "diagnosis.ways"
     records += "experiment.results", "experiment.studies.outage", "experiment.trial.spec"
+    records += ("experiment.trial.aggregate",)  # figures of a history
     records += "own_systems.products", "own_systems.workload.job", "own_systems.description"
     records += "components.ledger", "own_systems.stand_ins.records"
     records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces

@@ -9,8 +9,8 @@ import pytest
 from polyarch.applications.reader import read
 from polyarch.components.ledger import Exchange
 from polyarch.diagnosis.describe import check_describable, write_description
-from polyarch.diagnosis.limits.sampling import learned, tree_of
 from polyarch.diagnosis.limits.survey import with_work
+from polyarch.diagnosis.usual.spans import learned, tree_of
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import environment

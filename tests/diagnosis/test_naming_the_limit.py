@@ -10,11 +10,13 @@ import pytest
 
 import polyarch as pa
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.limits import loading, sampling
+from polyarch.diagnosis.limits import loading, survey
 from polyarch.diagnosis.limits.counting import counted
 from polyarch.diagnosis.limits.naming import capacity_of
 from polyarch.diagnosis.limits.slots import Call, Count, limits_in, sites_of
 from polyarch.diagnosis.limits.workers import with_more_workers
+from polyarch.diagnosis.runner.undisturbed import Observer
+from polyarch.diagnosis.usual import spans
 from polyarch.experiment.results.limits import Limit
 from polyarch.experiment.results.profile import Span
 from polyarch.experiment.settings import resolve
@@ -29,7 +31,7 @@ ASKED = Call("client", "web", "GET /")
 BEGIN, UPDATE, COMMIT = (Call("web", "db", name) for name in ("BEGIN", "UPDATE stock", "COMMIT"))
 CALLS = tuple((Span(service="db", call=call.name, wait=0.005),) for call in (BEGIN, UPDATE, COMMIT))
 WEB = Span(service="web", wait=0.01, calls=CALLS, gaps=(0.5, 0, 0.5, 0))
-REQUESTS = [sampling.learned("GET /", 1, [Span(service="client", calls=((WEB,),))])]
+REQUESTS = [spans.learned("GET /", 1, [Span(service="client", calls=((WEB,),))])]
 WORKERS = Limit(service="web", kind="workers", slots=4, evidence="count")
 IN_DB = {("client", "web"): 0.3, ("web", "db"): 0.1}
 
@@ -109,7 +111,7 @@ def test_calls_are_told_apart_by_time():
     calls = ("client", "web-0", 0, 20, 1), ("web-0", "a-0", 1, 6, 2), ("web-0", "b-0", 1, 7, 3)
     calls += ("web-0", "a-0", 9, 14, 2), ("worker-0", "a-0", 3, 4, 4)
     exchanges = [Exchange(a, b, 80, "", begin, end, 1, 1, 0, "", "", n) for a, b, begin, end, n in calls]
-    ((web,),) = sampling.tree_of(21, exchanges, {1, 2}, ()).calls
+    ((web,),) = spans.tree_of(21, exchanges, {1, 2}, ()).calls
     a, b = Span(service="a", wait=5), Span(service="b", wait=6, connects=True)
     assert (web.calls, [round(web.wait * gap) for gap in web.gaps]) == (((b, a), (a,)), [1, 2, 6])
 
@@ -117,7 +119,7 @@ def test_calls_are_told_apart_by_time():
 @pytest.fixture
 def written(tmp_path, monkeypatch):
     monkeypatch.setattr(loading, "SECONDS", 1.5)
-    monkeypatch.setattr(sampling, "SECONDS", 0.8)
+    monkeypatch.setattr(survey, "SECONDS", 0.8)
     return lambda name: runpy.run_path(str(PROJECTS))["written"](name, tmp_path)
 
 
@@ -127,7 +129,7 @@ def test_a_pool_and_a_locked_row_of_postgresql_are_counted(written):
     question = resolve.question(written("lock"), None, Conditions(on="local"), {"ask": "GET /"})
     with contextlib.closing(Trial(question)) as trial:
         loading.closed(trial, 8, 0.3, 50)  # it opens the connections
-        limits = limits_in(counted(trial, sampling.sampled(trial)), {})
+        limits = limits_in(counted(trial, survey.sampled(trial, Observer(trial).idle())), {})
     assert [(one.service, one.kind, one.slots, one.first) for one in limits] == [
         ("web", "pool", 8, ""),
         ("db", "lock", 1, "UPDATE stock"),

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
-from polyarch.diagnosis.limits import loading, sampling
+from polyarch.diagnosis.limits import loading, survey
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span, read
 from polyarch.experiment.results.run import environment
@@ -193,7 +193,7 @@ def test_requests_wait_for_slots(project, limit, one, two):
 def test_a_live_run_tells_what_requests_cost(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(loading, "SECONDS", 0.5)
     monkeypatch.setattr(loading, "MOST_CLIENTS", 4)
-    monkeypatch.setattr(sampling, "SECONDS", 0.2)
+    monkeypatch.setattr(survey, "SECONDS", 0.2)
     found = pa.calibrate(
         project / "Procfile", ask="GET /ask/users:81/", busy=True, describe=project / "a.yaml"
     )

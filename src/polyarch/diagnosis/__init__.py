@@ -1,6 +1,6 @@
 """Experiments on a user's own system.  Each yields plain data, and findings are pure functions of that.
 
-``diagnose`` leads through them.  ``load`` finds requests that work, and a rate that the system bears.
+``diagnose`` leads through them.  ``load`` finds requests that work.
 ``runner`` turns each plan into an ``observation``.  ``usual`` learns from undisturbed ones, and ``checkers``
 judge the others.  ``calls`` chooses the faults at single calls, the retries and the races; ``power`` and
 ``invariants`` add power cuts and what the user has declared.  Several ``copies`` of the system may share the
@@ -8,4 +8,4 @@ work.
 
 ``baseline`` compares with an earlier ``record``, and ``remedies`` tries changes of configuration.
 ``single_load`` is ``run`` with ``--fault`` or ``--duration``, and ``exploring`` is ``check`` for a system
-without an adapter.  ``calibrate`` learns a model for the simulator."""
+without an adapter.  ``calibrate`` checks a model for the simulator."""

@@ -33,13 +33,13 @@ from polyarch.diagnosis.copies.turns import group_of, turns
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.caveats import Caveats
 from polyarch.diagnosis.load.guessing import way_out
-from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.load.traffic import Traffic
 from polyarch.diagnosis.load.users import Scripted, Users
 from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.power import stores_to_cut, with_power_cuts
 from polyarch.diagnosis.record import Costs, Diagnosis, Finding, Part
 from polyarch.diagnosis.runner.audits import Auditor
+from polyarch.diagnosis.runner.control import ControlRun
 from polyarch.diagnosis.runner.events import applies, can_happen
 from polyarch.diagnosis.runner.perform import Runner
 from polyarch.diagnosis.runner.plans import LoadPlan
@@ -49,6 +49,7 @@ from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import held
 from polyarch.diagnosis.usual.costs import service_of
+from polyarch.diagnosis.usual.system import UsualSystem
 from polyarch.diagnosis.ways import EVENTS, LATE_START, POWER, REFUSALS, USUAL, WAYS
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of
@@ -112,9 +113,9 @@ def _further_copy(
     question = dataclasses.replace(question, architecture=system, rate=start.rate, progress=lambda *_: None)
     scope = dataclasses.replace(scope, seconds=scope.seconds - (time.monotonic() - began), races=False)
     with _examiner(question, scope, share) as examiner:
-        examiner.prover.allow_writes(scope.baseline)
+        examiner.control.requests.allow_writes(scope.baseline)
         examiner.prove(None)
-        if sorted(examiner.prover.usual) != start.requests or examiner.prover.failing(0.0):
+        if sorted(examiner.usual.durations) != start.requests or examiner.usual.failing(0.0):
             return None
         try:
             record = examiner.examine()
@@ -131,7 +132,7 @@ class Examiner(Auditor):
         self.scope, self.share = scope, share or Share()
         self.done: list[Experiment] = []
         """The shared experiments that this copy has finished."""
-        self.prover = Prover(trial, users)
+        self.control = ControlRun(trial, users)
         self.untried: list[Experiment] = []
         self.series: Sequence[Series] = ()
         self.final: tuple[dict[int, Counter[str]], int | None] | None = None
@@ -140,8 +141,13 @@ class Examiner(Auditor):
         self.remarks: list[str] = []
         self.workers_unchecked = False
 
+    @property
+    def usual(self) -> UsualSystem:
+        """What the system does without faults."""
+        return self.control.usual
+
     def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
-        self.prover.allow_writes(self.scope.baseline)
+        self.control.requests.allow_writes(self.scope.baseline)
         self.prove(early)
         return self.examine()
 
@@ -166,10 +172,12 @@ class Examiner(Auditor):
             copies = 1
         elif copies > 1 and not self.share.fixed:
             work = sum(_LONG if way in ("pause", "partition") else _BRIEF for _, way in self.experiments())
-            work += _AT_A_CALL * len(self.prover.reach.caused) * len({*self.scope.ways} & {*AT_A_CALL})
-            start, busy = time.monotonic() - self.trial.began, self.prover.utilisation
+            work += _AT_A_CALL * len(self.usual.reach.caused) * len({*self.scope.ways} & {*AT_A_CALL})
+            start, busy = time.monotonic() - self.trial.began, self.control.utilisation
             copies = min(copies, affordable(work, start, busy, sum(self.memory.values())))
-        self.share.start(Start(copies, self.users.rate, sorted(self.prover.usual), sandbox.description.logs))
+        self.share.start(
+            Start(copies, self.users.rate, sorted(self.usual.durations), sandbox.description.logs)
+        )
 
     def stop(self) -> Diagnosis:
         """The results so far, without another look at the system."""
@@ -179,41 +187,31 @@ class Examiner(Auditor):
 
     def prove(self, early: Callable[[Costs], None] | None) -> None:
         """Learn what the system does without faults."""
-        trial, prover = self.trial, self.prover
-        subject, reach = self.subject, prover.reach
-        before = subject.wait(subject.connections)
-        proof = prover.run()
-        self.caveats = Caveats(prover)
-        own = [name for name in subject.parts if not subject.services[name].what]
-        reach.subscribe(before, subject.wait(subject.connections), own)
-        self.proof = msgspec.structs.replace(
-            proof,
-            indirect=proof.indirect | {name: reach.indirect[name] for name in sorted(reach.subscribers)},
-            unreached=tuple(name for name in proof.unreached if name not in reach.subscribers),
-        )
+        trial, subject, usual = self.trial, self.subject, self.control.run()
+        self.caveats, self.proof = Caveats(self.control), usual.proof(subject.services, subject.parts)
         if early is not None:
-            early(Costs(system=trial.question.called, requests=tuple(prover.costs), proof=self.proof))
+            early(Costs(system=trial.question.called, requests=tuple(usual.costs), proof=self.proof))
         self.check_machines()
         self.footprint, self.memory = trial.footprint(), self.used_memory()
-        self.remarks += [f"{kind} always fails: {how}" for kind, how in prover.never.items()]
-        self.remarks += prover.remarks
-        if prover.unsteady:
-            self.undecided.append(f"{prover.unsteady}, so no part was broken")
-        elif failing := prover.failing(0.0):
+        self.remarks += [f"{kind} always fails: {how}" for kind, how in usual.never.items()]
+        self.remarks += self.control.remarks
+        if usual.unsteady:
+            self.undecided.append(f"{usual.unsteady}, so no part was broken")
+        elif failing := usual.failing(0.0):
             self.remarks.append(f"{failing}, so a fault may be blamed for others")
         if trial.question.runtime == "cluster":
             self.remarks.append(
                 "each new connection between machines needs a TLS handshake, which counts as time in the "
                 "service that is called"
             )
-        self.load = SteadyLoad(prover, self.stores)
+        self.load = SteadyLoad(trial, self.users, usual, self.stores)
         self.runner = Runner(self.load)
-        self.outside = Outside(subject.wait(subject.sandbox.outside_hosts), reach)
-        self.findings = Findings(self.subject, self.scope.repeat, list(prover.fronts), prover.links)
+        self.outside = Outside(subject.wait(subject.sandbox.outside_hosts), usual.reach)
+        self.findings = Findings(self.subject, self.scope.repeat, list(usual.fronts), usual.links)
 
     def prepare(self) -> bool:
         """Get ready to look for lost work.  Returns whether faults could have a visible effect."""
-        if not self.prover.usual or self.prover.unsteady:
+        if not self.usual.durations or self.usual.unsteady:
             return False
         self.subject.wait(self.stores.watch)
         self.trial.perform(self.prove_the_audit)
@@ -233,7 +231,7 @@ class Examiner(Auditor):
     def experiments(self) -> list[tuple[str, str]]:
         """All kills come first, and those of stores last among them: what they lose may end the diagnosis.
         Caches follow the databases, because they hide writes that a database has missed."""
-        scope, reached = self.scope, self.prover.reach.services
+        scope, reached = self.scope, self.usual.reach.services
         wired = {name for name in self.subject.parts if self.subject.programs[f"{name}-0"].started.wired}
 
         def turn(name: str) -> tuple[bool, bool, bool]:
@@ -331,7 +329,7 @@ class Examiner(Auditor):
 
     def is_whole(self) -> bool:
         """Whether this copy may take an experiment from the others."""
-        return self.can_go_on and (not self.share.number or self.load.usual == self.prover.usual)
+        return self.can_go_on and (not self.share.number or self.load.usual == self.usual.durations)
 
     def perform_one(self, latest: Experiment) -> None:
         """Run an experiment, and let every series look at the system afterwards."""
@@ -446,7 +444,7 @@ class Examiner(Auditor):
 
     def record(self) -> Diagnosis:
         """The results so far."""
-        subject, prover, q = self.subject, self.prover, self.trial.question
+        subject, usual, q = self.subject, self.usual, self.trial.question
         work, checked = self.final or self.final_work()
         findings = self.compared([one for series in self.series for one in series.findings()], None)
         for at, seen in enumerate(self.observed):
@@ -458,13 +456,11 @@ class Examiner(Auditor):
         felt = {(f.part, f.fault) for f in findings if f.kind == "down"}
         felt |= {(s.part, s.way) for s in self.observed if s.outage.dead}
         felt |= {(s.part, s.way) for at, s in enumerate(self.observed) if work.get(at, Counter())["lost"]}
-        exercised = prover.reach.services | {part for part, way in felt if way != LATE_START}
-        behind = [
-            n for n in subject.parts if n not in prover.fronts and not is_dashboard(subject.services[n])
-        ]
-        if prover.usual and behind and not exercised & {*behind}:
+        exercised = usual.reach.services | {part for part, way in felt if way != LATE_START}
+        behind = [n for n in subject.parts if n not in usual.fronts and not is_dashboard(subject.services[n])]
+        if usual.durations and behind and not exercised & {*behind}:
             self.undecided.append("no request reached any of the services behind the front")
-        if not prover.usual:
+        if not usual.durations:
             self.undecided.append("no request was accepted, even with all parts in order")
         self.remarks += [
             f"{name} could not be looked into: {why}" for name, why in self.stores.unread.items()
@@ -475,7 +471,7 @@ class Examiner(Auditor):
             if self.shows_little(s) and s.part in exercised
         ]
         if not self.trial.stopped:
-            self.outside = Outside(subject.wait(subject.sandbox.outside_hosts), prover.reach)
+            self.outside = Outside(subject.wait(subject.sandbox.outside_hosts), usual.reach)
         self.remarks[:0] = sentences(self.outside.hosts)
         findings = [self.outside.advised(one) for one in findings]
         findings += self.compared(self.outside.unnoticed(self.observed, self.scope.repeat), None)
@@ -484,8 +480,8 @@ class Examiner(Auditor):
         judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]
         found = Diagnosis(
             system=q.called,
-            front=prover.members[0],
-            requests=tuple(prover.costs),
+            front=usual.members[0],
+            requests=tuple(usual.costs),
             parts=tuple(self.part(name, name in exercised) for name in subject.parts),
             run=self.steady_load(work, checked, findings),
             down_s=self.load.down,
@@ -539,11 +535,11 @@ class Examiner(Auditor):
         self, work: dict[int, Counter[str]], checked: int | None, findings: Sequence[Finding]
     ) -> RunRecord:
         """The record of the load before any fault, with the verdicts about all writes."""
-        prover = self.prover
+        control, usual, calm = self.control, self.usual, self.control.seen.load.history
         self.subject.job.is_audited = False  # the work has been looked for
-        run = record_of(self.trial, prover.load, [prover.result], self.footprint)
-        refused = "; ".join(f"{kind} always gets {how}" for kind, how in prover.refused.items())
-        verdicts = [Verdict(ACCEPTED, bool(prover.usual) or None, refused)]
+        run = record_of(self.trial, control.load, [control.result], self.footprint)
+        refused = "; ".join(f"{kind} always gets {how}" for kind, how in usual.refused.items())
+        verdicts = [Verdict(ACCEPTED, bool(usual.durations) or None, refused)]
         if checked is not None:
             total = sum(work.values(), Counter[str]())
             lost, outside = [one for one in findings if one.kind == "lost"], self.outside.stand_ins
@@ -552,13 +548,15 @@ class Examiner(Auditor):
             verdicts.append(
                 Verdict(CONFIRMED, not total["lost"], said, promised=not (total["lost"] and known))
             )
-            calm = bool(work.get(-1, Counter())["twice"])  # under a fault it is a finding like others
+            unprovoked = bool(work.get(-1, Counter())["twice"])  # under a fault it is a finding like others
             said = f"{total['twice']} are there twice"
-            verdicts.append(Verdict(ONCE, not total["twice"], said, promised=calm or not total["twice"]))
+            verdicts.append(
+                Verdict(ONCE, not total["twice"], said, promised=unprovoked or not total["twice"])
+            )
         others = (verdict for verdict in run.verdicts if verdict.name != ACCEPTED)
         return msgspec.structs.replace(
-            run, verdicts=(*verdicts, *others), operations=operations_of(prover.calm),
-            operations_by_kind=by_kind(prover.calm), never_done=never_done(prover.calm),
+            run, verdicts=(*verdicts, *others), operations=operations_of(calm),
+            operations_by_kind=by_kind(calm), never_done=never_done(calm),
         )  # fmt: skip
 
     def card(self, seen: Observed, work: Counter[str]) -> BlastRadius:
@@ -567,7 +565,7 @@ class Examiner(Auditor):
 
     def shows_little(self, seen: Observed) -> bool:
         """Whether requests may have succeeded only because none needed the broken process just then."""
-        return bool(self.prover.busy) and not seen.reached and not seen.outage.bad
+        return bool(self.usual.busy) and not seen.reached and not seen.outage.bad
 
     def part(self, name: str, exercised: bool) -> Part:
         running = [one for process, one in self.subject.programs.items() if service_of(process) == name]
@@ -580,7 +578,7 @@ class Examiner(Auditor):
             start_s=round(max(one.started.seconds for one in running), 2),
             memory_mb=self.memory.get(name),
             exercised=exercised,
-            calls=tuple(sorted(target for source, target in self.prover.links if source == name)),
+            calls=tuple(sorted(target for source, target in self.usual.links if source == name)),
         )
 
     def used_memory(self) -> dict[str, float]:

@@ -199,7 +199,7 @@ class _Explorer(Examiner):
 
     def choices(self) -> list[tuple[str, str]]:
         """The experiments of a diagnosis for each process, beginning with the kills of stores and workers."""
-        reached, first = self.prover.reach.services, [*self.stores.names, *self.load.consumers]
+        reached, first = self.usual.reach.services, [*self.stores.names, *self.load.consumers]
         pairs = sorted(
             self.experiments(), key=lambda p: (p[1] != "crash", p[0] not in first, p[0] not in reached)
         )
@@ -340,7 +340,7 @@ class _Explorer(Examiner):
         undecided = [
             *found.undecided,
             *self.calls.undecided,
-            *(f"{kind} always fails: {how}" for kind, how in self.prover.never.items()),
+            *(f"{kind} always fails: {how}" for kind, how in self.usual.never.items()),
         ]
         undecided += [
             f"{verdict.name} could not be tested: {verdict.detail}"

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import Literal
 
+from polyarch.components.ledger import Exchange
+from polyarch.core import Done
 from polyarch.core.records import Record
 from polyarch.diagnosis.calls.aims import HELD, KILLED, LOST_REPLY, LOST_REQUEST, Aim, Call
 from polyarch.diagnosis.outages import Observed
 from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.sandbox.operations import Connection
 
 
 class Http(Record, frozen=True, omit_defaults=True):
@@ -96,10 +99,50 @@ class Observation(Record, frozen=True, kw_only=True, omit_defaults=True):
     overlapped: int = 0
     """In a race: the number of calls that began while the first request was held."""
     gap: str = ""
-    """Why ``changes`` is incomplete."""
+    """Why ``changes`` or ``history`` is incomplete."""
     note: str = ""
     outage: Observed | None = None
     """For a load: what happened to the parts that were broken."""
+    history: tuple[Done, ...] = ()
+    """Before the first fault: the requests in full.  The fields below belong to it."""
+    seconds: float = 0.0
+    exchanges: tuple[Exchange, ...] = ()
+    """All round trips between processes, in the order of their starts."""
+    epoch: float = 0.0
+    """The time of the exchanges at which that of the history was 0."""
+    connections: tuple[Connection, ...] = ()
+    """Those that were open at the end."""
+    processor: dict[str, float] = {}
+    """By service, the core seconds."""
+
+
+class Undisturbed(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The observations of a whole system before the first fault."""
+
+    idle: tuple[Observation, ...]
+    """Without requests.  The first comes before all others, and the rest after them."""
+    single: tuple[Observation, ...] = ()
+    """One request at a time."""
+    load: Observation = Observation()
+    kinds: tuple[str, ...] = ()
+    """The kinds of request in the scripts."""
+    members: tuple[str, ...] = ()
+    """The service that gets the requests, and the others of its cluster."""
+    fronts: dict[str, str] = {}
+    """The services that users talk to, with the reasons."""
+    own: tuple[str, ...] = ()
+    """The user's own programs."""
+    links: tuple[tuple[str, str], ...] = ()
+    """The pairs of services that have talked to each other since their start."""
+    ended: dict[str, str] = {}
+    """The services that have failed by themselves, with the causes."""
+    logged: dict[str, str] = {}
+    """By kind of request, the errors that services log for it."""
+
+    @property
+    def is_scripted(self) -> bool:
+        """False if the user's own tool sends the requests."""
+        return bool(self.kinds)
 
 
 class Context(Record, frozen=True, kw_only=True, omit_defaults=True):

@@ -114,12 +114,20 @@ class _Computed:
 
 
 def _operator(self: Any) -> Any:
-    return import_module("polyarch.moved.adapters.breaking").Operator.of(self.load, self.scope)
+    return import_module("polyarch.moved.adapters.breaking").Operator.of(self.load, self.scope, self.prover)
+
+
+def _prover(self: Any) -> Any:
+    return import_module("polyarch.moved.adapters.proof").Prover.of(self.control)
 
 
 RESTORED: dict[str, dict[str, dict[str, Any]]] = {
     "polyarch.diagnosis.diagnose": {
-        "Examiner": {"breaker": _Computed(_operator), "operator": _Computed(_operator)}
+        "Examiner": {
+            "breaker": _Computed(_operator),
+            "operator": _Computed(_operator),
+            "prover": _Computed(_prover),
+        }
     },
     "polyarch.blocks.overlays.broadcast": {"BroadcastMember": {"begin": _begin}},
     _ELECTORATE: {

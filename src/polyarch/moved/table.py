@@ -218,7 +218,8 @@ diagnosis.needs -> diagnosis.checkers.needs
 diagnosis.consequences -> diagnosis.checkers.consequences
 diagnosis.users -> diagnosis.load.users
 diagnosis.traffic -> diagnosis.load.traffic
-diagnosis.proof -> diagnosis.load.proof
+diagnosis.proof:overlapping -> diagnosis.usual.samples
+diagnosis.proof -> moved.adapters.proof
 diagnosis.reach -> diagnosis.usual.reach
 diagnosis.costs -> diagnosis.usual.costs
 diagnosis.guessing -> diagnosis.load.guessing

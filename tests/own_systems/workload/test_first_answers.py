@@ -8,8 +8,8 @@ import pytest
 import polyarch as pa
 from polyarch.diagnosis.load.caveats import Caveats
 from polyarch.diagnosis.load.guessing import Guesser
-from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.runner.control import ControlRun
 from polyarch.diagnosis.series import Experiment
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.trial.spec import Question
@@ -123,11 +123,11 @@ def answer(request, *_):
 
 def test_users_slow_down_for_a_rate_limit_or_else_there_is_no_verdict(tmp_path):
     with started(system(tmp_path, web=LIMITED + SERVER), "GET /") as trial:
-        prover = Prover(trial, users := Scripted(trial))
-        assert prover.run().asked[0].statuses.keys() == {"200"}
-        assert (users.rate <= 8, prover.unsteady) == (True, "")
-        caveats = Caveats(prover)
-        trial.perform(lambda x: users.visit(x, *prover.subject.job.scripts_for(["POST /use-up"])))
+        control = ControlRun(trial, users := Scripted(trial))
+        assert control.run().proof({}, ()).asked[0].statuses.keys() == {"200"}
+        assert (users.rate <= 8, control.usual.unsteady) == (True, "")
+        caveats = Caveats(control)
+        trial.perform(lambda x: users.visit(x, *control.subject.job.scripts_for(["POST /use-up"])))
         caveats.after(Experiment("web", "crash", print))
     assert caveats.spoilt == {("web", "crash"): "a rate limit refused requests (429)"}
 

@@ -13,8 +13,8 @@ import pytest
 import urllib3
 import yaml
 
-from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.runner.control import ControlRun
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
@@ -115,8 +115,8 @@ def test_a_failing_setup_command_is_quoted(tmp_path):
 
 def test_when_no_write_works_the_log_is_quoted_with_both_remedies(tmp_path):
     with started(project(tmp_path, "ask: [POST /wall text=a]")) as trial:
-        (prover := Prover(trial, Scripted(trial))).run()
-    assert re.search("no write works.*no such table.*--browse.*setup:", prover.remarks[-1])
+        (control := ControlRun(trial, Scripted(trial))).run()
+    assert re.search("no write works.*no such table.*--browse.*setup:", control.remarks[-1])
 
 
 def test_a_refused_sign_up_leaves_users_logged_in(tmp_path):

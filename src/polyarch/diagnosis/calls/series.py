@@ -98,7 +98,7 @@ class CallFaults(Series):
             if choice.quick and choice.ways
             else [way for way in AT_A_CALL if way in choice.ways]
         )
-        strikes = (ways or choice.races) and any(caller != CLIENT for caller, _ in self.load.prover.links)
+        strikes = (ways or choice.races) and any(caller != CLIENT for caller, _ in self.load.system.links)
         if not isinstance(self.load.users, Scripted) or self.trial.question.runtime == "cluster":
             if strikes:
                 self.limits.append("Faults at single calls work neither with --traffic nor on a cluster.")
@@ -133,9 +133,9 @@ class CallFaults(Series):
         return in_scope and (not looping or call.name in (*OPAQUE, "EXECUTE"))
 
     async def _learn(self, x: Experimenter) -> None:
-        learner, prover, scripts, self.is_learned = self.learner, self.load.prover, list[Script](), True
+        learner, system, scripts, self.is_learned = self.learner, self.load.system, list[Script](), True
         for script in self.visitor.users.scripts:
-            steps = tuple(itertools.takewhile(lambda s: label(s.request) not in prover.never, script.steps))
+            steps = tuple(itertools.takewhile(lambda s: label(s.request) not in system.never, script.steps))
             if any(label(step.request) in self.load.usual for step in steps):
                 scripts.append(replace(script, steps=steps))
             for step in script.steps:

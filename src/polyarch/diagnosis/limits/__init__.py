@@ -1,5 +1,5 @@
 """Finds how much a user's own system can take, and what limits it.
 
-``sampling`` times single requests, ``counting`` holds a call during a burst, and ``loading`` saturates the
-system.  ``slots`` and ``naming`` draw the conclusions, without any I/O.  ``survey`` runs all of them.
+``counting`` holds a call during a burst, and ``loading`` saturates the system.  ``slots`` and ``naming`` draw
+the conclusions, without any I/O.  ``survey`` runs all of them, and times single requests.
 """

@@ -12,8 +12,8 @@ from polyarch.components.call_faults import Point
 from polyarch.core import Failure, Operation, Random
 from polyarch.core.control import Experimenter
 from polyarch.core.tasks import Task
-from polyarch.diagnosis.limits.sampling import orders_for
 from polyarch.diagnosis.limits.slots import Call, Count, Site, sites_of
+from polyarch.diagnosis.runner.undisturbed import orders_for
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.experiment.results.profile import Learned
 from polyarch.experiment.trial.trial import Trial

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple, cast
 
 from msgspec.structs import replace
@@ -14,20 +14,28 @@ from polyarch.components.base import ComponentError
 from polyarch.diagnosis.limits import loading
 from polyarch.diagnosis.limits.counting import counted
 from polyarch.diagnosis.limits.naming import capacity_of, spans_of
-from polyarch.diagnosis.limits.sampling import learned, sampled
 from polyarch.diagnosis.limits.slots import limits_in
 from polyarch.diagnosis.limits.workers import processes_in, throughput_with_workers
+from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.observation import Observation
+from polyarch.diagnosis.runner.undisturbed import Observer
+from polyarch.diagnosis.usual.spans import learned, spans_in
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.limits import Capacity
-from polyarch.experiment.results.profile import Learned, Span
+from polyarch.experiment.results.profile import PAUSE, Learned, Span
 from polyarch.experiment.studies.scale import Scale
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.model import name_of
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.visits import label
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import say
 
+SECONDS, _VISITS = 5.0, range(5, 40)
+"""For how long single requests are timed, and the visits of each kind."""
+STORES = ("PostgreSQL", "MySQL", "MongoDB", "Redis", "memcached", "Elasticsearch")
 _NOTHING = 2e-5
 """Less processor time per request is not worth a span."""
 
@@ -42,11 +50,26 @@ class Survey(NamedTuple):
 
 def survey(trial: Trial, most_clients: int | None = None) -> Survey:
     """Measure the system of a trial."""
+    idle = Observer(trial).idle()
     loaded = loading.saturate(trial, most_clients or loading.MOST_CLIENTS)
     client = loaded.processor.get(CLIENT, 0.0) + loaded.forwarding
-    requests = with_work(sampled(trial, loaded.connections), {**loaded.processor, CLIENT: client})
+    requests = with_work(sampled(trial, idle, loaded.connections), {**loaded.processor, CLIENT: client})
     limits = limits_in(counted(trial, requests), trial.nodes())
     return Survey(capacity_of(loaded, requests, limits, trial.nodes()), requests, loaded)
+
+
+def sampled(trial: Trial, idle: Observation, opened: Collection[int] = ()) -> list[Learned]:
+    """Each kind of request with its spans; ``SessionError`` if one never succeeds."""
+    observer, found = Observer(trial), []
+    subject = observer.subject
+    opened = {*opened, *(one.connection for one in subject.wait(observer.exchanges))}
+    stores = [name for name, service in subject.services.items() if service.what in STORES]
+    spans = spans_in(idle, observer.apart(Scripted(trial), SECONDS, _VISITS, PAUSE), opened, stores)
+    for template in subject.job.templates:
+        if not (some := spans.get(label(template))):
+            raise SessionError(f"{label(template)} always fails: specify the users' requests with --ask")
+        found.append(learned(name_of(template), template.weight, some[1:] or some))
+    return found
 
 
 def with_work(requests: Sequence[Learned], processor: Mapping[str, float]) -> list[Learned]:

@@ -1,1 +1,1 @@
-"""The users of a diagnosis, and the proof of what their requests reach and cost."""
+"""The users of a diagnosis, and the search for requests that work."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.runner.control import ControlRun
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE
 from polyarch.own_systems.workload.statuses import NO_VERDICT
@@ -19,8 +19,8 @@ _FEW = 3
 class Caveats(Series):
     """Withdraws the verdict of an experiment whose requests were refused for reasons of their own."""
 
-    def __init__(self, prover: Prover) -> None:
-        self.prover, self.users = prover, prover.users
+    def __init__(self, control: ControlRun) -> None:
+        self.control, self.users = control, control.users
         self.spoilt: dict[tuple[str, str], str] = {}
         """The reasons, by part and way."""
         self.renewals = 0
@@ -31,7 +31,7 @@ class Caveats(Series):
         return NO_VERDICT[aside[-1].code] if len(aside) >= _FEW or 10 * len(aside) > counted else ""
 
     def after(self, experiment: Experiment) -> None:
-        trial = self.prover.trial
+        trial = self.control.trial
         if why := self._hindrance():
             self.spoilt[experiment.part, experiment.way] = why
         if self.users.set_aside[self._aside :]:
@@ -54,8 +54,8 @@ class Caveats(Series):
         if self.renewals:
             times = "once" if self.renewals == 1 else f"{self.renewals} times"
             remarks.append(f"the login of the setup had expired or was forgotten, and was renewed {times}")
-        if self.prover.subject.job.guessed_writes:
-            writes = [kind for kind in self.prover.subject.job.kinds if not kind.startswith("GET ")]
+        if self.control.subject.job.guessed_writes:
+            writes = [kind for kind in self.control.subject.job.kinds if not kind.startswith("GET ")]
             unchecked = [why for why in undecided if any(words in why for words in (*writes, *_OF_WRITES))]
             remarks, undecided = remarks + unchecked, [why for why in undecided if why not in unchecked]
             verdicts = (

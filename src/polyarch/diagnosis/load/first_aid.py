@@ -4,16 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from polyarch.diagnosis.subject import Subject
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.subject import Subject, awaited
+from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.logs import cause_in, complains
+from polyarch.own_systems.workload.visits import Script, label
 
 MIGRATE = "if it needs a migration, add it to polyarch.yaml as setup: [{service: NAME, command: …}]"
 SHOW = "if the system needs an installer or an account, show it with polyarch init --browse or --traffic"
 _END = 1 << 16
 """Bytes at the end of a log that are read."""
+_QUOTED = 3
+"""Number of failing requests for which the logs are read."""
 
 
 async def logs_of(subject: Subject) -> dict[str, str]:
@@ -40,3 +48,20 @@ async def error_since(subject: Subject, before: dict[str, str]) -> str:
         if complains(line):
             errors[subject.programs[process].declared.service.name] = line[:240]
     return "; ".join(f"{service} logs: {line}" for service, line in list(errors.items())[:2])
+
+
+def logged_errors(trial: Trial, users: Scripted, never: Mapping[str, str]) -> dict[str, str]:
+    """What services log for the kinds of request that always fail."""
+    subject, kept, found = Subject(trial), len(users.history), {}
+
+    async def logged(x: Experimenter, script: Script) -> str:
+        before = await awaited(logs_of(subject))
+        await users.visit(x, script)
+        return await awaited(error_since(subject, before))
+
+    for kind in [kind for kind, how in never.items() if how.startswith(("http-5", "broken"))][:_QUOTED]:
+        script = next(s for s in users.scripts if kind in (label(step.request) for step in s.steps))
+        if error := trial.perform(functools.partial(logged, script=script)):
+            found[kind] = error
+    del users.history[kept:]
+    return found

@@ -1,5 +1,7 @@
 """Performs experiments on a running system: ``perform`` turns one of the ``plans`` into an observation.
 
+The ``control`` run comes first, and observes the ``undisturbed`` system.
+
 ``at_calls`` disturbs the ``visits`` of single users, and ``recovery`` then makes them work again.
 ``learning`` observes undisturbed visits.  ``changes`` reads the feeds of all stores.
 

@@ -223,7 +223,7 @@ async def _restart_idle(x: Experimenter, load: SteadyLoad, seen: Observed) -> No
     await _stop(load, seen.process)
     await _start(load, seen, seen.process)
     await x.sleep(_IDLE)
-    seen.seconds, seen.steady = _IDLE, not load.prover.failing(0.0)
+    seen.seconds, seen.steady = _IDLE, not load.system.failing(0.0)
 
 
 async def _start_late(x: Experimenter, load: SteadyLoad, seen: Observed) -> None:

@@ -13,7 +13,7 @@ from polyarch.components.ledger import Exchange
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.checkers.consequences import Answers
-from polyarch.diagnosis.load.proof import Prover
+from polyarch.diagnosis.load.users import Users
 from polyarch.diagnosis.outages import BACKING_OFF, LiveOutage, Observed, is_cache
 from polyarch.diagnosis.record import Wait
 from polyarch.diagnosis.runner.plans import LoadPlan
@@ -21,9 +21,11 @@ from polyarch.diagnosis.stores import Stores, loss_of
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.costs import repeated_writes, service_of
 from polyarch.diagnosis.usual.reach import Call, call_of, delivered
+from polyarch.diagnosis.usual.system import UsualSystem
 from polyarch.diagnosis.usual.topology import Topology
 from polyarch.diagnosis.ways import POWER, WAYS, kills
 from polyarch.experiment.studies.outage import Repair, break_process, healing
+from polyarch.experiment.trial.trial import Trial
 from polyarch.faults import spec
 from polyarch.own_systems.description import members_with
 from polyarch.own_systems.sandbox.messages import Ended
@@ -55,24 +57,19 @@ _ERASES = re.compile(r"(?i)(DROP (TABLE|SCHEMA|DATABASE)|TRUNCATE|FLUSHALL|FLUSH
 class SteadyLoad:
     """The users of a system whose normal behaviour is known, and the steps of which actions consist."""
 
-    def __init__(self, prover: Prover, stores: Stores) -> None:
-        self.prover, self.stores = prover, stores
-        self.trial, self.subject, self.users, self.reach = (
-            prover.trial,
-            prover.subject,
-            prover.users,
-            prover.reach,
-        )
-        self.usual = dict(prover.usual)
+    def __init__(self, trial: Trial, users: Users, system: UsualSystem, stores: Stores) -> None:
+        self.trial, self.users, self.system, self.stores = trial, users, system, stores
+        self.subject, self.reach = stores.subject, system.reach
+        self.usual = dict(system.durations)
         """The kinds of request that still work, with their durations."""
-        self.busy = set(prover.busy)
-        few = _ENOUGH * len(prover.regular) / self.users.rate
+        self.busy = set(system.busy)
+        few = _ENOUGH * len(system.regular) / self.users.rate
         self.down = round(min(_LONGEST, max(_SHORTEST, few, 4 * max(self.usual.values(), default=0.0))), 1)
         clusters = {name: members_with(self.subject.description, name) for name in self.subject.parts}
-        self.topology = Topology(self.subject, self.reach, prover.links, clusters)
+        self.topology = Topology(self.subject, self.reach, system.links, clusters)
         self.consumers = self.topology.consumers
         self.answers = Answers()
-        self.answers.learn(self.users.history[prover.first :])
+        self.answers.learn(system.history)
         self.waits: dict[str, list[Wait]] = {}
         """By the part that hung."""
         self._ended: list[Ended] = []
@@ -123,7 +120,7 @@ class SteadyLoad:
         services = self.subject.services
         twins = (
             set()
-            if services[part].what or part in self.prover.members
+            if services[part].what or part in self.system.members
             else {part, *self.topology.peers(part)}
         )
         reached = {kind: twins & {*self.reach.direct.get(kind, ())} for kind in self.usual}
@@ -134,7 +131,7 @@ class SteadyLoad:
     ) -> None:
         outage, seen.exercised = seen.outage, self.reach.services
         seen.reaches = {kind: self.reach.direct.get(kind, []) for kind in self.usual}
-        await x.client.turn_to(tuple(self.prover.members))
+        await x.client.turn_to(tuple(self.system.members))
         await self._reset_balancers(x)
         if seen.peers and seen.part in self.stores.names:
             await x.sleep(_MEETING)
@@ -154,7 +151,7 @@ class SteadyLoad:
         outage.end = x.now
         if not seen.recovered and not seen.not_back and not {*await self.stay_down()} - {*self.consumers}:
             await self.users.end(x)
-            seen.recovered = await self.users.control(x, self.prover.regular & {*self.usual})
+            seen.recovered = await self.users.control(x, self.system.regular & {*self.usual})
             await self.users.begin(x)
         if seen.recovered:
             seen.idle = await self._idle_consumers(x, [one.part for one in seen.faults or [seen]])
@@ -165,7 +162,7 @@ class SteadyLoad:
         outage.hit = sorted(hit, key=lambda done: done.intended)
         asked = [done.name for done in outage.hit if done.intended < outage.restart]
         during = [e for e in muted if outage.kill <= e.start - self.subject.epoch < outage.restart]
-        seen.retried = repeated_writes(self.prover.costs, asked, during)
+        seen.retried = repeated_writes(self.system.costs, asked, during)
         seen.stay_down = tuple(dict.fromkeys(await self.stay_down()))
         seen.ended = {service_of(one.process): one.cause for one in self._ended}
         for failed in (one.part for one in seen.faults or [seen] if one.not_back):  # that is no crash
@@ -244,7 +241,7 @@ class SteadyLoad:
             if d.outcome != "ok" or (outage.stalled(d) and d.intended < since + _HOPE)
         )
         since = max((since, *bad))
-        return (self.prover.regular & {*self.usual}) - {done.name for done in recent if done.intended > since}
+        return (self.system.regular & {*self.usual}) - {done.name for done in recent if done.intended > since}
 
     async def until_whole(self, x: Experimenter) -> set[str]:
         """Wait until all requests succeed, and all processes work that did so at first.  Returns those that
@@ -267,7 +264,7 @@ class SteadyLoad:
         limit = _OF_STORES if seen.part in self.stores.names else _FAILOVER
         while x.now < outage.struck + limit:
             tried = [done for done in self._recent() if done.intended >= outage.struck]
-            failing = (self.prover.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
+            failing = (self.system.regular & {*self.usual}) - {d.name for d in tried if d.outcome == "ok"}
             if {*seen.balanced} - failing:
                 failing -= {*seen.balanced}
             if seen.peers and WAYS[seen.way].isolates:
@@ -351,4 +348,4 @@ class SteadyLoad:
         await self.users.begin(x)
         works = await self._until_recovered(x, x.now, max(patience, self.down))
         await self.users.end(x)
-        return works or bool(patience and await self.users.control(x, self.prover.regular & {*self.usual}))
+        return works or bool(patience and await self.users.control(x, self.system.regular & {*self.usual}))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from polyarch.diagnosis.load.proof import Prover
 from polyarch.diagnosis.outages import Observed
 from polyarch.diagnosis.runner.caches import forget_refilled
 from polyarch.diagnosis.runner.events import applies, can_happen
@@ -15,6 +14,7 @@ from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment, Series
 from polyarch.diagnosis.stores import Stores
+from polyarch.moved.adapters.proof import Prover
 
 __all__ = ["Breaker", "Observed"]
 
@@ -25,6 +25,10 @@ class Breaker(SteadyLoad):
     schedule: Sequence[Fault] = ()
     chosen: Collection[str] = ()
     longest = 0.0
+
+    def __init__(self, prover: Prover, stores: Stores) -> None:
+        super().__init__(prover.trial, prover.users, prover.control.usual, stores)
+        self.prover = prover
 
     def broken(self, part: str, way: str) -> Observed:
         """Break a process of a service."""
@@ -56,11 +60,11 @@ class Operator(Holder):
     """Also causes events."""
 
     @classmethod
-    def of(cls, load: SteadyLoad, scope: Scope) -> Operator:
+    def of(cls, load: SteadyLoad, scope: Scope, prover: Prover) -> Operator:
         """One that shares the state of a running diagnosis."""
         operator = cls.__new__(cls)
         operator.__dict__ = vars(load)
-        operator.longest, operator.chosen = scope.longest_timeout, scope.parts
+        operator.longest, operator.chosen, operator.prover = scope.longest_timeout, scope.parts, prover
         operator.callers, operator.twins = load.topology.callers, load.topology.twins
         return operator
 
