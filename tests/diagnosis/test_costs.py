@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from polyarch.components.ledger import Exchange
-from polyarch.diagnosis.usual.costs import cost_of, service_of
+from polyarch.diagnosis.usual.costs import cost_of, repeated_writes, service_of
 
 
 def call(source: str, target: str, start: float, end: float, what: str = "", **more: object) -> Exchange:
@@ -93,3 +93,14 @@ def test_what_cannot_be_counted_is_said():
 
 def test_a_process_belongs_to_its_service():
     assert [service_of(name) for name in ("users-0", "my-db-12", "client")] == ["users", "my-db", "client"]
+
+
+def test_a_replica_that_takes_over_the_others_share_has_not_been_sent_a_retry():
+    def post(target):
+        return [call("client", "lb-0", 0, 1, "POST /"), call("lb-0", target, 0.1, 0.9, "POST /")]
+
+    costs = [cost_of("POST /", [(1, post("a-0")), (1, post("b-0"))], {})]
+    asked, replicas = ["POST /"] * 10, {"a": "a", "b": "a"}
+    assert not repeated_writes(costs, asked, post("b-0") * 10, replicas)
+    said = repeated_writes(costs, asked, (post("a-0") + post("b-0")) * 10, replicas)
+    assert said == "lb sent POST / to a or b 20 times instead of 10"

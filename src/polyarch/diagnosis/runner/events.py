@@ -26,6 +26,10 @@ _SLOWED, _SLOWED_FOR = 0.8, 1.5
 stop, and for which they are."""
 _ACCEPTED = 0.1
 """Seconds after which a process has certainly begun with a request."""
+_APART = 2.0
+"""Seconds from the return of one replica to the stop of the next, at least."""
+_CONNECTIONS = 8
+"""Those that users have while replicas are replaced."""
 _IDLE = 2.0
 """Seconds after a restart in which clients can notice it."""
 _LATE, _LATEST = 3.0, 30.0
@@ -128,18 +132,31 @@ async def _deploy(x: Experimenter, load: SteadyLoad, seen: Observed) -> None:
         await _stop_during(x, load, seen, kind, processes)
     if kinds and not seen.peers:
         return
-    await load.users.begin(x)
-    await load.until_whole(x)
+    if kinds:
+        load.repaired |= dict.fromkeys(seen.together, x.now)
+    await load.begin_afresh(x, seen)
+    if kinds:
+        await _connect_several(
+            x, load, min(kinds, key=lambda kind: (not kind.startswith("GET "), load.usual[kind]))
+        )
     seen.outage.kill, seen.interrupted = x.now, True
     for process in processes:
+        pause = load.down if process == processes[0] else max(load.down, _APART)
         slowed = None if kinds else x.spawn(_slow_down(x, load, seen.part, [process]))
-        await x.sleep(load.down if kinds else _SLOWED)
-        await _replace(load, seen, process)
+        await x.sleep(pause if kinds else _SLOWED)
+        await _replace(load, seen, process, away=load.down / 2 if kinds else 0.0)
         if slowed is not None:
             await slowed
     if seen.part in load.consumers and load.reach.careless(seen.part) and not seen.not_back:
         await _stop_with_backlog(x, load, seen)
     await load.users.end(x)
+
+
+async def _connect_several(x: Experimenter, load: SteadyLoad, kind: str) -> None:
+    """Each worker of a balancer keeps its own list of failed replicas.  A light load needs one connection,
+    and after its first error it may reconnect to a worker that has noticed nothing."""
+    for task in [probe.send(x) for probe in await prepared(x, load.users, [kind] * _CONNECTIONS)]:
+        await task
 
 
 async def _stop_with_backlog(x: Experimenter, load: SteadyLoad, seen: Observed) -> None:
@@ -153,8 +170,10 @@ async def _stop_with_backlog(x: Experimenter, load: SteadyLoad, seen: Observed) 
     await _replace(load, seen, seen.process)
 
 
-async def _replace(load: SteadyLoad, seen: Observed, process: str) -> None:
+async def _replace(load: SteadyLoad, seen: Observed, process: str, away: float = 0.0) -> None:
+    """``away``: the seconds before its start.  Without them, it is chance whether a request misses it."""
     seen.killed |= not await _stop(load, process, in_full=not seen.killed)
+    await awaited(asyncio.sleep(away))
     await _start(load, seen, process)
 
 

@@ -54,9 +54,11 @@ async def _isolate(x: Experimenter, load: SteadyLoad, seen: Observed) -> list[Ta
     await load.hold(x, seen)
     waits = [wait for name in load.topology.twins(seen.part) for wait in load.waits.get(name, ())]
     held = x.now
-    if waits and not kills(seen.way):
+    is_measured = waits and not kills(seen.way)
+    if is_measured:
         await x.sleep(max(0.0, begin + _until_fired(waits) + load.down - x.now))
-    else:
+    # A paused replica still accepts connections, so it has not shown the timeout for connecting.
+    if not is_measured or (seen.balanced and not WAYS[seen.way].process):
         under_way, early = load.users.under_way, begin + load.down / 2
         while x.now < begin + _UNMEASURED and under_way(begin) > under_way(early):
             await x.sleep(_LOOK)

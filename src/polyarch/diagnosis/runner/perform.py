@@ -6,6 +6,7 @@ import functools
 from collections.abc import Callable
 from typing import cast
 
+from polyarch.core.control import Experimenter
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.runner.at_calls import SingleVisits
@@ -28,8 +29,7 @@ class Runner:
     """Performs all experiments on one copy of a system."""
 
     def __init__(self, load: SteadyLoad) -> None:
-        self.load, self.trial, topology = load, load.trial, load.topology
-        replicas = {name: min(topology.twins(name)) for name in topology.own}
+        self.load, self.trial, replicas = load, load.trial, load.topology.replicas
         self.visitor = Visitor(load.stores, cast("Scripted", load.users), self.trial.question.seed, replicas)
         self.learner = Learner(self.visitor, has_workers=bool(load.reach.indirect))
         self.visits = SingleVisits(self.visitor)
@@ -43,7 +43,7 @@ class Runner:
         """It begins and ends with a working system.  ``patience``: the seconds of silence that single visits
         deserve, given their observation so far."""
         if isinstance(plan, Plan):
-            return self.trial.perform(lambda x: self.visits.observe(x, plan, patience))
+            return self.trial.perform(lambda x: self._single(x, plan, patience))
         users, self.is_disturbed = self.load.users, True
         self.trial.perform(self.loads.begin)
         first, aside = len(users.history), len(users.set_aside)
@@ -51,6 +51,16 @@ class Runner:
         forget_refilled(self.load.stores, outage)
         history = [*users.history[first:], *users.set_aside[aside:]]
         return self.trial.perform(lambda x: self.loads.end(x, history, outage))
+
+    async def _single(
+        self, x: Experimenter, plan: Plan, patience: Callable[[Observation], float]
+    ) -> Observation:
+        """A balancer remembers a fault at one call too, so the next load must know of it."""
+        try:
+            return await self.visits.observe(x, plan, patience)
+        finally:
+            for name in (name for aim in plan.aims for name in (aim.call.caller, aim.call.callee)):
+                self.load.repaired |= dict.fromkeys(self.load.topology.twins(name), x.now)
 
 
 def action_of(plan: LoadPlan) -> Action:

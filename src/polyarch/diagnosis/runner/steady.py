@@ -132,16 +132,10 @@ class SteadyLoad:
         outage, seen.exercised = seen.outage, self.reach.services
         seen.reaches = {kind: self.reach.direct.get(kind, []) for kind in self.usual}
         await x.client.turn_to(tuple(self.system.members))
-        await self._reset_balancers(x)
         if seen.peers and seen.part in self.stores.names:
             await x.sleep(_MEETING)
-        await self._exchanges()
         self._first = len(self.users.history)
-        await self.users.begin(x)
-        if repaired := [self.repaired[peer] for peer in seen.peers if peer in self.repaired]:
-            # Requests may reach a replica again while one worker of a balancer still avoids it.
-            await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
-        seen.reached = seen.process in await self.until_whole(x) or seen.part in self.reach.subscribers
+        seen.reached = seen.process in await self.begin_afresh(x, seen) or seen.part in self.reach.subscribers
         if losing_power:  # only the writes of this experiment can be lost
             await x.sleep(self.down)
         self._erasures = []
@@ -162,7 +156,7 @@ class SteadyLoad:
         outage.hit = sorted(hit, key=lambda done: done.intended)
         asked = [done.name for done in outage.hit if done.intended < outage.restart]
         during = [e for e in muted if outage.kill <= e.start - self.subject.epoch < outage.restart]
-        seen.retried = repeated_writes(self.system.costs, asked, during)
+        seen.retried = repeated_writes(self.system.costs, asked, during, self.topology.replicas)
         seen.stay_down = tuple(dict.fromkeys(await self.stay_down()))
         seen.ended = {service_of(one.process): one.cause for one in self._ended}
         for failed in (one.part for one in seen.faults or [seen] if one.not_back):  # that is no crash
@@ -173,6 +167,16 @@ class SteadyLoad:
         await self._revive(x, seen)
         await self._exchanges()
         seen.erasure = next(iter(self._erasures), None)
+
+    async def begin_afresh(self, x: Experimenter, seen: Observed) -> set[str]:
+        """Begin the load, and wait until earlier faults are forgotten.  Returns the processes that work."""
+        await self._reset_balancers(x)
+        await self._exchanges()
+        await self.users.begin(x)
+        if repaired := [self.repaired[peer] for peer in seen.peers if peer in self.repaired]:
+            # Requests may reach a replica again while one worker of a balancer still avoids it.
+            await x.sleep(max(0.0, max(repaired) + _AVOIDED - x.now))
+        return await self.until_whole(x)
 
     async def _reset_balancers(self, x: Experimenter) -> None:
         """Restart each nginx that may still avoid a repaired replica, which is quicker than waiting."""

@@ -130,15 +130,28 @@ def cost_of(
     )  # fmt: skip
 
 
-def repeated_writes(costs: Sequence[RequestCost], asked: Sequence[str], exchanges: Sequence[Exchange]) -> str:
-    """Names a POST or PATCH between services that is far more frequent than these requests explain."""
-    usual: Counter[tuple[str, str, str]] = Counter()
+def repeated_writes(
+    costs: Sequence[RequestCost],
+    asked: Sequence[str],
+    exchanges: Sequence[Exchange],
+    replicas: Mapping[str, str] = {},
+) -> str:
+    """Names a POST or PATCH between services that is far more frequent than these requests explain.
+    ``replicas`` maps services to the one that stands for them: to take over another's share is no retry."""
+
+    def group(service: str) -> str:
+        return (
+            " or ".join(sorted(name for name in replicas if replicas[name] == replicas.get(service)))
+            or service
+        )
+
+    usual: defaultdict[tuple[str, str, str], float] = defaultdict(float)
     for cost in costs:
         for call in cost.calls:
-            usual[call.source, call.target, call.what] += round(call.count * asked.count(cost.request))
-    sent = Counter((service_of(e.source), service_of(e.target), shape(e)) for e in exchanges)
+            usual[group(call.source), group(call.target), call.what] += call.count * asked.count(cost.request)
+    sent = Counter((group(service_of(e.source)), group(service_of(e.target)), shape(e)) for e in exchanges)
     for (source, target, what), n in sent.most_common():
-        due = usual[source, target, what]
+        due = round(usual[source, target, what])
         if source != CLIENT and what.startswith(("POST ", "PATCH ")) and due and n >= 1.5 * due + 2:
             return f"{source} sent {what} to {target} {n} times instead of {due}"
     return ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Collection, Mapping, Sequence
 
@@ -52,6 +53,11 @@ class Topology:
     def twins(self, part: str) -> list[str]:
         """A part and its peers, in the order of the file."""
         return [name for name in self.parts if name in (part, *self.peers(part))] or [part]
+
+    @functools.cached_property
+    def replicas(self) -> dict[str, str]:
+        """For each of the user's programs, the one that stands for it and its peers."""
+        return {name: min(self.twins(name)) for name in self.own}
 
     def callers(self, part: str) -> list[str]:
         """The other services that call a part for the users' requests, or that get their jobs from it."""
