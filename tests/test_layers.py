@@ -415,7 +415,7 @@ def test_checkers_and_what_they_learn_from_need_no_sandbox_and_no_clock() -> Non
     records += "experiment.results", "experiment.studies.outage", "experiment.trial.spec"
     records += ("experiment.trial.aggregate",)  # figures of a history
     records += "own_systems.products", "own_systems.workload.job", "own_systems.description"
-    records += "components.ledger", "own_systems.stand_ins.records"
+    records += "components.ledger", "components.call_faults", "own_systems.stand_ins.records"
     records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces
     allowed = (*pure, "polyarch.core", *(f"polyarch.{name}" for name in records))
     for path in (

@@ -10,13 +10,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from polyarch.components.call_faults import ANY_REPLY
 from polyarch.components.call_names import may_write
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.aims import Call
 from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.runner.visits import QUIET, Visitor, begun, mark_of
 from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.background import caches_and_logs, idle_messages
 from polyarch.diagnosis.usual.facts import UNIQUE, place_of
 from polyarch.diagnosis.usual.requests import SAMPLES, Usual
 from polyarch.diagnosis.usual.sent import is_write
@@ -131,12 +131,7 @@ class Learner:
             await x.client.probe("GET", "/favicon.ico", {}, "", {})
             await x.sleep(QUIET)
             reads += await awaited(visitor.changes.read())
-        shared = (
-            one
-            for one in reads
-            if one.unit in ("line", "key") and (one.expires or not UNIQUE.search(one.table))
-        )
-        visitor.context = replace(visitor.context, of_reads=tuple(shared))
+        visitor.context = replace(visitor.context, of_reads=caches_and_logs(reads))
 
     async def _only_reads(self, x: Experimenter, script: Script) -> bool:
         if names_a_write(script):
@@ -162,9 +157,7 @@ class Learner:
             if x.now > begin + _DRAINING:
                 return False
         await visitor.look(x)
-        seen = {(m.point.caller, m.point.callee, m.point.name, m.size) for m in visitor.messages}
-        varying = [kind for kind, sizes in Counter(one[:3] for one in seen).items() if sizes > 3]
-        visitor.idle |= {*seen, *((*kind, ANY_REPLY) for kind in varying)}
+        visitor.idle |= idle_messages(visitor.messages)
         visitor.context = replace(
             visitor.context, idle=tuple(sorted({one[:3] for one in visitor.idle})),
             background=(*visitor.context.background, *changes),

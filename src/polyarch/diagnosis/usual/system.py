@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import statistics
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
@@ -129,7 +129,7 @@ class UsualSystem:
         ends = (f"{name} ended without any fault ({cause})" for name, cause in self.seen.ended.items())
         return " and ".join(ends) or self.seen.load.gap or self.failing(SHAKY)
 
-    def proof(self, services: Mapping[str, object], parts: Sequence[str]) -> Proof:
+    def proof(self, services: Collection[str], parts: Sequence[str]) -> Proof:
         """What the record says about it."""
         return Proof(
             fronts=self.fronts,
