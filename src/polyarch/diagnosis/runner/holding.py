@@ -49,7 +49,9 @@ async def lasting_fault(x: Experimenter, load: SteadyLoad, seen: Observed, longe
 async def _isolate(x: Experimenter, load: SteadyLoad, seen: Observed) -> list[Task]:
     kinds = load.reaching(seen.part)
     probes = await prepared(x, load.users, shielded(load.users, kinds, kinds))
-    repair = await load.strike(x, seen)
+    # A request that is cut off by chance would warn a balancer, and hide how long it waits otherwise.
+    drain = max((min(load.down / 2, 2 * _LOOK + 2 * load.usual[kind]) for kind in seen.balanced), default=0.0)
+    repair = await load.strike(x, seen, drain)
     tasks, begin = [probe.send(x) for probe in probes], x.now
     await load.hold(x, seen)
     waits = [wait for name in load.topology.twins(seen.part) for wait in load.waits.get(name, ())]

@@ -191,8 +191,8 @@ class SteadyLoad:
                 del self.repaired[part]
         await self.subject.restart(x, balancers)
 
-    async def strike(self, x: Experimenter, seen: Observed) -> Repair:
-        """Begin a fault."""
+    async def strike(self, x: Experimenter, seen: Observed, drain: float = 0.0) -> Repair:
+        """Begin a fault.  ``drain``: the seconds for which a kill lets the requests in progress end."""
         if seen.part not in self.subject.parts and (operations := self.subject.operations):  # a stand-in
             seen.process, seen.outage.kill = seen.part, x.now
             await awaited(operations.disturb_host(seen.part, seen.way))
@@ -203,6 +203,9 @@ class SteadyLoad:
         seen.outage.kill = x.now
         if seen.way == "crash" and self.subject.operations:
             await awaited(self.subject.operations.withdraw(seen.process, has_peers=bool(seen.peers)))
+            under_way, since = self.users.under_way, x.now
+            while x.now < since + drain and under_way(0.0) > under_way(since):
+                await x.sleep(drain / 20)
         if seen.given is None:
             repair = await break_process(x.control, seen.process, seen.way)
         else:

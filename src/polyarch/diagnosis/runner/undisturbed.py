@@ -5,22 +5,24 @@ from __future__ import annotations
 import math
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 from polyarch.components.call_faults import Orders
 from polyarch.components.ledger import Exchange
-from polyarch.core import Done
+from polyarch.core import Done, Operation
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.runner.wire_log import calls_in
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.usual.costs import service_of
+from polyarch.diagnosis.usual.topology import most_alike
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.workload.visits import Script
+from polyarch.own_systems.workload.visits import USERS, Script
 
 IDLE = 1.5
 """Seconds for which the system is observed without requests."""
@@ -76,8 +78,7 @@ class Observer:
 
         async def send(x: Experimenter) -> list[Done]:
             first = len(users.history)
-            for script in _in_turn(x, scripts, seconds, visits):
-                await users.visit(x, script)
+            await self._in_turn(x, users, scripts, seconds, visits, lambda one: users.follow(x, (one,)))
             return users.history[first:]
 
         self.trial.phase("one request at a time")
@@ -92,29 +93,37 @@ class Observer:
         """Pause after each request, and observe it by itself, with the names of its calls."""
         sandbox, found = self.subject.sandbox, list[Observation]()
 
-        async def send(x: Experimenter) -> None:
-            for script in _in_turn(x, users.scripts, seconds, visits):
-                for operation in users.operations(script):
-                    await awaited(sandbox.calls("begin", orders_for(self.subject)))
-                    (done,) = await users.follow(x, (operation,), waits=False)
-                    await x.sleep(pause)
-                    exchanges = tuple(await awaited(self.exchanges()))
-                    messages = (await awaited(sandbox.calls("look"))).messages
-                    calls = calls_in(done.name, messages, {}, {}, math.inf)
-                    found.append(Observation(history=(done,), exchanges=exchanges, calls=calls))
-                    if not done.ok:
-                        break
-            await awaited(sandbox.calls("end"))
+        async def send(x: Experimenter, operation: Operation) -> list[Done]:
+            await awaited(sandbox.calls("begin", orders_for(self.subject)))
+            made = await users.follow(x, (operation,), waits=False)
+            await x.sleep(pause)
+            exchanges = tuple(await awaited(self.exchanges()))
+            calls = calls_in(made[0].name, (await awaited(sandbox.calls("look"))).messages, {}, {}, math.inf)
+            found.append(Observation(history=tuple(made), exchanges=exchanges, calls=calls))
+            return made
 
         self.trial.phase("timing single requests")
-        self.trial.perform(send)
+        self.trial.perform(
+            lambda x: self._in_turn(x, users, users.scripts, seconds, visits, partial(send, x))
+        )
+        self.subject.wait(lambda: sandbox.calls("end"))
         return found
 
+    async def _in_turn(
+        self, x: Experimenter, users: Scripted, scripts: Sequence[Script], seconds: float, visits: range,
+        send: Callable[[Operation], Awaitable[Sequence[Done]]],
+    ) -> None:  # fmt: skip
+        """Follow the scripts again and again for so many seconds.  ``visits``: the fewest and most of each.
 
-def _in_turn(x: Experimenter, scripts: Sequence[Script], seconds: float, visits: range) -> Iterator[Script]:
-    """The scripts, again and again for so many seconds.  ``visits``: the fewest and the most of each."""
-    begin = x.now
-    for turn in range(visits.stop):
-        if x.now > begin + (seconds if turn >= visits.start else _LONGEST):
-            return
-        yield from scripts
+        Behind a round robin, each kind of request might always meet the same replica.  Then as many users as
+        there are replicas take each step one after another."""
+        begin, replicas = x.now, most_alike(self.subject)
+        is_in_step = math.gcd(replicas, sum(len(one.steps) for one in scripts)) > 1
+        names = [str(number % USERS) for number in range(replicas)] if is_in_step else [""]
+        for turn in range(0, visits.stop, len(names)):
+            if x.now > begin + (seconds if turn >= visits.start else _LONGEST):
+                return
+            for script in scripts:
+                going = [users.operations(script, name) for name in names]
+                for step in range(len(script.steps)):
+                    going = [visit for visit in going if (await send(visit[step]))[0].ok]

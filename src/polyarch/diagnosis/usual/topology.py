@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
 from polyarch.diagnosis.parts import Parts
@@ -83,6 +84,13 @@ class Topology:
             return 0
         used = {*services[part].needs, *(target for source, target, _ in self.reach.caused if source == part)}
         return 1 + max((self.depth(name, (*path, part)) for name in used), default=0)
+
+
+def most_alike(system: Parts) -> int:
+    """The most services that run the same program of the user's, so that they may be replicas."""
+    own = (system.services[name] for name in system.parts if not system.services[name].what)
+    programs = Counter((one.folder, re.sub(r"\d+", "", " ".join(one.command))) for one in own)
+    return max(programs.values(), default=1)
 
 
 def _configuration(service: Service) -> list[str]:
