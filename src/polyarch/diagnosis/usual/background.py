@@ -1,4 +1,4 @@
-"""What happens without any request, or with every read, and so is no request's work."""
+"""Background activity: what the system does while it is idle, and the side effects of reads."""
 
 from __future__ import annotations
 
