@@ -123,18 +123,17 @@ class Races(Series):
             and (one.aims[0].way != HELD or not one.seen.note)
         }
         left.pop(frozenset(), None)
-        if (
-            not left
-            or not calls.is_ready(request)
-            or (usual := self.in_a_row(twice.plan(twice.sent))) is None
-        ):
+        if not left or not calls.is_ready(request):
             return
-        anew = repeated_work(request.usual, usual)
-        if anew and all(
-            one.kind in anew or one.kind.verb in ("set", "delete") for one in request.usual.effect.patterns
-        ):
-            self.repeating.append(request.name)
-            return
+        # The races have taken one sample already.  A second is only needed to judge a retry.
+        for samples in (1, _SAMPLES) if request.route.is_rewound else (_SAMPLES,):
+            if (usual := self.in_a_row(twice.plan(twice.sent), samples)) is None:
+                return
+            anew = repeated_work(request.usual, usual)
+            kinds = (one.kind for one in request.usual.effect.patterns)
+            if anew and all(kind in anew or kind.verb in ("set", "delete") for kind in kinds):
+                self.repeating.append(request.name)
+                return
         for one in reversed(left.values()):
             if calls.examine(request, one.aims, retry=anew).outcome in WRONG and one.outcome not in WRONG:
                 return
