@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from typing import cast
 
@@ -61,8 +61,8 @@ class RewoundVisits(SingleVisits):
         """Its unusual cells for which a control has ruled out the clock."""
         self._always_throttled: set[tuple[Sent, ...]] = set()
         """The requests that get 429 even after a restart."""
-        self._without_harm: set[Plan] = set()
-        """The plans after which all pages have worked."""
+        self._without_harm: set[object] = set()
+        """The plans after which all pages have worked, and the data that they have left."""
         self._prepared: dict[tuple[int, tuple[Sent, ...]], State] = {}
         """The states after the requests that plans send first."""
 
@@ -70,12 +70,13 @@ class RewoundVisits(SingleVisits):
         visitor, request, crashes = self.visitor, cast("Shown", plan.sent[0].request), len(self.visitor.ended)
         visitor.left_down.clear()
         seen = await self.attempt(x, plan, patience)
-        if plan.aims and seen.hit and plan not in self._without_harm and patience(seen):
-            seen = replace(seen, failing=await self._failing_pages(x, request))
-            if not seen.failing:
-                self._without_harm.add(plan)
-        elif plan.sent[1:] == plan.sent[:1] and not plan.aims and is_done_again(request.usual, seen):
-            seen = replace(seen, failing=() if request.is_login else await self._failing_pages(x, request))
+        if plan.aims:
+            is_odd = seen.hit and patience(seen) > 0
+        else:
+            is_repeat = plan.sent[1:] == plan.sent[:1] and not request.is_login
+            is_odd = is_repeat and is_done_again(request.usual, seen)
+        if is_odd:
+            seen = replace(seen, failing=await self._harmed_pages(x, plan, seen))
         result = await self.state() if self.keeps_results else None
         seen = await self._recovered(x, request, seen, crashes)
         if result is not None:
@@ -237,6 +238,17 @@ class RewoundVisits(SingleVisits):
         return done(x.now, "ok", {"status": response.status, "body": body}, "", "")
 
     # -- afterwards ---------------------------------------------------------------------------------------
+
+    async def _harmed_pages(self, x: Experimenter, plan: Plan, seen: Observation) -> tuple[Answer, ...]:
+        """Faults at neighbouring calls often leave the same data, on which the pages are read only once."""
+        request = cast("Shown", plan.sent[0].request)
+        data = plan._replace(aims=()), frozenset(Counter(request.usual.facts(seen)).items())
+        if plan in self._without_harm or data in self._without_harm:
+            return ()
+        failing = await self._failing_pages(x, request)
+        if not failing:
+            self._without_harm |= {plan, data}
+        return failing
 
     async def _failing_pages(self, x: Experimenter, request: Shown) -> tuple[Answer, ...]:
         """Those that the journey read just before or after a request, and that now keep failing."""
