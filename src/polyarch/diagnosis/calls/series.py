@@ -309,7 +309,7 @@ class CallFaults(Series):
             return first
         if self.is_prompt(request) and (is_known or not first.confirmed):
             patience = _AT_ONCE if earlier else _BRIEF
-        elif is_known or (earlier and is_idle):
+        elif is_known or (earlier and is_idle) or (self.is_prompt(request) and self._has_waited(first)):
             patience = _BRIEF
         elif any(
             c.name in (DELIVERY, *OPAQUE) and c.callee not in self.visitor.context.feeds
@@ -326,6 +326,12 @@ class CallFaults(Series):
         if outcome in ("twice", "stuck") or again.first_sight.outcome in WRONG:  # otherwise the work was slow
             again.doubt = f"the outcome was {outcome} once, but not when repeated"
         return again
+
+    def _has_waited(self, new: Result) -> bool:
+        """Whether its request has already confirmed work on this link that was then awaited in vain."""
+        own = (one for one in self.results if one.request is new.request and one.confirmed)
+        short = (one for one in own if one.outcome in ("lost", "partial"))
+        return any(link_of(one.seen) == link_of(new.seen) for one in short)
 
     def _adds_nothing(self, new: Result) -> bool:
         """Whether a repeated finding will stand for this one, so that it needs no repetition of its own."""
