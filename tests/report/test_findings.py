@@ -15,17 +15,20 @@ from msgspec.structs import replace
 import polyarch as pa
 from polyarch.api.saving import in_a_script, parts_of
 from polyarch.diagnosis.call_records import Gap
+from polyarch.diagnosis.calls.pairs import Pair
 from polyarch.diagnosis.calls.racing import Races
 from polyarch.diagnosis.calls.rows import changed_rows
 from polyarch.diagnosis.journeys.results import _distinct
 from polyarch.diagnosis.record import ChangedRow, Diagnosis, Location
 from polyarch.diagnosis.repairs import is_gone, repaired
+from polyarch.diagnosis.runner.plans import Sent
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.usual.facts import facts_of
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.report.own_system.closing import closing
 from polyarch.report.own_system.findings import by_cause
 from polyarch.report.own_system.sarif import sarif_json
+from polyarch.report.own_system.writes import gap_sentences
 
 FOUND = msgspec.json.decode(
     gzip.decompress(Path(__file__).with_name("seats.json.gz").read_bytes()), type=Diagnosis
@@ -197,3 +200,25 @@ def test_one_race_of_a_request_does_not_clear_its_other_partners(cause):
     assert [found.verdict(name, "race") for name in partners] == ["found", "found"]
     assert [name for name in partners if name not in " ".join(found.text().split())] == []
     assert len(by_cause(found)) == (1 if cause == "race-error" else 2)
+
+
+def undecided(*pairs):
+    """The record after these races have ended without a verdict."""
+    requests = {name: SimpleNamespace(name=name, person="") for pair in pairs for name in pair}
+    writes = [one for name, one in requests.items() if not name.startswith("GET")]
+    races = SimpleNamespace(gaps=[], calls=SimpleNamespace(requests=writes))
+    for first, second in pairs:
+        Races._doubt(races, Pair(requests[first], Sent(requests[second])), "a wrong result did not repeat")
+    return replace(CLEAN, calls=CLEAN.calls.with_gaps(races.gaps))
+
+
+def test_an_undecided_race_clears_neither_write_and_is_explained_once():
+    found = undecided(("DELETE /seats/1", RACE.request))
+    assert CLEAN.verdict(RACE.request, "race") == "ok"
+    assert found.verdict(RACE.request, "race") == found.verdict("DELETE /seats/1", "race") == "open"
+    assert gap_sentences(found) == [found.calls.gaps[0].reason]
+
+
+def test_a_doubt_about_a_longer_path_does_not_stand_for_a_shorter_one():
+    found = undecided(("POST /orders/1/pay", "GET /"), ("POST /orders", "GET /"))
+    assert [gap.request for gap in found.calls.gaps] == ["POST /orders/1/pay", "POST /orders"]

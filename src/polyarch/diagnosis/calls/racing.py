@@ -352,9 +352,14 @@ class Races(Series):
         return seen
 
     def _doubt(self, pair: Pair, why: str, ignore: Sequence[str] = ()) -> None:
-        text = f"It is unknown what happens if {pair.other} runs during {pair.first.name}"
-        if not any(one.reason.startswith(text) for one in self.gaps):
-            self.gaps.append(Gap(pair.first.name, (RACE,), f"{text}: {why}.", tuple(dict.fromkeys(ignore))))
+        """Neither write of an undecided race is cleared."""
+        text = f"It is unknown what happens if {pair.other} runs during {pair.first.name}: "
+        if any(one.reason.startswith(text) for one in self.gaps):
+            return
+        writes = {one.name for one in self.calls.requests}
+        for name in dict.fromkeys(one.request.name for one in pair.sent):
+            if name == pair.first.name or name in writes:
+                self.gaps.append(Gap(name, (RACE,), f"{text}{why}.", tuple(dict.fromkeys(ignore))))
 
     # -- results ------------------------------------------------------------------------------------------
 

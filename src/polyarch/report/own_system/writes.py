@@ -60,8 +60,12 @@ def limits_beside_gaps(found: Diagnosis) -> list[str]:
 def gap_sentences(found: Diagnosis) -> list[str]:
     """Each reason for a question mark once, with the requests that have it and with its cure."""
     groups: dict[object, list[Gap]] = {}
+    races = set[str]()
     for gap in found.calls.gaps if found.calls else ():
-        if any(found.verdict(gap.request, kind) == "open" for kind in gap.kinds):
+        is_open = any(found.verdict(gap.request, kind) == "open" for kind in gap.kinds)
+        if is_open and gap.reason not in races:
+            if gap.kinds == ("race",) and gap.request in gap.reason:
+                races.add(gap.reason)  # its partner has the same sentence
             is_about_data = gap.ignore and gap.ignore != (gap.request,)
             groups.setdefault(
                 gap.ignore if is_about_data else gap.reason.replace(gap.request, ""), []
