@@ -281,6 +281,9 @@ class Wagtail(Client):
     def edit_and_delete(self):
         return self.edit(), self.change("delete")
 
+    def unpublish_and_delete(self):
+        return self.unpublish(), self.change("delete")
+
     def unpublish(self):
         self.publish()()
         return self.change("unpublish")

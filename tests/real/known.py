@@ -250,6 +250,16 @@ KNOWN = {
             FAILS | {"live": (-1, -1), "log entries": (1, 0)}, "the audit log omits who unpublished the page",
         ),
         Case(
+            "race", "unpublish_and_delete", "race", UNPUBLISH + "UPDATE wagtailcore_page",
+            ['UPDATE "wagtailcore_page"'], "gets 500",
+            {"answers": ("ok ok", "error ok", "error ok"), "server errors": (0, 0, 1)},
+            other="POST /admin/pages/4/delete/",
+        ),
+        Case(
+            "race", "delete_page", "race", "POST /admin/pages/4/delete/: web>db CLOSE", ["CLOSE "],
+            "gets 500", CRASHES | {"pages": (-1, -1)},
+        ),
+        Case(
             "race", "delete_page", "race", "POST /admin/pages/4/delete/: web>db UPDATE wagtailcore_page",
             ['UPDATE "wagtailcore_page"'], "wagtailcore_pagelogentry gains 2 rows",
             BOTH_SUCCEED | {"log entries": (1, 2), "pages": (-1, -1), "children": (-1, -2)},
