@@ -76,6 +76,8 @@ class CallFaults(Series):
         self._planned: set[str] = set()
         """The requests whose calls this copy or another is to break."""
         self._has_rested = False
+        self._in_vain: set[tuple[Request, object]] = set()
+        """In a journey without late work: the requests and links whose missing work got the full wait."""
         self.results: list[Result] = []
         self.undecided: list[str] = []
         self.is_learned = False
@@ -309,7 +311,7 @@ class CallFaults(Series):
             return first
         if self.is_prompt(request) and (is_known or not first.confirmed):
             patience = _AT_ONCE if earlier else _BRIEF
-        elif is_known or (earlier and is_idle) or (self.is_prompt(request) and self._has_waited(first)):
+        elif is_known or (earlier and is_idle) or (request, link_of(first.seen)) in self._in_vain:
             patience = _BRIEF
         elif any(
             c.name in (DELIVERY, *OPAQUE) and c.callee not in self.visitor.context.feeds
@@ -320,18 +322,14 @@ class CallFaults(Series):
             again = self._struck(plan, patience, first.anew)
             if again.first_sight.outcome == outcome:
                 again.repeated = outcome
+                if outcome in ("lost", "partial") and patience >= _PATIENT and self.is_prompt(request):
+                    self._in_vain.add((request, link_of(again.seen)))
                 return again
             if outcome in ("lost", "partial") and again.first_sight.outcome == "twice":
                 outcome = "twice"  # given time, something takes the work up again
         if outcome in ("twice", "stuck") or again.first_sight.outcome in WRONG:  # otherwise the work was slow
             again.doubt = f"the outcome was {outcome} once, but not when repeated"
         return again
-
-    def _has_waited(self, new: Result) -> bool:
-        """Whether its request has already confirmed work on this link that was then awaited in vain."""
-        own = (one for one in self.results if one.request is new.request and one.confirmed)
-        short = (one for one in own if one.outcome in ("lost", "partial"))
-        return any(link_of(one.seen) == link_of(new.seen) for one in short)
 
     def _adds_nothing(self, new: Result) -> bool:
         """Whether a repeated finding will stand for this one, so that it needs no repetition of its own."""
