@@ -13,7 +13,7 @@ import zlib
 import pytest
 
 from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.journeys.lines import Sources, telling
+from polyarch.diagnosis.journeys.lines import Sources, has_shifted, telling
 from polyarch.diagnosis.record import Location
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.stacks.asking import ASK, Frame, Stack, ask_in, stacks_in
@@ -178,3 +178,21 @@ def test_a_decorator_is_left_out():
     lines = tuple(Location("app.py", 1, "", one) for one in sources)
     call = Call("POST /a", "web", "db", "SELECT")
     assert telling(call, {call: lines}) == (lines[0], lines[2])
+
+
+@pytest.mark.parametrize(
+    ("usual", "made", "is_shifted"),
+    [
+        ("SELECT UPDATE", "SELECT UPDATE", False),
+        ("SELECT UPDATE", "UPDATE", False),
+        ("SELECT UPDATE", "SELECT UPDATE INSERT UPDATE", False),
+        ("SELECT UPDATE", "UPDATE SELECT UPDATE", True),
+        ("UPDATE SELECT UPDATE", "SELECT UPDATE", True),
+    ],
+)
+def test_a_statement_that_depends_on_the_clock_is_not_taken_for_another(usual, made, is_shifted):
+    def calls(text):
+        names = text.split()
+        return [Call("POST /", "web", "db", one, names[: at + 1].count(one)) for at, one in enumerate(names)]
+
+    assert has_shifted(calls("UPDATE")[0], calls(usual), calls(made)) == is_shifted

@@ -72,6 +72,18 @@ class Sources:
         return Location(str(file.relative_to(self.root)), frame.line, function[:_WIDTH], source[:_WIDTH])
 
 
+def has_shifted(call: Call, usual: Sequence[Call], made: Sequence[Call]) -> bool:
+    """Whether its number may now belong to another statement of the same name.  A middleware may update a
+    user's row only when a minute has passed, which no rewind undoes."""
+    if call not in made:
+        return False
+    link = call.caller, call.callee
+    then, now = ([one for one in calls if (one.caller, one.callee) == link] for calls in (usual, made))
+    if sum(one.name == call.name for one in then) == sum(one.name == call.name for one in now):
+        return False
+    return then[: then.index(call)] != now[: now.index(call)]
+
+
 def telling(call: Call, stacks: Mapping[Call, Lines]) -> Lines:
     """Without the inner frames that other statements pass too, which are helpers, and without the outer ones
     that other requests pass, which are the server."""

@@ -20,7 +20,7 @@ from polyarch.core import Failure, Operation, Task
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.aims import KILLED, RACE, SQLITE, Aim, Call
 from polyarch.diagnosis.calls.series import CallFaults
-from polyarch.diagnosis.journeys.lines import Lines, Sources, telling
+from polyarch.diagnosis.journeys.lines import Lines, Sources, has_shifted, telling
 from polyarch.diagnosis.journeys.rewinding import RewoundVisits
 from polyarch.diagnosis.journeys.watching import Watcher
 from polyarch.diagnosis.observation import Observation
@@ -260,9 +260,12 @@ class _Locator:
             return {}
         if calls[0].callee == SQLITE and not visitor.sqlite.holding.resumed:
             return {}
-        found = {}
+        found, made = dict[Call, Lines](), [one.call for one in seen.calls]
         for point, (process, stacks) in visits.held.items():
             call = next(one for one in calls if one.point(reply=point.reply) == point)
+            if call.callee != SQLITE and has_shifted(call, [*request.calls], made):
+                found[call] = ()
+                continue
             has_own_write = call.callee != SQLITE and not _is_pipelined(request, call)
             held = [one for one in stacks if has_own_write or not one.is_write]
             service = self.subject.services[service_of(process)]
