@@ -90,9 +90,9 @@ def _beside(usual: Usual, seen: Observation) -> Overlap:
         if work and compared.times[work] < 1:
             column, old = min(work.cells - fact.cells, key=lambda cell: (cell[0] in (KEY, "id"), str(cell)))
             new = dict(sorted(fact.cells, key=str)).get(column)
-            clause = (
-                f"{name_of(kind, column)} is {described(column, new)} instead of {described(column, old)}"
-            )
+            clause = f"{name_of(kind, column)} is {described(column, new)}"
+            if described(column, old) != described(column, new):  # both may be private
+                clause += f" instead of {described(column, old)}"
             doubtful = doubtful and not isinstance(old, float)
             varied.add(work)
         elif kind.verb in ("insert", "delete"):
