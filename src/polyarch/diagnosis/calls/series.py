@@ -76,8 +76,6 @@ class CallFaults(Series):
         self._planned: set[str] = set()
         """The requests whose calls this copy or another is to break."""
         self._has_rested = False
-        self._in_vain: set[tuple[Request, object]] = set()
-        """In a journey without late work: the requests and links whose missing work got the full wait."""
         self.results: list[Result] = []
         self.undecided: list[str] = []
         self.is_learned = False
@@ -309,9 +307,10 @@ class CallFaults(Series):
         if is_as_without_a_retry or (self.choice.quick and self._adds_nothing(first)):
             first.repeated = outcome
             return first
+        in_vain, missing = self.runner.visits.recoverer.in_vain, (request, link_of(first.seen))
         if self.is_prompt(request) and (is_known or not first.confirmed):
             patience = _AT_ONCE if earlier else _BRIEF
-        elif is_known or (earlier and is_idle) or (request, link_of(first.seen)) in self._in_vain:
+        elif is_known or (earlier and is_idle) or missing in in_vain:
             patience = _BRIEF
         elif any(
             c.name in (DELIVERY, *OPAQUE) and c.callee not in self.visitor.context.feeds
@@ -323,7 +322,7 @@ class CallFaults(Series):
             if again.first_sight.outcome == outcome:
                 again.repeated = outcome
                 if outcome in ("lost", "partial") and patience >= _PATIENT and self.is_prompt(request):
-                    self._in_vain.add((request, link_of(again.seen)))
+                    in_vain.add(missing)
                 return again
             if outcome in ("lost", "partial") and again.first_sight.outcome == "twice":
                 outcome = "twice"  # given time, something takes the work up again
