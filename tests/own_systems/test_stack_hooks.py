@@ -185,6 +185,7 @@ def test_a_decorator_is_left_out():
     [
         ("SELECT UPDATE", "SELECT UPDATE", False),
         ("SELECT UPDATE", "UPDATE", False),
+        ("SELECT", "SELECT UPDATE", True),
         ("SELECT UPDATE", "SELECT UPDATE INSERT UPDATE", False),
         ("SELECT UPDATE", "UPDATE SELECT UPDATE", True),
         ("UPDATE SELECT UPDATE", "SELECT UPDATE", True),

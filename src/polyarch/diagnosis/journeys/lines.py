@@ -75,6 +75,8 @@ class Sources:
 def has_shifted(call: Call, usual: Sequence[Call], made: Sequence[Call]) -> bool:
     """Whether its number may now belong to another statement of the same name.  A middleware may update a
     user's row only when a minute has passed, which no rewind undoes."""
+    if call not in usual:  # a later control did not make it
+        return True
     if call not in made:
         return False
     link = call.caller, call.callee
