@@ -2,9 +2,10 @@
 #
 #   APPS="kinto gitea"   only these; kinto:docker runs on a private engine, which needs root
 #   MOVES=replicas       the architectures of the second table; MOVES= leaves that out
+#   PAIRS=kinto-25.0.0   the pairs of releases of the third table, each named after its newer release; PAIRS= leaves it out
 #   KEEP=FOLDER          where the drafted projects, their answers and their records are kept (out/real)
 #
-# tests/real/reproduce.py and reproduce_moves.py show the known findings without Polyarch.
+# tests/real/reproduce.py, reproduce_moves.py and reproduce_releases.py show the known findings without Polyarch.
 #
 # WordPress, MariaDB and Chromium are Debian's, Gitea is conda-forge's, and Parse Server is npm's.
 # To upgrade the others:
@@ -13,19 +14,23 @@
 
 APPS ?= wordpress gitea oscar wagtail synapse ihatemoney helpdesk parse kinto kinto:docker
 MOVES ?= all
+PAIRS ?= kinto-25.0.0:docker ihatemoney-7.2.0
 KEEP ?= out/real
 REAL := .venv-real
+PAIRS_ON_ENGINE = $(filter %:docker,$(PAIRS))
 chosen = $(if $(filter $(1),$(APPS)),$(2))
 REAL_PACKAGES := iproute2 pgbouncer $(call chosen,gitea,redis-server) $(call chosen,wordpress gitea oscar wagtail ihatemoney helpdesk,chromium) \
 	$(call chosen,wordpress,wordpress wordpress-theme-twentytwentythree php php-cgi php-cli php-xml nginx-light mariadb-server)
 
-.PHONY: real real-packages predictions
+.PHONY: real real-packages real-releases predictions
 real: ## Break released applications (APPS=kinto chooses one)
 real: real-packages $(INSTALLED_DEV) $(call chosen,wordpress gitea oscar wagtail ihatemoney helpdesk,$(INSTALLED_BROWSER)) \
 		$(call chosen,oscar wagtail synapse ihatemoney helpdesk kinto%,$(REAL)/.installed) $(call chosen,gitea,$(REAL)/conda/bin/gitea) \
-		$(call chosen,parse,$(REAL)/npm/.installed) $(call chosen,%:docker,$(FOR_ENGINE)/.installed-$(ENGINE))
+		$(call chosen,parse,$(REAL)/npm/.installed) $(if $(filter %:docker,$(APPS) $(PAIRS)),$(FOR_ENGINE)/.installed-$(ENGINE)) \
+		$(if $(PAIRS),real-releases)
 	$(call chosen,%:docker,$(ON_ENGINE)) $(BIN)/python tests/real/yardstick.py --keep $(KEEP) $(APPS)
 	$(if $(MOVES),$(BIN)/python tests/real/moves.py --keep $(KEEP) --as $(MOVES) $(filter-out %:docker,$(APPS)))
+	$(if $(PAIRS),$(if $(PAIRS_ON_ENGINE),$(ON_ENGINE)) $(BIN)/python tests/real/since.py --keep $(KEEP) $(PAIRS))
 
 # Predictions against live runs, on an idle machine and without a route out.  ONLY=lock,kinto selects some.
 predictions: install real-packages $(REAL)/.installed $(REAL)/conda/bin/gitea ## Predictions about real programs, against live runs
@@ -43,6 +48,25 @@ real-packages:
 $(REAL)/.installed: tests/real/programs.lock | $(BIN)/python
 	$(BIN)/python -m venv $(REAL)
 	PYTHONPYCACHEPREFIX= $(REAL)/bin/python -m pip install --quiet --disable-pip-version-check --no-input --require-hashes -r $<
+	@touch $@
+
+# Each release has an environment of its own.  The releases of an application share the pins of what they need,
+# unless a release has a file of its own.
+real-releases: $(INSTALLED_DEV)
+	@releases=$$($(BIN)/python tests/real/releases.py $(PAIRS)) && \
+		$(MAKE) --no-print-directory --silent $$(printf '$(REAL)/releases/%s/.installed ' $$releases)
+
+NEEDS_kinto = kinto==$(1) psycopg2-binary sqlalchemy zope.sqlalchemy
+NEEDS_helpdesk = django-helpdesk==$(1) gunicorn psycopg2-binary whitenoise
+NEEDS_ihatemoney = ihatemoney==$(1) gunicorn
+application = $(firstword $(subst -, ,$*))
+environment = $(or $(realpath $(REAL)),$(REAL))/releases/$*
+
+$(REAL)/releases/%/.installed: $(wildcard tests/real/pins/*.txt) | $(BIN)/python
+	$(BIN)/python -m venv --clear --without-pip $(environment)
+	PYTHONPYCACHEPREFIX= $(BIN)/python -m pip --python $(environment)/bin/python \
+		install --quiet --disable-pip-version-check --no-input $(call NEEDS_$(application),$(*:$(application)-%=%)) \
+		--constraint $(firstword $(wildcard tests/real/pins/$*.txt) tests/real/pins/$(application).txt)
 	@touch $@
 
 $(REAL)/conda/bin/gitea:

@@ -1,4 +1,7 @@
-"""Imports Kinto's image and PostgreSQL's into the private engine, from the packages that are installed."""
+"""Imports Kinto's image and PostgreSQL's into the private engine, from the packages that are installed:
+
+python kinto_image.py ENVIRONMENT [IMAGE]
+"""
 
 import os
 import sys
@@ -24,9 +27,10 @@ for name in names:
         names += [one.name for one in needed if one.name not in names]
 
 make_all(client := connect(find_engine()))
+tag = sys.argv[2] if sys.argv[2:] else "kinto:released"
 python = os.path.realpath(sys.executable)
 image(
-    client, "kinto:released", programs=[python], trees=[sysconfig.get_path("stdlib")],
+    client, tag, programs=[python], trees=[sysconfig.get_path("stdlib")],
     files=filter(os.path.exists, files), changes=[f"ENV PYTHONPATH={packages}"],
     texts={"/bin/kinto": f'#!/bin/sh\nexec {python} {Path(sys.argv[1], "bin", "kinto")} "$@"\n'},
 )  # fmt: skip

@@ -1,0 +1,67 @@
+"""The table of ``--since`` on pairs of consecutive releases.
+
+It fails if an unsafe pair is cleared, or if less than five sixths of the verdicts are those of
+``reproduce_releases.py``."""
+
+import argparse
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from checkouts import HERE
+from moves import CELLS
+from rich.console import Console
+from rich.table import Table
+from yardstick import polyarch, record_in
+
+from releases import CHOICES, PAIRS, ROLLBACK, ROLLS_OUT, environment_of, image_of, lay_out, verdict
+
+
+def measure(pair, on, folder):
+    """Whether each stage works, and the seconds that the command took."""
+    if (folder / "old").exists():  # from an earlier time
+        shutil.rmtree(folder)
+    lay_out(pair, folder, on=on)
+    if on == "docker":
+        for release in pair.releases.values():
+            arguments = [HERE / "kinto_image.py", environment_of(release), image_of(release)]
+            subprocess.run([sys.executable, *arguments], check=True)
+    user, start = shlex.join([sys.executable, str(HERE / "journeys.py"), pair.application]), time.monotonic()
+    polyarch(
+        folder / "new", "since.txt",
+        "break", ".", "--on", on, "--tests", user, "--since", "../old", "--json", "since.json",
+    )  # fmt: skip
+    record = record_in(folder / "new", "since")
+    return {row.name: row.works for row in record.moves} if record else {}, time.monotonic() - start
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("pairs", nargs="+", choices=CHOICES)
+    parser.add_argument("--keep", type=Path, default=Path("out/real"))
+    given = parser.parse_args()
+    table = Table("", "since", "truth", "verdict", "rolls back", "verdict", "seconds", box=None)
+    wrong, cleared = [], []
+    for choice in given.pairs:
+        print(f"{choice} …", flush=True)
+        name, _, on = choice.partition(":")
+        pair = PAIRS[name]
+        works, seconds = measure(pair, on or "local", given.keep.resolve() / choice.replace(":", "-"))
+        found = verdict(works) if works else "no answer"
+        rollback = CELLS["yes" if pair.rolls_back else "no"], CELLS[works.get(ROLLBACK, "untried")]
+        table.add_row(choice, pair.old, pair.truth, found, *rollback, f"{seconds:.0f}")
+        if found != pair.truth:
+            wrong.append(choice)
+            cleared += [choice] if found == ROLLS_OUT else []
+    Console(markup=False, width=120).print(table)
+    print(f"The projects, answers and records are in {given.keep}.")
+    if cleared:
+        return f"These are unsafe, but were cleared: {', '.join(cleared)}"
+    return f"These fall short: {', '.join(wrong)}" if 6 * len(wrong) > len(given.pairs) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
