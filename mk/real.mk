@@ -14,7 +14,7 @@
 
 APPS ?= wordpress gitea oscar wagtail synapse ihatemoney helpdesk parse kinto kinto:docker
 MOVES ?= all
-PAIRS ?= kinto-25.0.0:docker ihatemoney-7.2.0
+PAIRS ?= kinto-25.0.0:docker helpdesk-2.4.0 helpdesk-2.6.0 ihatemoney-7.0.0 ihatemoney-7.0.1 ihatemoney-7.2.0
 KEEP ?= out/real
 REAL := .venv-real
 PAIRS_ON_ENGINE = $(filter %:docker,$(PAIRS))
@@ -57,7 +57,7 @@ real-releases: $(INSTALLED_DEV)
 		$(MAKE) --no-print-directory --silent $$(printf '$(REAL)/releases/%s/.installed ' $$releases)
 
 NEEDS_kinto = kinto==$(1) psycopg2-binary sqlalchemy zope.sqlalchemy
-NEEDS_helpdesk = django-helpdesk==$(1) gunicorn psycopg2-binary whitenoise
+NEEDS_helpdesk = django-helpdesk==$(1) gunicorn packaging psycopg2-binary whitenoise
 NEEDS_ihatemoney = ihatemoney==$(1) gunicorn
 application = $(firstword $(subst -, ,$*))
 environment = $(or $(realpath $(REAL)),$(REAL))/releases/$*

@@ -36,6 +36,14 @@ class Pair(NamedTuple):
 _PAIRS = [
     # It replaces the trigger that stamps each record.
     Pair("kinto", "24.1.1", "25.0.0", ROLLS_OUT, rolls_back=True),
+    # Follow-ups gain a column that may be null.
+    Pair("helpdesk", "2.3.3", "2.4.0", ROLLS_OUT, rolls_back=True),
+    # The settings of a user gain a column that may not be null, and whose default only the new code knows.
+    Pair("helpdesk", "2.5.1", "2.6.0", STOP_FIRST, rolls_back=False),
+    # The new column is harmless, but the old Werkzeug cannot check the new one's hashes of passwords.
+    Pair("ihatemoney", "6.1.5", "7.0.0", STOP_FIRST, rolls_back=False),
+    # On SQLite, its migration only records a new revision.
+    Pair("ihatemoney", "7.0.0", "7.0.1", ROLLS_OUT, rolls_back=False),
     # It drops a column that the old code writes with each entry of the history.
     Pair("ihatemoney", "7.1.1", "7.2.0", STOP_FIRST, rolls_back=False),
 ]
