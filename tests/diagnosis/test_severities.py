@@ -165,3 +165,24 @@ def test_code_may_lie_above_the_compose_file(tmp_path):
     (tmp_path / "deploy").mkdir()
     built = SimpleNamespace(what="", volumes=(), container={"build": {"context": ".."}})
     assert Sources(str(tmp_path / "deploy"), [built]).has_hooked_code
+
+
+@pytest.mark.parametrize(("page", "is_offered"), [("/about", True), ("/reads", False), ("/shows", False)])
+def test_a_doubt_never_offers_to_ignore_what_a_page_shows(page, is_offered):
+    def serve(system, path, fields):
+        if path == "/reads":
+            system.calls.append(Timed(Call(system.name, "web", "db", "SELECT FROM letters", 1), 0, 0))
+        if path != "/letters":
+            return {"letters": system.table("letters") if path == "/shows" else []}
+        system.write("letters", "1", state="new", **fields)
+        try:
+            return system.write("stamps", cents=700)
+        except ConnectionError:
+            system.write("letters", "1", state="returned", **fields)
+            system.write("refunds", cents=-700)
+            return 500
+
+    calls = broken(serve, f"GET {page}").record.calls
+    assert any("letters" in entry for gap in calls.gaps for entry in gap.ignore) is is_offered
+    assert ("set ignore" in " ".join(calls.limits)) is is_offered
+    assert calls.unjudged == (POST,)

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from polyarch.core.redaction import MASK, redacted, secrets_in
 from polyarch.core.suggestions import given_options, shell_line
-from polyarch.diagnosis.journeys.saved import OPTIONS, SavedFinding, file_name, qualified_name
+from polyarch.diagnosis.damage import BYPASSED
+from polyarch.diagnosis.journeys.saved import OPTIONS, SavedFinding, file_name
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
@@ -55,7 +56,7 @@ class _Saver:
         self.options = {
             k: v for k, v in {**given_options(), **values}.items() if k in (*OPTIONS, *_NEVER_SAVED)
         }
-        self.names: list[str] = []
+        self.written: dict[Path, SavedFinding] = {}
 
     def save(self, finding: Finding) -> Finding:
         """The finding with a command that fits a line."""
@@ -69,24 +70,20 @@ class _Saver:
         saved = self._described(finding)
         if not self.found.only_writes:
             return replace(finding, repeat=self._in_the_cache(finding, saved), command=finding.repeat)
-        self.names.append(self._name(finding))
-        file = private_folder(self.project) / f"{self.names[-1]}.json"
-        write_file(file, _encoded(saved))
+        file = private_folder(self.project) / f"{file_name(finding)}.json"
+        self._write(file, saved)
         command = self._replay(os.path.relpath(file), self.options)
         if len(command) <= _LINE:
             return replace(finding, repeat=command)
         return replace(finding, repeat=self._in_the_cache(finding, saved), command=command)
 
-    def _name(self, finding: Finding) -> str:
-        """The plain name belongs to the first write with these words, so that no other request inherits it
-        after a repair."""
-        plain, qualified = file_name(finding, ()), qualified_name(finding)
-        writes = (write.request for write in (self.found.calls.tested if self.found.calls else ()))
-        namesakes = (name for name in writes if file_name(replace(finding, request=name), ()) == plain)
-        owner = next(namesakes, finding.request)
-        is_its_own = finding.request == owner and finding.other in ("", owner)
-        was_qualified = (private_folder(self.project) / f"{qualified}.json").exists()
-        return plain if is_its_own and plain not in self.names and not was_qualified else qualified
+    def _write(self, file: Path, saved: SavedFinding) -> None:
+        """Findings that one replay decides share a file.  It must remember a bypassed refusal, so that a
+        deleted check is no repair."""
+        first = self.written.get(file)
+        if first is None or BYPASSED in {*saved.damage} - {*first.damage}:
+            self.written[file] = saved
+            write_file(file, _encoded(saved))
 
     def _described(self, one: Finding) -> SavedFinding:
         return SavedFinding(
@@ -102,11 +99,13 @@ class _Saver:
     def _in_the_cache(self, finding: Finding, saved: SavedFinding) -> str:
         kept = {k: v for k, v in self.options.items() if k in OPTIONS and not _has_a_secret(str(v))}
         path = "" if self.program else os.path.abspath(self.system.file)
-        text = _encoded(replace(saved, system=path, options=kept, quick=saved.quick and not saved.parts))
-        name = f"{file_name(finding, ())}-{hashlib.sha256(text.encode()).hexdigest()[:6]}"
+        saved = replace(saved, system=path, options=kept, quick=saved.quick and not saved.parts)
+        system = path or (str(self.project), redacted(self.program))
+        how = saved.on, saved.front, saved.parts, saved.quick, saved.rewinds, saved.sealed
+        name = file_name(finding, system, sorted(kept.items()), how)
         file = cached_finding(name)
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        write_file(file, text)
+        self._write(file, saved)
         return self._replay(name, {k: v for k, v in self.options.items() if k not in kept})
 
     def _replay(self, name: str, options: Mapping[str, Any]) -> str:

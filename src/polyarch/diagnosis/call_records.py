@@ -225,6 +225,15 @@ class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
             new.append(replace(gap, kinds=kinds))
         return self.with_gaps(new)
 
+    def without_offers(self, gaps: Sequence[Gap]) -> Calls:
+        """The record, in which these of its gaps name no entries of ``ignore``."""
+        bare = {gap.reason + ignoring(gap.ignore): gap.reason for gap in gaps}
+        return replace(
+            self,
+            gaps=tuple(replace(gap, ignore=()) if gap in gaps else gap for gap in self.gaps),
+            limits=tuple(dict.fromkeys(bare.get(limit, limit) for limit in self.limits)),
+        )
+
     def with_limit(self, sentence: str) -> Calls:
         """The record with a further limit."""
         return replace(self, limits=(*self.limits, sentence))

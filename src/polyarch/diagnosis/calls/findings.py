@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from polyarch.diagnosis.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, RACE, SQLITE, Aim, Call
 from polyarch.diagnosis.call_records import Race, ignoring
 from polyarch.diagnosis.calls.aftermath import Aftermath
-from polyarch.diagnosis.calls.harm import is_on_a_page
+from polyarch.diagnosis.calls.on_pages import is_on_a_page
 from polyarch.diagnosis.calls.pairs import Pair
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.rows import changed_rows
@@ -31,6 +31,7 @@ from polyarch.diagnosis.checkers.repeats import HalfRepeat
 from polyarch.diagnosis.checkers.wording import name_of
 from polyarch.diagnosis.checkers.work import Item, differences
 from polyarch.diagnosis.damage import BYPASSED, MIXED_UP, SERVER_ERROR, UNNOTICED, damage_of
+from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import RACE_ERROR, Finding, Kind, Moment
 from polyarch.diagnosis.runner.learning import Request
@@ -259,7 +260,8 @@ def _silenced_by(request: Request, wrong: Sequence[Item], done: Sequence[Item] =
     """Half-done work is silenced by either half.  What a page shows must be exact."""
     halves = [wrong, [*done, *(one for one in wrong if one.state != "missing")]] if done else [wrong]
     places = {item.kind.place for item in (*wrong, *done)}
-    visible = {place for place in places if is_on_a_page(request, place)}
+    steps = request.journey.shown if isinstance(request, Shown) else ()
+    visible = {place for place in places if is_on_a_page(steps, place)}
     halves = [half for half in halves if not any(item.kind.place in visible for item in half)]
     if not halves:
         return ""

@@ -8,18 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from polyarch.diagnosis.checkers.repeats import has_an_amount
-from polyarch.diagnosis.checkers.sequences import shows, stored_values
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.usual.effects import Comparison, Pattern
-from polyarch.diagnosis.usual.facts import Fact, Kind, Place
+from polyarch.diagnosis.usual.facts import Fact, Kind
 from polyarch.diagnosis.usual.requests import Usual
 
 _PASSIVE = ("row", "document", "file", "line")
 """A further key may be a lock, and a further entry a job."""
-_SHORTEST = 3
-"""Characters of a text that is not in a row by chance."""
 
 
 def is_mere_surplus(
@@ -64,28 +61,10 @@ def _is_a_leftover(requests: Sequence[Shown], compared: Comparison, kind: Kind) 
     facts = [*compared.matched, *compared.strays]
     archived = {cell for fact in facts if fact.kind.verb == "delete" for cell in fact.cells}
     cells = frozenset(cell for fact in facts if fact.kind == kind for cell in fact.cells)
-    entered = {value for request in requests for value in _entered(request)}
+    entered = {value for request in requests for value in request.entered}
     numbers = {(name, value) for request in requests for name, value in request.form.fields}
     for column, value in cells:
         if value in entered or (isinstance(value, float) and (column, f"{value:g}") in numbers):
             return False
     is_marked = any(fact.is_marked for fact in facts if fact.kind == kind)
     return not is_marked and not has_an_amount(kind, cells - archived)
-
-
-def _entered(request: Shown) -> set[str]:
-    texts = {value for _, value in request.form.fields if len(value) >= _SHORTEST}
-    return set() if request.is_read else texts - {"true", "false"}
-
-
-def is_on_a_page(request: Request, place: Place) -> bool:
-    """Whether a page of the journey reads this data, or shows what the user has entered there."""
-    if not isinstance(request, Shown):
-        return False
-    values = _entered(request) & stored_values(request.seen, place)
-    for page in (step for step in request.journey.shown if step.is_a_page and step is not request):
-        if any(place.is_named_by(call) and call not in page.usual.writes for call in page.calls):
-            return True
-        if page.at > request.at and any(shows(page.response.body, value) for value in values):
-            return True
-    return False

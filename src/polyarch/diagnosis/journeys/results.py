@@ -11,6 +11,7 @@ from polyarch.diagnosis.aims import RACE
 from polyarch.diagnosis.baseline import is_new, knows_damage, was_examined, weaker_than
 from polyarch.diagnosis.call_records import Calls, Gap, Tested, Writes
 from polyarch.diagnosis.calls.coverage import unmatched_once
+from polyarch.diagnosis.calls.on_pages import without_offers_for_pages
 from polyarch.diagnosis.calls.overlaps import Raced
 from polyarch.diagnosis.calls.pairs import route_of
 from polyarch.diagnosis.checkers.outside import gaps_outside
@@ -112,7 +113,8 @@ class Results:
         shown = (one.name for one in self.writes if one.name in planned or not one.script)
         names = dict.fromkeys([*shown, *planned, *(gap.request for gap in calls.gaps)])
         calls = replace(calls, tested=tuple(map(self._tested, names)))
-        return calls.with_new_gaps(self._without_evidence(calls))
+        calls = calls.with_new_gaps(self._without_evidence(calls))
+        return without_offers_for_pages(calls, self.playing.watcher.journey.shown)
 
     def _tested(self, name: str) -> Tested:
         results = (result for loop in self.loops for result in loop.results)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-from collections.abc import Collection
 from pathlib import Path
 from typing import Any, Literal
 
@@ -17,9 +16,11 @@ import msgspec
 
 from polyarch.core.records import Record
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.record import Finding, Kind
+from polyarch.diagnosis.aims import LOST_REPLY, RACE
+from polyarch.diagnosis.invariants import CAUSE as INVARIANT
+from polyarch.diagnosis.record import OF_WRITES, Finding, Kind
 from polyarch.experiment.results.stored import FINDING
-from polyarch.own_systems.workload.recording.links import route_words, unused
+from polyarch.own_systems.workload.recording.links import route_words
 
 OPTIONS = ("ask", "final", "seed", "rate", "latency", "place", "setup", "replicas", "replicated", "keep")
 """Those that a finding in the cache may hold."""
@@ -66,19 +67,23 @@ class SavedFinding(Record, frozen=True, kw_only=True, omit_defaults=True):
         )  # fmt: skip
 
 
-def file_name(finding: Finding, taken: Collection[str]) -> str:
-    """``race-bookings``"""
-    route = redacted(finding.request).partition(" ")[2].partition(" ")[0]
+def file_name(finding: Finding, *setting: object) -> str:
+    """``race-bookings``, with a checksum unless these words say everything.  It depends only on what
+    ``replay`` asks, and so neither on other findings nor on the damage or the severity.  ``setting``: what
+    else must tell two files apart."""
+    requests = sorted({redacted(name) for name in (finding.request, finding.other) if name})
+    route = requests[0].partition(" ")[2].partition(" ")[0] if requests else ""
     words = route_words(
         route or f"/{finding.part}/{finding.cause.partition(' ')[0] if finding.move else finding.fault}"
     )
-    return unused("-".join([finding.move or finding.kind, *words])[:_LONGEST_NAME], taken, "-")
-
-
-def qualified_name(finding: Finding) -> str:
-    """``race-bookings-3fa2``, which depends on no other finding."""
-    identity = finding.request, finding.other, finding.cause, finding.severity, *sorted(finding.damage)
-    return f"{file_name(finding, ())}-{hashlib.sha256(redacted(repr(identity)).encode()).hexdigest()[:4]}"
+    name = "-".join([finding.move or finding.kind, *words])
+    question: tuple[object, ...] = finding.kind, finding.fault, requests
+    if finding.move or not finding.call or finding.kind not in OF_WRITES or finding.cause == INVARIANT:
+        question += finding.move, finding.cause, finding.service, finding.part
+    spelled = finding.kind, RACE if finding.kind == RACE else LOST_REPLY, [f"POST /{'/'.join(words)}"]
+    if question == spelled and not setting and len(name) <= _LONGEST_NAME:
+        return name
+    return f"{name[:_LONGEST_NAME]}-{hashlib.sha256(repr((question, setting)).encode()).hexdigest()[:6]}"
 
 
 def read_finding(file: Path, *, is_cached: bool = False) -> SavedFinding:

@@ -39,6 +39,8 @@ _GENERATED = re.compile(r"(?!\d{4}-\d\d-\d\d)(?=.*\d)(?:[\w:-]{12,}|[a-z]+_\w+|[
 """An id such as a UUID, ``evt_7`` or ``RF-1041``, but neither a date nor a small number."""
 _MOST_IDS = 20
 """Each is sought in all changed rows, and an import may send thousands."""
+_SHORTEST = 3
+"""Characters of a text that is not in a row by chance."""
 _NEAR = 20
 """Requests before a write among which its page is sought.  A browser fetches much beside each page."""
 
@@ -165,6 +167,12 @@ class Shown(Request):
             fields=tuple((one.name, one.value) for one in values if one.part != "path"),
             known=frozenset(one.value for one in values if first_stored.get(one.value, self.at) < self.at),
         )
+
+    @property
+    def entered(self) -> set[str]:
+        """The texts that its user has sent to be stored."""
+        texts = {value for _, value in self.form.fields if len(value) >= _SHORTEST}
+        return set() if self.is_read else texts - {"true", "false"}
 
     @functools.cached_property
     def is_login(self) -> bool:

@@ -1,0 +1,63 @@
+"""A finding keeps the name of its file, whatever else a run finds."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from polyarch.api.saving import with_saved_findings
+from polyarch.diagnosis.damage import BYPASSED
+from polyarch.diagnosis.journeys.saved import read_finding
+from polyarch.diagnosis.record import Diagnosis, Finding
+
+SEAT = Finding(
+    kind="race", part="db", fault="race", cause="race", service="web", request="POST /seat",
+    other="POST /seat", call="POST /seat: web>db INSERT INTO seats", evidence="", repeat="", advice="",
+    damage=("a",),
+)  # fmt: skip
+LEAVE = replace(SEAT, other="DELETE /seat")
+NAMESAKE = replace(SEAT, request="POST /7/seat", other="POST /7/seat")
+TWICE = replace(SEAT, kind="twice", fault="mute", cause="retry", other="")
+
+
+@pytest.fixture(params=["project", "cache"])
+def commands(request, tmp_path, monkeypatch):
+    """Each run begins in a fresh checkout, as in a CI."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    description = SimpleNamespace(root=str(tmp_path), sealed=False)
+    system = SimpleNamespace(description=description, file="compose.yaml", front="", values={})
+    question = SimpleNamespace(architecture=system, job=SimpleNamespace(values={}), runtime="local")
+
+    def run(*findings, journey=()):
+        for file in tmp_path.rglob("*.json"):
+            file.unlink()
+        found = Diagnosis(
+            system="", front="", requests=(), parts=(), run=None, findings=findings,
+            only_writes=request.param == "project",
+        )  # fmt: skip
+        return [finding.repeat for finding in with_saved_findings(found, question, journey).findings]
+
+    return run
+
+
+def test_a_name_depends_on_no_other_finding(commands):
+    findings = SEAT, LEAVE, NAMESAKE, TWICE, replace(TWICE, fault="partition")
+    together = commands(*findings)
+    assert len({*together}) == len(findings)
+    assert commands(*findings[::-1]) == together[::-1]
+    assert [commands(finding)[0] for finding in findings] == together
+
+
+def test_a_name_outlasts_what_varies_between_runs(commands):
+    held = replace(LEAVE, request=LEAVE.other, other=LEAVE.request, call="DELETE /seat: web>db COMMIT")
+    varied = replace(held, damage=("a", "b"), severity="warning")
+    assert commands(varied, journey=[{"ask": "GET /?nonce=2"}]) == commands(LEAVE)
+
+
+def test_a_shared_file_remembers_the_bypassed_refusal(commands):
+    bypass = replace(SEAT, damage=("b", BYPASSED))
+    assert len({*commands(SEAT, bypass, replace(SEAT, damage=("c",)))}) == 1
+    [file] = Path().rglob("*.json")
+    assert read_finding(file, is_cached=True).damage == bypass.damage
