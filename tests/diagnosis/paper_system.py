@@ -142,9 +142,9 @@ class PaperSystem:
                 *(("db", table, "row") if key else ("web", table, "file")),
                 key,
                 old and json.dumps(old),
-                json.dumps(row),
+                None if row is None else json.dumps(row),
             )
-            for (table, key), row in self.rows.items()
-            if (old := before.get((table, key))) != row
+            for table, key in {**self.rows, **before}
+            if (old := before.get((table, key))) != (row := self.rows.get((table, key)))
         )
         return replace(seen, calls=tuple(self.calls), changes=tuple(changes))

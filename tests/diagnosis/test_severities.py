@@ -12,7 +12,7 @@ from polyarch.diagnosis.baseline import is_new
 from polyarch.diagnosis.call_records import Calls, Unguarded
 from polyarch.diagnosis.damage import BYPASSED, merged_by
 from polyarch.diagnosis.journeys.lines import Sources
-from polyarch.diagnosis.kinds import faults, repeats
+from polyarch.diagnosis.kinds import faults, races, repeats
 from polyarch.diagnosis.observation import Timed
 from polyarch.diagnosis.record import ChangedRow, Diagnosis, Finding
 from polyarch.diagnosis.repairs import has_lost_its_check
@@ -186,3 +186,68 @@ def test_a_doubt_never_offers_to_ignore_what_a_page_shows(page, is_offered):
     assert any("letters" in entry for gap in calls.gaps for entry in gap.ignore) is is_offered
     assert ("set ignore" in " ".join(calls.limits)) is is_offered
     assert calls.unjudged == (POST,)
+
+
+@pytest.mark.parametrize(
+    ("people", "cookie", "is_wedged", "severity"),
+    [
+        ("aa", {"cookie": "session=1"}, False, "warning"),
+        ("aa", {"cookie": "session=1"}, True, "error"),
+        ("ab", {"cookie": "session=1"}, False, "error"),
+        ("aa", {}, False, "error"),
+    ],
+)
+def test_a_conflict_between_one_persons_requests_is_a_warning_if_the_retry_works(
+    people, cookie, is_wedged, severity
+):
+    def serve(system, path, fields):
+        before = dict(system.rows)
+        system.write("drafts", "1", **{**system.rows["drafts", "1"], path[1:]: "set"})
+        system.write("drafts", "2", **{**system.rows["drafts", "2"], path[1:]: "set"})
+        plan = system.plans[-1] if system.plans else None
+        if plan is None or not plan.aims or plan.sent[0] == plan.sent[1]:
+            return {}
+        if system.calls[-1].struck or system.calls[-2].struck or (is_wedged and not system.aims):
+            system.rows = before
+            return 500
+        return {}
+
+    system = PaperSystem(serve)
+    system.rows = {("drafts", key): {"title": "", "body": ""} for key in "12"}
+    for person, line in zip(people, ("PUT /title", "PUT /body")):
+        system.show(line, **cookie).person = person
+    found = system.test(races.KIND).record.findings
+    assert {(finding.cause, finding.severity) for finding in found} == {("race-error", severity)}
+
+
+@pytest.mark.parametrize(
+    ("table", "cells", "page", "severity"),
+    [
+        ("remarks", {}, "/about", "warning"),
+        ("remarks", {}, "/remarks", "error"),
+        ("remarks", {"cents": 700}, "/about", "error"),
+        ("letters", {}, "/about", "error"),
+    ],
+)
+def test_a_row_that_outlives_its_deleted_owner_is_a_leftover(table, cells, page, severity):
+    def serve(system, path, fields):
+        if path == page:
+            return {"rows": system.table(path[1:])}
+        if ("letters", "1") not in system.rows:
+            return 404
+        system.write("letters", "1", last=path)
+        if path == "/remark":
+            system.write(table, "9", **fields, **cells)
+        else:  # in an overlap, the other's row comes too late to be deleted
+            system.write(table, "8")  # the statement that deletes them
+            is_overlap = any(call.struck for call in system.calls)
+            system.rows = {key: row for key, row in system.rows.items() if is_overlap and key[1] == "9"}
+        return {}
+
+    system = PaperSystem(serve)
+    system.rows["letters", "1"] = {"last": ""}
+    system.show("POST /remark", {"text": "Urgent"})
+    system.show("DELETE /letter")
+    system.show(f"GET {page}")
+    found = system.test(races.KIND).record.findings
+    assert [finding.severity for finding in found if finding.request == "POST /remark"] == [severity]

@@ -48,7 +48,7 @@ def test_planted_secrets_appear_in_no_output(tmp_path, monkeypatch, seed):
     )
     assert "(POST /pay?*=***)\n" in printed
     assert re.search("check these typed values.*street=Mill Lane", printed)
-    assert "Mill Lane" in Path(".polyarch/race-pay.json").read_text()
+    assert "Mill Lane" in next(Path(".polyarch").glob("race-pay-*.json")).read_text()
 
     outputs = {"terminal": printed}
     saved = [file for file in Path(".polyarch").iterdir() if file.suffix in (".json", ".yaml")]

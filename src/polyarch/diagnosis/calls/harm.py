@@ -62,9 +62,19 @@ def _is_a_leftover(requests: Sequence[Shown], compared: Comparison, kind: Kind) 
     archived = {cell for fact in facts if fact.kind.verb == "delete" for cell in fact.cells}
     cells = frozenset(cell for fact in facts if fact.kind == kind for cell in fact.cells)
     entered = {value for request in requests for value in request.entered}
+    if _has_outlived_its_owner(requests, compared, kind):
+        entered = set()
     numbers = {(name, value) for request in requests for name, value in request.form.fields}
     for column, value in cells:
         if value in entered or (isinstance(value, float) and (column, f"{value:g}") in numbers):
             return False
     is_marked = any(fact.is_marked for fact in facts if fact.kind == kind)
     return not is_marked and not has_an_amount(kind, cells - archived)
+
+
+def _has_outlived_its_owner(requests: Sequence[Shown], compared: Comparison, kind: Kind) -> bool:
+    """Whether one request deletes an object, and in a serial order takes the other's row with it.  Nobody
+    expects that text to stay.  A row in a table that has lost one may be the object itself, made anew."""
+    emptied = {fact.kind.place for fact in compared.matched if fact.kind.verb == "delete"}
+    are_different = len({request.name for request in requests}) > 1
+    return are_different and not compared.rows(kind)[0] and bool(emptied) and kind.place not in emptied

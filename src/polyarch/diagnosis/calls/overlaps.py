@@ -15,6 +15,7 @@ from polyarch.diagnosis.calls.harm import is_mere_surplus
 from polyarch.diagnosis.calls.pairs import Pair
 from polyarch.diagnosis.checkers.races import Overlap, accepted_in, errors_in, judge_race, unsteady_work
 from polyarch.diagnosis.damage import BYPASSED
+from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.loop.notes import Notes
 from polyarch.diagnosis.loop.steps import (
     Abandon,
@@ -198,6 +199,21 @@ def _is_only_refused(orders: Sequence[Usual], seen: Observation) -> bool:
     return seen.is_double_click or any(accepted_in(order.samples[0]) <= accepted_in(seen) for order in orders)
 
 
+def _works_when_retried(pair: Pair, plan: Plan) -> Steps[bool]:
+    """Whether a person has only got in their own way, and succeeds at the second attempt."""
+    steps = [sent.request for sent in pair.sent if isinstance(sent.request, Shown)]
+    is_known = all({"cookie", "authorization"} & {*step.headers} for step in steps)
+    if len(steps) != 2 or steps[0].person != steps[1].person or not is_known:
+        return False
+
+    def failed(seen: Observation) -> list[Shown]:
+        return [step for step, answer in zip(steps, seen.answers) if answer.status.startswith("5")]
+
+    seen = yield from Observe(plan, sequel=failed)
+    is_half_done = seen.is_valid and accepted_in(seen).total() == 1
+    return is_half_done and [page.is_accepted for page in seen.pages] == [True]
+
+
 def _may_be_harmless(pair: Pair, orders: Sequence[Usual], seen: Observation, found: Overlap) -> bool:
     if found.reads or not found.wrong or BYPASSED in race_damage(seen, found):
         return False
@@ -246,8 +262,9 @@ def _confirm(
             scope, plan, pair.orders, later, seen, again.wrong, may_be_harmless=is_still_mild
         )
         has_recovered = seen.rewound and not (seen.recovery.ended or seen.recovery.cure)
-        if again.errors and has_recovered and _is_only_refused(orders, seen):
-            after = after._replace(severity="warning")  # the data is that of a serial order
+        if again.errors and has_recovered and not after.sentence:  # the data is that of a serial order
+            is_harmless = _is_only_refused(orders, seen) or (yield from _works_when_retried(pair, plan))
+            after = after._replace(severity="warning" if is_harmless else "error")
         return after.applied(race_finding(pair, seen, again, scope.repeat))
 
     gaps = undecided(notes, pair, "a wrong result did not repeat", [item.ignore for item in first.wrong])
