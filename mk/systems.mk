@@ -13,7 +13,7 @@ systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS) ## Other people's programs, run 
 $(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 	@echo "Installing into $(PROGRAMS) (once; about 200 MB)"
 	$(BIN)/python -m venv --clear $(PROGRAMS)
-	$(PIP_PROGRAMS) -r requirements/systems.lock
+	PYTHONPYCACHEPREFIX= $(PIP_PROGRAMS) -r requirements/systems.lock
 	@for name in $(SERVERS); do PATH="$$PATH:/usr/sbin" command -v $$name >/dev/null || { \
 		test -n "$(CONDA)" || { echo "polyarch: install $$name first (apt-get install $(SERVERS))" >&2; exit 1; }; \
 		echo "There is no $$name on this machine: conda-forge's are taken"; \
