@@ -110,6 +110,7 @@ class Stores:
             with contextlib.suppress(ComponentError, OSError):  # without a proof, it counts as shared
                 feed.why_shared = await operations.why_shared(f"{name}-0", self._ports[name])
         feed.may_instrument = not feed.why_shared
+        feed.avoids_triggers = bool(self.subject.description.old_tree)
         return feed
 
     def port_of(self, name: str) -> int:

@@ -143,11 +143,21 @@ class Service(Record, frozen=True, kw_only=True):
     delay: float = 0.0
     """Seconds by which each of its calls is delayed, from its start on."""
     has_spare: bool = False
-    """Whether its second instance starts only when an experiment asks for it."""
+    """Whether its further instances start only when an experiment asks for them."""
+    newer: Service | None = None
+    """The version that those instances run, if the first runs an older one."""
+    is_older: bool = False
+    """Whether this is its definition in the old version of the project."""
+    is_added: bool = False
+    """Whether the old version lacks it, so that its first instance never starts."""
 
     def is_spare(self, process: str) -> bool:
-        """Whether this is that instance."""
-        return self.has_spare and process == f"{self.name}-1"
+        """Whether this instance waits for an experiment."""
+        return self.has_spare and (self.is_added or process != f"{self.name}-0")
+
+    def of_instance(self, index: int) -> Service:
+        """The definition that an instance runs."""
+        return self.newer if self.newer and index else self
 
     @property
     def declares_ports(self) -> bool:
@@ -205,6 +215,8 @@ class Project(Record, frozen=True, kw_only=True):
     """Compose's model of its networks, volumes, secrets and configs."""
     allow: tuple[str, ...] = ()
     """What the user consents to, such as ``privileged``."""
+    old_tree: str = ""
+    """As in its description."""
 
 
 class ReplicaAlias(Record, frozen=True):
@@ -249,6 +261,13 @@ class Description(Record, frozen=True, kw_only=True):
     replica_alias: ReplicaAlias | None = None
     skips_syncs: bool = False
     """Whether it meets neither a power cut nor a measurement, so that nothing need wait for the disk."""
+    old_tree: str = ""
+    """The folder of an old version, which is protected like ``root``."""
+
+    @property
+    def definitions(self) -> list[Service]:
+        """Its services, each in all versions that it has."""
+        return [version for service in self.services for version in (service, service.newer) if version]
 
 
 def omissions(description: Description, error: str = "") -> str:

@@ -28,6 +28,7 @@ KEYS = {
     "promises",
     "ignore",
     "once",
+    "migration",
     "read_replica",
     "invariants",
 }

@@ -40,9 +40,16 @@ def doubled(description: Description, programs: Collection[str], delay: float) -
         else service
         for service in description.services
     ]
-    if programs and not is_compose_file(description.file):  # they share the project, but no other files
-        project = Volume(source=description.root, target=description.root)
-        services = [replace(service, volumes=(project, *service.volumes)) for service in services]
+    description = replace(description, services=tuple(services))
+    return sharing_the_project(description) if programs else description
+
+
+def sharing_the_project(description: Description) -> Description:
+    """The instances of a Procfile's programs share the project, but no other files."""
+    if is_compose_file(description.file):
+        return description
+    project = Volume(source=description.root, target=description.root)
+    services = (replace(service, volumes=(project, *service.volumes)) for service in description.services)
     return replace(description, services=tuple(services))
 
 

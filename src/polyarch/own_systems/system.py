@@ -36,8 +36,9 @@ from polyarch.own_systems.readers.detect import described, is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
-from polyarch.own_systems.spares import delays_in, doubled
+from polyarch.own_systems.spares import delays_in, doubled, sharing_the_project
 from polyarch.own_systems.stand_ins.records import RESEND
+from polyarch.own_systems.versions.merging import both_versions
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.user import User
 from polyarch.runtimes.base import SessionError
@@ -66,6 +67,10 @@ class OwnSystem(Architecture):
     doubled = tuple[str, ...]()
     """The programs that have a second instance.  It is a spare, unless there is a ``start_delay``."""
     start_delay = 0.0
+    old_version: Description | None = None
+    """The version that runs first.  Each program then has spares, which run the present one."""
+    tasks = tuple[str, ...]()
+    """The services that are known to end by themselves."""
 
     file: str = parameter("", "a Compose file, a Procfile, or a command line")
     front: str = parameter("", "the service that users talk to")
@@ -115,6 +120,8 @@ class OwnSystem(Architecture):
         if self.replicas:
             description = with_replicas(description, self.replicated or front, self.replicas)
         description = doubled(description, self.doubled, self.start_delay)
+        if self.old_version:
+            description = both_versions(self.old_version, sharing_the_project(description), front, self.tasks)
         return kept_for(self.keep, change(description, self.setup, front))
 
     @property

@@ -114,6 +114,8 @@ class Feed:
         self.store, self.path, self.login = store, path, login
         self.may_instrument = False
         """Whether its data is the run's own copy, which may be given triggers and be rewound."""
+        self.avoids_triggers = False
+        """Whether a migration will come, which a trigger might break."""
         self.why_shared = "its data may not belong to the run"
         self.history: History[Item] = History()
         self.hidden: dict[str, str] = {}

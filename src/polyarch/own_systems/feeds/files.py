@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import stat
 import sys
 import threading
 from collections.abc import Collection, Sequence
@@ -30,9 +31,9 @@ class Files:
         self.history: History[tuple[str, str, Entry]] = History()
         self.lock = threading.Lock()
 
-    def changes(self, folders: Sequence[Folder]) -> dict[str, Any]:
+    def changes(self, folders: Sequence[Folder], *, in_full: bool = False) -> dict[str, Any]:
         """The ``changes`` and the ``databases``, each with its store first; what is ``hidden``, with the
-        reasons; and the number of the current ``state``."""
+        reasons; and the number of the current ``state``.  ``in_full`` adds all ``files`` and ``columns``."""
         os.makedirs(self.scratch, exist_ok=True)
         found, hidden = list[tuple[object, ...]](), dict[str, str]()
         with self.lock:
@@ -46,7 +47,18 @@ class Files:
                 for tree in self.trees.values()
                 for name in tree.databases
             ]
-            return {"changes": found, "hidden": hidden, "state": self.history.mark(), "databases": databases}
+            seen = {"changes": found, "hidden": hidden, "state": self.history.mark(), "databases": databases}
+            return seen | self._inventory() if in_full else seen
+
+    def _inventory(self) -> dict[str, Any]:
+        files, columns = [], []
+        for tree in self.trees.values():
+            for name, entry in tree.entries.items():
+                if not stat.S_ISDIR(entry.mode):
+                    files.append((tree.folder.store, tree.folder.show(name), entry.is_database))
+                if entry.is_database and entry.chunks:
+                    columns += tree.database(name).columns()
+        return {"files": files, "columns": columns}
 
     def rewind(self, state: int, products: Collection[str] = (), below: str = "") -> dict[str, Any]:
         """Go from the state of the latest look to another.  Returns the ``state`` reached, and the reasons
@@ -76,7 +88,7 @@ if __name__ == "__main__":
     files = Files(sys.argv[1], syncs=True)
     for request in map(json.loads, sys.stdin):
         if "folders" in request:
-            answer = files.changes([Folder(*one) for one in request["folders"]])
+            answer = files.changes([Folder(*one) for one in request["folders"]], in_full=request["in_full"])
         else:
             answer = files.rewind(**request)
         print(json.dumps(answer), flush=True)

@@ -108,6 +108,7 @@ class Sql(Feed):
         with contextlib.suppress(Exception):  # each library has its own for a missing privilege
             if (
                 self.may_instrument
+                and not self.avoids_triggers
                 and table.place not in self.were_copied
                 and await self._add_triggers(table)
             ):

@@ -67,6 +67,13 @@ class Database:
         self.chunks = chunks
         return rows
 
+    def columns(self) -> list[tuple[str, str, str]]:
+        """The table, the name and the type of each."""
+        text = """SELECT t.name, c.name, c.type FROM sqlite_master t, pragma_table_info(t.name) c
+        WHERE t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.sql NOT LIKE 'CREATE VIRTUAL%'"""
+        with contextlib.closing(sqlite3.connect(self.copy)) as database:
+            return database.execute(text).fetchall()
+
     def reset(self, chunks: Chunks) -> None:
         """Give the copy other contents."""
         with opened(self.copy, os.O_RDWR | os.O_CREAT) as file:

@@ -86,7 +86,7 @@ class Mounts:
                 image.files.add(target, Path(source))
                 return Volume(source=source, target=target, read_only=is_read_only)
             self.notes.add(place, f"{entry.get('given', source)} does not exist: an empty folder is there")
-            return Volume(source="", target=target, name=_name_for(source), read_only=is_read_only)
+            return Volume(source="", target=target, name=name_for(source), read_only=is_read_only)
         elif kind == "tmpfs":
             return Volume(source="", target=target, read_only=is_read_only, tmpfs=True)
         elif kind in ("volume", "cluster"):
@@ -132,7 +132,7 @@ class Mounts:
         return found
 
 
-def _name_for(folder: str) -> str:
+def name_for(folder: str) -> str:
     """The name of the volume that stands for a folder of the machine."""
     return folder.strip("/").replace("/", "-")[-200:]
 
@@ -169,7 +169,7 @@ def with_own_folders(
                 notes.add(
                     told.map("volumes").at(target), f"{program.what} begins with no data: {given} is not used"
                 )
-                volumes[target] = Volume(source="", target=target, name=_name_for(given))
+                volumes[target] = Volume(source="", target=target, name=name_for(given))
         if not around:
             volumes[own] = Volume(source="", target=own)
     return tuple(volumes[target] for target in sorted(volumes))

@@ -155,9 +155,13 @@ class Lab(Commander):
         """The files that a process has written outside its volumes."""
         return list(await self.ask("own_files", process=process))
 
-    async def written(self, services: Sequence[str]) -> Any:
+    async def run_task(self, process: str) -> Ended:
+        """Run a one-off service to its end."""
+        return msgspec.convert(await self.ask("run_task", process=process), Ended)
+
+    async def written(self, services: Sequence[str], *, in_full: bool = False) -> Any:
         """What has changed in the files of these services since the last call."""
-        return await self.ask("written", services=services)
+        return await self.ask("written", services=services, in_full=in_full)
 
     async def rewind_files(self, state: int, products: Sequence[str], below: str = "") -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""

@@ -36,9 +36,9 @@ class Data:
             if folder.root != "/" and not f"{folder.path}/".startswith(shared):
                 yield from (os.path.join(folder.path, name) for name, _ in folder.files() if name)
 
-    async def do_written(self, services: list[str]) -> object:
+    async def do_written(self, services: list[str], in_full: bool) -> object:
         folders = written_folders(self.disks, self.description, services)
-        return await asyncio.to_thread(self.files.changes, folders)
+        return await asyncio.to_thread(self.files.changes, folders, in_full=in_full)
 
     async def do_transactions(self, process: str, told: dict[str, Any]) -> object:
         return await asyncio.to_thread(self.tracers.ask, self.instances[process], told)

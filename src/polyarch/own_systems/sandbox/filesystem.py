@@ -233,7 +233,7 @@ def make_volumes(description: Description, folder: Path) -> Volumes:
     """Create copy-on-write views of all mounted files and folders, which are shared between services."""
     made: Volumes = {}
     folder.mkdir()
-    for service, volume in ((s, volume) for s in description.services for volume in s.volumes):
+    for service, volume in ((s, volume) for s in description.definitions for volume in s.volumes):
         key = _key(service, volume)
         if key in made:
             continue
@@ -282,8 +282,8 @@ def make_view(
         (file := folder / f"replaced{number}").write_bytes(content)
         file.chmod(0o644)
         covers.append((str(file), path))
-    needed = [description.root, sys.prefix, sys.base_prefix]
-    for each in description.services:
+    needed = [description.root, description.old_tree, sys.prefix, sys.base_prefix]
+    for each in description.definitions:
         needed += [each.folder, *each.command, *each.environment.get("PATH", "").split(os.pathsep)]
     ours, its = socket.socketpair()
     pid = os.fork()

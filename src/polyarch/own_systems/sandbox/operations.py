@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any, Protocol
 
 from polyarch.core.records import Record
+from polyarch.own_systems.sandbox.messages import Ended
 from polyarch.runtimes.links.ledger import told
 from polyarch.runtimes.links.wires import Wires
 
@@ -63,7 +64,10 @@ class Operations(Protocol):
     async def own_files(self, process: str) -> list[str]:
         """The files that a process has written outside its volumes."""
 
-    async def written(self, services: Sequence[str]) -> Any:
+    async def run_task(self, process: str) -> Ended:
+        """Run a one-off service to its end, whether or not it has run before."""
+
+    async def written(self, services: Sequence[str], *, in_full: bool = False) -> Any:
         """What has changed in the files of these services since the last call (``Files.changes``)."""
 
     async def rewind_files(self, state: int, products: Sequence[str], below: str = "") -> Any:

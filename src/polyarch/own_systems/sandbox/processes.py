@@ -199,6 +199,13 @@ class Instance:
         if process.exited:
             self._ended(await process.wait())
 
+    async def run_once(self) -> Ended:
+        """Run it as a task.  Its restart policy does not apply."""
+        await self.start()
+        self.killed = True
+        assert self.process is not None
+        return Ended(process=self.name, status=await self.process.wait(), cause=self.last_words())
+
     async def _enter(self, commands: list[list[str]], log: Path, **more: str) -> Process:
         """Run commands in its namespaces."""
         environment = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ}

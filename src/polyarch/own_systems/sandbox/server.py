@@ -75,7 +75,7 @@ class Laboratory(Routing, Data):
             instance.name: instance
             for service in description.services
             for instance in (
-                Instance(service, index, folder, Path(description.logs or folder))
+                Instance(service.of_instance(index), index, folder, Path(description.logs or folder))
                 for index in range(service.replicas)
             )
         }
@@ -147,7 +147,8 @@ class Laboratory(Routing, Data):
                 instance.told |= hook_variables(
                     instance.name, service.environment, service.command, self.description.root
                 )
-            view = service.is_spare(instance.name) if together else instance
+            number_of_spare = instance.name.rpartition("-")[2] if service.is_spare(instance.name) else ""
+            view = number_of_spare if together else instance
             if view not in views:
                 hosts = self.hosts("" if together else service.name, address)
                 bundles = (
@@ -530,6 +531,9 @@ class Laboratory(Routing, Data):
     async def do_launch(self, process: str) -> None:
         self.restarts[process] = 0
         await self.instances[process].start()
+
+    async def do_run_task(self, process: str) -> Ended:
+        return await self.instances[process].run_once()
 
     async def do_execute(self, process: str, command: list[str], log: str) -> int:
         return await self.instances[process].execute(command, log)

@@ -343,7 +343,7 @@ def _setup(given: Any, place: Place) -> Script:
     asked, commands = list[Any](), []
     for one in given if isinstance(given, list) else [given]:
         if _is_command(one):
-            commands.append(_command(one, len(asked)))
+            commands.append(command_of(one, len(asked)))
         else:
             asked.append(one)
     return Script(steps=_steps(asked, place, set(), ("only",)), commands=tuple(commands))
@@ -353,7 +353,7 @@ def _is_command(step: Any) -> bool:
     return isinstance(step, Map) and bool({"service", "command"} & step.keys()) and "ask" not in step
 
 
-def _command(given: Map, after: int) -> Command:
+def command_of(given: Map, after: int) -> Command:
     """A line gets a shell only if it needs one, because some images have none."""
     _check_fields(given, ("service", "command"))
     service, words = given.get("service"), given.get("command")

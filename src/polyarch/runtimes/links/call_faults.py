@@ -18,6 +18,7 @@ import msgspec
 from polyarch.core.records import Record
 from polyarch.runtimes.links.call_names import SESSION, Namer
 from polyarch.runtimes.links.protocols.names import DELIVERY as DELIVERY
+from polyarch.runtimes.links.protocols.refusals import refusal_in
 from polyarch.runtimes.links.protocols.sql import form_of
 
 REQUEST, ANY_REPLY = -1, -2
@@ -68,6 +69,8 @@ class Orders(Record, frozen=True, kw_only=True):
     """The callee and name of the messages that are counted, if not all."""
     statements: tuple[tuple[Point, int, int], ...] = ()
     """For a fault that aims at a statement: its form, and its number among the requests of that form."""
+    reads_refusals: bool = False
+    """Whether the errors in replies are kept."""
 
 
 class Hit(msgspec.Struct):
@@ -92,6 +95,8 @@ class Seen(Record, frozen=True):
     """The beginnings of all writes over HTTP under the present orders, and of their replies."""
     joining: bool = False
     """Whether a consumer waits for its group, so that silence proves nothing."""
+    refusals: list[tuple[Point, str]] = []
+    """All requests under the present orders that have got an error, with its text."""
 
 
 @dataclasses.dataclass
@@ -119,6 +124,7 @@ class Watch:
         self.messages: list[Message] = []
         self.hits: list[Hit] = []
         self.texts: dict[Point, bytes] = {}
+        self.refusals: dict[Point, str] = {}
         self.silenced: set[str] = set()
         """The processes that count as dead already, since a kill takes longer than their next call."""
 
@@ -142,6 +148,8 @@ class Watch:
         data, services = data[:_READ], self.orders.services
         if ends[reply] in self.silenced and name:
             return "hold"
+        if reply and self.orders.reads_refusals:
+            self._note_refusal(talk, ends, data)
         if name:
             talk.latest = None
         elif talk.latest and talk.latest[0] is self and (latest := talk.latest[1]).reply == reply:
@@ -172,6 +180,13 @@ class Watch:
             self.silenced.add(ends[0])
             return "hold" if reply else None
         return action
+
+    def _note_refusal(self, talk: Conversation, ends: tuple[str, str], reply: bytes) -> None:
+        """The error may come in any part of a reply."""
+        services, (watch, occurrence) = self.orders.services, talk.counted
+        if watch is self and ends[0] in services and (text := refusal_in(reply)):
+            callee = services.get(ends[1], ends[1])
+            self.refusals.setdefault(Point(services[ends[0]], callee, talk.name, False, occurrence), text)
 
     def _is_idle(self, kind: tuple[str, str, str], size: int, data: bytes, reply: bool) -> bool:
         idle, mark = self.orders.idle, self.orders.mark

@@ -551,7 +551,10 @@ class Wires(Pairs[Side]):
                 end.talk.answered = bool(end.exchange[7])
         else:
             joining = any(end.is_joining() for end in clients.values())
-            seen, watch.messages = Seen(watch.messages, watch.hits, [*watch.texts.items()], joining), []
+            seen = Seen(
+                watch.messages, watch.hits, [*watch.texts.items()], joining, [*watch.refusals.items()]
+            )
+            watch.messages = []
             for hit in watch.hits:
                 client = clients.get(hit.connection)
                 hit.waiting &= do == "look" and client is not None and not client.closed_read

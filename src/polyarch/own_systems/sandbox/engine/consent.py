@@ -6,7 +6,7 @@ import contextlib
 import os
 import re
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -49,15 +49,16 @@ def source_of(mount: Mapping[str, Any]) -> Path:
     return Path(os.path.realpath(mount["source"].replace("$$", "$")))
 
 
-def is_inside(path: Path, root: str) -> bool:
-    """Whether a real path belongs to the project's folder."""
-    return path.is_relative_to(os.path.realpath(root))
+def is_inside(path: Path, *roots: str) -> bool:
+    """Whether a real path belongs to the project's folder, or to that of its old version."""
+    return any(path.is_relative_to(os.path.realpath(root)) for root in roots if root)
 
 
 def hazards_of(service: Service, project: Project, root: str) -> list[Hazard]:
     """The fields of a service that the user has not consented to."""
     allowed = check_kinds(project.allow)
-    return [hazard for hazard in _hazards(service.container, root) if hazard.kind not in allowed]
+    hazards = _hazards(service.container, (root, project.old_tree))
+    return [hazard for hazard in hazards if hazard.kind not in allowed]
 
 
 def refusals(description: Description) -> list[str]:
@@ -66,12 +67,12 @@ def refusals(description: Description) -> list[str]:
     return [
         f"{service.place(hazard.field)}: {service.name} {hazard.what}: "
         + (f"consent with --allow {hazard.kind}" if hazard.kind else "leave it out in polyarch.yaml")
-        for service in description.services
+        for service in description.definitions
         for hazard in hazards_of(service, description.project, description.root)
     ]
 
 
-def _hazards(container: Mapping[str, Any], root: str) -> Iterator[Hazard]:
+def _hazards(container: Mapping[str, Any], roots: Sequence[str]) -> Iterator[Hazard]:
     build, reserved = container.get("build", {}), container.get("deploy", {}).get("resources", {})
     hooks = [hook for key in ("pre_start", "post_start", "pre_stop") for hook in container.get(key, ())]
     if container.get("privileged") or any(hook.get("privileged") for hook in hooks):
@@ -98,19 +99,19 @@ def _hazards(container: Mapping[str, Any], root: str) -> Iterator[Hazard]:
         yield Hazard("socket", "use_api_socket", "controls the container engine")
     for mount in container.get("volumes", ()):
         if mount["type"] == "bind":
-            yield from _of_mount(source_of(mount), mount.get("read_only", False), root)
+            yield from _of_mount(source_of(mount), mount.get("read_only", False), roots)
     yield from _foreign(container)
 
 
-def _of_mount(source: Path, read_only: bool, root: str) -> Iterator[Hazard]:
+def _of_mount(source: Path, read_only: bool, roots: Sequence[str]) -> Iterator[Hazard]:
     mode = source.stat().st_mode if os.path.exists(source) else 0
     if _ENGINE_SOCKET.search(source.name) or _HOLDS_SOCKETS.fullmatch(str(source)) or stat.S_ISSOCK(mode):
         yield Hazard("socket", "volumes", f"can use the engine's or another server's socket through {source}")
     elif stat.S_ISBLK(mode) or stat.S_ISCHR(mode) or source.is_relative_to("/dev"):
         yield Hazard("devices", "volumes", f"uses the device {source}")
-    elif (read_only or not is_inside(source, root)) and (inner := _socket_in(source)):  # a copy has none
+    elif (read_only or not is_inside(source, *roots)) and (inner := _socket_in(source)):  # a copy has none
         yield Hazard("socket", "volumes", f"can use another server's socket, {inner}")
-    if not (read_only or is_inside(source, root) or source.suffix == ".sock" or stat.S_ISSOCK(mode)):
+    if not (read_only or is_inside(source, *roots) or source.suffix == ".sock" or stat.S_ISSOCK(mode)):
         yield Hazard("mounts", "volumes", f"can write to {source}, outside the project")
 
 

@@ -146,7 +146,7 @@ class Containers(Boundary, Spares):
         project, root = description.project, description.root
         unbuilt = [
             s.name
-            for s in description.services
+            for s in description.definitions
             if any(h.field == "build" for h in hazards_of(s, project, root))
         ]
         await self.obtain_own(image, OF_THE_HUB)
@@ -355,16 +355,19 @@ class Containers(Boundary, Spares):
     async def start(self, process: str) -> Started:
         """Restart a process, unless it runs, and return when it is ready."""
         container, began = self.containers[process], time.monotonic()
-        container.started = container.started or self.containers[f"{container.service.name}-0"].started
-        assert container.started is not None
-        if not container.was_asked or container.is_task:
+        first = self.containers[f"{container.service.name}-0"]
+        if first.service == container.service:  # another version may listen on other ports
+            container.started = container.started or first.started
+        if container.started and (not container.was_asked or container.is_task):
             container.was_asked = True
             return container.started
         await self.hub.ask("starting", process=process, is_starting=True)
         try:
             # A cancellation in the middle would leave a network without wires.
             await asyncio.shield(self._keep(self._launch(container)))
-            return await Readiness(container, (), began).wait()
+            started = await Readiness(container, (), began).wait()
+            container.started = container.started or started
+            return started
         except OSError as error:
             raise ComponentError(f"the engine cannot restart {process}: {reason_of(error)}") from None
         finally:
@@ -455,12 +458,12 @@ class Containers(Boundary, Spares):
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(container.down.wait(), _PATIENCE if signum == signal.SIGKILL else 0.0)
 
-    async def written(self, services: Sequence[str]) -> Any:
+    async def written(self, services: Sequence[str], *, in_full: bool = False) -> Any:
         """What has changed in the volumes of these services since the last call."""
         if self._written is None:
             theirs = [one for one in self.containers.values() if one.service.name in services]
             self._written = await asyncio.to_thread(Written, self.client, theirs, self._ours)
-        return await asyncio.to_thread(self._written.changes)
+        return await asyncio.to_thread(self._written.changes, in_full=in_full)
 
     async def rewind_files(self, state: int, products: Sequence[str], below: str = "") -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""

@@ -41,33 +41,33 @@ def given_files(model: Mapping[str, Any], services: Sequence[Service]) -> list[d
     ]
 
 
-def _is_the_users(path: Path, root: str) -> bool:
+def _is_the_users(path: Path, root: str, old_tree: str = "") -> bool:
     """Whether a mount means this machine's files.  A folder such as ``/proc`` means the engine's."""
     near = len(path.parts) > 2 and path.parts[:2] == Path(os.path.realpath(root)).parts[:2]
-    return path.is_file() or (path.is_dir() and (near or is_inside(path, root)))
+    return path.is_file() or (path.is_dir() and (near or is_inside(path, root, old_tree)))
 
 
 def copied_paths(description: Description, shares_files: bool = True) -> list[Path]:
     """The outermost files and folders that are copied.  A read-only mount stays as it is, unless it shows
     what another mount writes, or the engine would create it, relabel it or not see it."""
     assert description.project is not None
-    root = description.root
-    binds = [m for s in description.services for m in s.container.get("volumes", ()) if m["type"] == "bind"]
+    roots, services = (description.root, description.old_tree), description.definitions
+    binds = [m for s in services for m in s.container.get("volumes", ()) if m["type"] == "bind"]
     devices = map(device_of, description.project.resources.get("volumes", {}).values())
-    copied = {device for device in devices if device is not None and is_inside(device, root)}
+    copied = {device for device in devices if device is not None and is_inside(device, *roots)}
     for mount in binds:
         source = source_of(mount)
         if not mount.get("read_only"):
-            copied |= {source} if is_inside(source, root) and not source.is_socket() else set()
+            copied |= {source} if is_inside(source, *roots) and not source.is_socket() else set()
         elif source.suffix != ".sock" and (
             not os.path.exists(source) or mount.get("bind", {}).get("selinux")
         ):
             copied.add(source)
     if not shares_files:
-        given = given_files(description.project.resources, description.services)
+        given = given_files(description.project.resources, services)
         mounts = [*(m for m in binds if m.get("read_only")), *({"source": one["file"]} for one in given)]
-        copied |= {source for source in map(source_of, mounts) if _is_the_users(source, root)}
-    around = [source for source in map(source_of, binds) if is_inside(source, root)]
+        copied |= {source for source in map(source_of, mounts) if _is_the_users(source, *roots)}
+    around = [source for source in map(source_of, binds) if is_inside(source, *roots)]
     copied |= {source for source in around if any(inner.is_relative_to(source) for inner in copied)}
     return sorted(path for path in copied if not any(other in path.parents for other in copied))
 

@@ -111,10 +111,10 @@ class _Deriving:
         self.services = {service.declared_as: service for service in description.services}
         self.notes: list[str] = []
         folder = hashlib.sha256(description.root.encode()).hexdigest()[:8]
-        built = [service for service in description.services if "build" in service.container]
+        built = [service for service in description.definitions if "build" in service.container]
         prefix = f"polyarch-{re.sub('[^a-z0-9]', '', description.name)}{folder}"
         self.built = {
-            one.declared_as: f"{prefix}:{first.declared_as}"
+            _tag(one): f"{prefix}:{_tag(first)}"
             for one in built
             for first in [next(s for s in built if _same_build(s.container, one.container))]
         }
@@ -123,19 +123,19 @@ class _Deriving:
         bases = {
             base.removesuffix(":latest") for one in built for base in base_images(one.container["build"])
         }
-        for one in built:
+        for one in (service for service in built if not service.is_older):
             if (image := one.container.get("image", "")).removesuffix(":latest") in bases - set(
                 base_images(one.container["build"])
             ):
                 self.built[one.declared_as] = image
                 self.note(one, "image", f"{image} is built under its own name, because it is a base image")
         self.renamed = {
-            s.container["image"]: self.built[s.declared_as] for s in built if "image" in s.container
+            (s.container["image"], s.is_older): self.built[_tag(s)] for s in built if "image" in s.container
         }
 
     def derived(self) -> Derived:
         members = {
-            f"{service.name}-{index}": self.member(service, index)
+            f"{service.name}-{index}": self.member(service.of_instance(index), index)
             for service in self.description.services
             for index in range(service.replicas)
         }
@@ -148,7 +148,7 @@ class _Deriving:
                 container["network_mode"] = f"service:{member.holder}"
         self.private_networks()
         self.private_volumes()
-        for given in () if self.run.shares_files else given_files(self.model, self.description.services):
+        for given in () if self.run.shares_files else given_files(self.model, self.description.definitions):
             given["file"] = self.copy_of(source_of({"source": given["file"]})) or given["file"]
         return Derived(self.model, members, list(dict.fromkeys(self.notes)))
 
@@ -178,11 +178,11 @@ class _Deriving:
             own = {name: value.replace("$", "$$") for name, value in service.environment.items()}
             made["environment"] = {**made.get("environment", {}), **own}
         if "build" in made:
-            made["image"] = self.built[service.declared_as]
+            made["image"] = self.built[_tag(service)]
             for key in ("tags", "cache_to"):
                 made["build"].pop(key, None)
         else:
-            made["image"] = self.renamed.get(made["image"], made["image"])
+            made["image"] = self.renamed.get((made["image"], service.is_older), made["image"])
         if "external_links" in service.container:
             self.note(service, "external_links", "containers outside the project cannot be reached")
         if "socket" not in self.allowed and "labels" in made:  # a running Traefik would send it requests
@@ -192,7 +192,7 @@ class _Deriving:
                 _key(name, index): need
                 for name, need in needs.items()
                 for index in range(self.services[name].replicas if name in self.services else 0)
-                if not (index and self.services[name].has_spare)
+                if not self.services[name].is_spare(f"{self.services[name].name}-{index}")
             }
         for mount in made.get("volumes", ()):
             if mount["type"] == "bind" and (private := self.copy_of(source_of(mount))):
@@ -277,6 +277,10 @@ class _Deriving:
 def _key(name: str, index: int) -> str:
     """Each replica is a service of its own, because it needs its own holder."""
     return f"{name}-replica-{index}" if index else name
+
+
+def _tag(service: Service) -> str:
+    return f"{service.declared_as}-old" if service.is_older else service.declared_as
 
 
 def _same_build(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:

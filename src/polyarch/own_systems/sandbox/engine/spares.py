@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.hub_client import HubClient
+from polyarch.own_systems.sandbox.messages import Ended
 
 _ADDED = 1
 """The kind of a new path in the engine's list of changes."""
@@ -18,6 +19,19 @@ class Spares:
 
     containers: dict[str, Container]
     hub: HubClient
+
+    async def launch(self, process: str) -> None:
+        """Start a process again, without waiting until it is ready."""
+        raise NotImplementedError
+
+    async def run_task(self, process: str) -> Ended:
+        """Run a one-off service to its end."""
+        container = self.containers[process]
+        container.killed = True  # its end is expected
+        await self.launch(process)
+        status = (await asyncio.to_thread(container.client.wait, container.id, timeout=None))["StatusCode"]
+        await asyncio.to_thread(container.client.stop, container.id, 0)  # despite its restart policy
+        return Ended(process=process, status=status, cause=await container.cause())
 
     def _without_spares(self) -> list[Container]:
         """Those that start with the system.  The others count as stopped."""

@@ -54,11 +54,11 @@ class Written:
             client.start(helper)
             self.stream = client.attach_socket(helper, {"stdin": 1, "stdout": 1, "stream": 1})
 
-    def changes(self) -> Any:
+    def changes(self, *, in_full: bool = False) -> Any:
         """See ``Files.changes``.  If some files are not the run's own, ``shared`` says why."""
         if self.stream is None:
             return {"changes": [], "hidden": {}, "state": 0}
-        return self._ask(folders=self.folders) | {"shared": self.why_shared}
+        return self._ask(folders=self.folders, in_full=in_full) | {"shared": self.why_shared}
 
     def rewind(self, state: int, products: Sequence[str], below: str = "") -> Any:
         """See ``Files.rewind``."""
