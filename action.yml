@@ -17,6 +17,9 @@ inputs:
   as:
     description: Architectures to try in place of faults, such as replicas,cdn, or all.
     default: ""
+  since:
+    description: "A revision to upgrade from in place of faults, such as a pull request's base. It needs fetch-depth: 0."
+    default: ""
   runtime:
     description: docker or local. By default, a Compose file runs in its containers if it can.
     default: ""
@@ -66,6 +69,7 @@ runs:
         INPUT_FAIL_ON: ${{ inputs.fail-on }}
         INPUT_TESTS: ${{ inputs.tests }}
         INPUT_AS: ${{ inputs.as }}
+        INPUT_SINCE: ${{ inputs.since }}
         INPUT_RUNTIME: ${{ inputs.runtime }}
         INPUT_TIME_LIMIT: ${{ inputs.time-limit }}
       run: |
@@ -77,6 +81,7 @@ runs:
           ${INPUT_FAIL_ON:+"--fail-on=$INPUT_FAIL_ON"} \
           ${INPUT_TESTS:+"--tests=$INPUT_TESTS"} \
           ${INPUT_AS:+"--as=$INPUT_AS"} \
+          ${INPUT_SINCE:+"--since=$INPUT_SINCE"} \
           ${INPUT_RUNTIME:+"--on=$INPUT_RUNTIME"} \
           --report "$results" --json "$results/record.json" --sarif "$results/findings.sarif" \
           --junit "$results/junit.xml" --summary "$GITHUB_STEP_SUMMARY" || code=$?

@@ -46,7 +46,7 @@ def test_only_a_complete_run_may_close_alerts(tmp_path, changed):
 def test_inputs_stay_text_and_the_exit_code_is_kept(tmp_path, text):
     done = run_step(tmp_path, "printf '%s\\0' \"$@\"\nexit 3", text)
     words = done.stdout.split("\0")
-    options = ["time-limit", "baseline", "fail-on", "tests", "as", "on"] if text else ["time-limit"]
+    options = ["time-limit", "baseline", "fail-on", "tests", "as", "since", "on"] if text else ["time-limit"]
     assert words[: words.index("--report")] == [
         "break",
         text and f"./{text}",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
@@ -24,6 +25,7 @@ def break_(
     browse: bool | Browse = False,
     tests: str | None = None,
     as_: str | Sequence[str] | None = None,
+    since: str | Path | None = None,
     all: bool = False,
     resend: bool = False,
     on: Literal["local", "docker"] | None = None,
@@ -52,6 +54,8 @@ def break_(
 
     ``as_`` asks another question: whether the application works as ``replicas`` or ``functions``, behind a
     ``cdn``, with a ``read-replica`` or a ``pooler``, or in ``all`` of these.  The answer is in ``moves``.
+    ``since`` asks whether the working tree can be rolled out while an old version runs: a Git revision, a
+    folder or a Compose file.  ``moves`` then has the stages of that upgrade.
 
     After your own use, nothing reaches the hosts under ``outside`` unless you pass ``resend``.  ``all`` adds
     the outages and events of ``run``, which also explains the other keywords.  ``confirmed`` is called with
@@ -64,6 +68,7 @@ def break_(
     from polyarch.api.examining import Examination, system_in
     from polyarch.api.own_system import in_a_sandbox
     from polyarch.api.showing import Showing, until_enter
+    from polyarch.api.upgrading import old_version_of
     from polyarch.api.writes import WriteTests
     from polyarch.diagnosis.baseline import expectations
 
@@ -72,6 +77,10 @@ def break_(
         raise BadUse("--as takes architectures such as replicas,cdn, or all")
     if as_ and (all or fault_kinds or call):
         raise BadUse("--as makes its own experiments: give neither --all, --fault-kinds nor --call with it")
+    if since is not None and (as_ or all or fault_kinds or call or parts):
+        raise BadUse(
+            "--since makes its own experiments: leave out --as, --all, --parts, --fault-kinds and --call"
+        )
     target = system_in(system)
     if not is_system(resolve.without_settings(target)):
         raise BadUse(
@@ -97,7 +106,10 @@ def break_(
         writes = WriteTests(showing, confirmed, only=not all, is_gate=not (expect or baseline))
 
         def examined(tell: Progress | None) -> Diagnosis:
-            return asked.run(reporting([question], tell)[0], wanted if all else (), of_findings, None, writes)
+            with old_version_of(question, since) as older:
+                return dataclasses.replace(asked, older=older).run(
+                    reporting([question], tell)[0], wanted if all else (), of_findings, None, writes
+                )
 
         return performed(examined, question.runtime, progress)
 

@@ -5,9 +5,12 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 from polyarch.experiment.errors import BadUse
+
+if TYPE_CHECKING:
+    from polyarch.own_systems.versions.older import Older
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -28,6 +31,7 @@ class DiagnosisOptions:
     workers: int | str | None = None
     sarif: str | Path | None = None
     moves: str | Sequence[str] = ()
+    older: Older | None = None
     resend: bool = False
     fail_on: Literal["error", "warning"] | None = None
 

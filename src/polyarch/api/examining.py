@@ -105,6 +105,7 @@ class Examination(DiagnosisOptions):
             ways=(["crash"] if self.quick else USUAL) if is_usual else ways,
             races=races,
             moves=_chosen("--as", self.moves, [*all_moves(), ALL]),
+            older=self.older,
             quick=self.quick,
             call=str(parse_call(self.call)) if self.call else "",
             seconds=limit,

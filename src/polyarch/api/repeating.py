@@ -11,21 +11,23 @@ from msgspec.structs import replace
 
 from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.own_system import in_a_sandbox
+from polyarch.api.upgrading import old_version_of
 from polyarch.api.wording import diagnosed, in_words
+from polyarch.api.writes import examination_for
 from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.aims import AT_A_CALL, RACE
 from polyarch.diagnosis.diagnose import diagnose
 from polyarch.diagnosis.invariants import CAUSE as INVARIANT
-from polyarch.diagnosis.journeys.examination import Source, examine_writes
+from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.journeys.locating import with_hooks
 from polyarch.diagnosis.journeys.safety import sealed
 from polyarch.diagnosis.journeys.saved import SavedFinding, read_finding
-from polyarch.diagnosis.moves.examination import examine_moves
 from polyarch.diagnosis.moves.move import all_moves
 from polyarch.diagnosis.record import OF_WRITES, Diagnosis
 from polyarch.diagnosis.repairs import has_lost_its_check, is_gone, recurrences
 from polyarch.diagnosis.request_names import is_called
 from polyarch.diagnosis.scope import Scope
+from polyarch.diagnosis.versions.steps import STAGES
 from polyarch.diagnosis.ways import WAYS
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.stored import cached_finding, is_name_of_a_finding
@@ -48,6 +50,9 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
     saved, target = _opened(given, own)
     parameters = {"on": saved.on, "front": saved.front, **saved.options, **parameters}
     resends = str(parameters.pop("resend", "")).lower() == "true"
+    since = parameters.pop("since", None)
+    if (saved.move in STAGES) != (since is not None):
+        raise BadUse("--since must name the old version for a finding about an upgrade, and only for that")
     scope = _scope(saved, parameters.pop("traffic", ""))
     with resolve.one_line():
         values = {
@@ -66,9 +71,10 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
             journey = job.journey_of(saved.journey, uploads) if saved.journey else job.journey
             secrets_for([repr(journey)], root)
         if saved.rewinds:
-            return (examine_moves if saved.move else examine_writes)(
-                question, Source(journey=None if job.ask else journey, resends=resends), scope
-            )
+            source = Source(journey=None if job.ask else journey, resends=resends)
+            with old_version_of(question, None if since is None else str(since)) as older:
+                whole = dataclasses.replace(scope, older=older)
+                return examination_for(whole)(question, source, whole)
         is_hand_written = job.ask or scope.traffic or not (journey or job.is_guessed)
         if not resends and (saved.sealed or not is_hand_written):
             question = sealed(question)
@@ -106,6 +112,8 @@ def _opened(given: Path, own: Sequence[str | Path]) -> tuple[SavedFinding, str]:
 
 
 def _scope(saved: SavedFinding, traffic: str) -> Scope:
+    if saved.move in STAGES:
+        return Scope(quick=True)
     if saved.move:
         if saved.move not in all_moves():
             raise BadUse(f"the finding is about the unknown architecture {saved.move[:40]!r}")

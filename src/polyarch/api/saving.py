@@ -24,7 +24,7 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.secrets import private_folder
 
-_NEVER_SAVED = ("allow", "overrides", "resend", "traffic")
+_NEVER_SAVED = ("allow", "overrides", "resend", "traffic", "since")
 """They grant or run something, so they stay in the command."""
 _LINE = 78
 """Characters of a command that fits a terminal with its indentation."""

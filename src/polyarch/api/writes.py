@@ -22,6 +22,7 @@ from polyarch.diagnosis.moves.examination import examine_moves
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.runner.learning import Request, name_of, names_a_write
 from polyarch.diagnosis.scope import Scope
+from polyarch.diagnosis.versions.examination import examine_versions
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.visits import SETUP
@@ -86,7 +87,7 @@ class WriteTests:
         return in_words(lambda: self._rewound(question, source, left), lambda writes: joined(whole, writes))
 
     def _rewound(self, question: Question, source: Source, scope: Scope) -> Diagnosis:
-        examine = examine_moves if scope.moves else examine_writes
+        examine = examination_for(scope)
         with self.showing.kept_if_interrupted() if self.showing else contextlib.nullcontext():
             return in_words(lambda: examine(question, source, scope), lambda one: self.saved(one, question))
 
@@ -104,6 +105,13 @@ class WriteTests:
             return with_saved_findings(found, question, steps)
         except (OSError, ValueError) as error:
             return replace(found, remarks=(*found.remarks, f"the findings could not be saved: {error}"))
+
+
+def examination_for(scope: Scope) -> Callable[[Question, Source, Scope], Diagnosis]:
+    """What is done with a journey."""
+    if scope.older:
+        return examine_versions
+    return examine_moves if scope.moves else examine_writes
 
 
 def _is_covered(request: Request, writes: Diagnosis) -> bool:

@@ -61,6 +61,9 @@ def break_(
         str | None,
         Option(name="--as", help="Does it work as replicas, functions, cdn, read-replica, pooler, or all?"),
     ] = None,
+    since: Annotated[
+        str | None, Option(help="Can it be rolled out beside this Git revision, folder or Compose file?")
+    ] = None,
     all: Annotated[bool, Option(help="Also try outages and deployments, under load.", negative=())] = False,
     on: Annotated[
         Literal["docker", "local"] | None,
@@ -92,6 +95,7 @@ def break_(
         "browse": browse,
         "tests": tests,
         "as_": as_,
+        "since": since,
         "all": all,
         "on": on,
         "resend": resend,

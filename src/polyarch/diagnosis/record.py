@@ -171,7 +171,7 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The lines of its story, beginning with that of the struck call."""
     rows: tuple[ChangedRow, ...] = ()
     move: str = ""
-    """The architecture of ``--as`` in which it shows."""
+    """The architecture of ``--as``, or the stage of ``--since``, in which it shows."""
     pages: tuple[str, ...] = ()
     """There: all kinds of request that have this cause."""
     command: str = ""
@@ -335,9 +335,11 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     offer: str = ""
     """How to keep a journey that was shown in a browser."""
     moves: tuple[Moved, ...] = ()
-    """The table of ``--as``."""
+    """The table of ``--as`` or ``--since``."""
     compared: tuple[str, ...] = ()
     """The kinds of request on which that rests."""
+    since: str = ""
+    """The old version, if ``moves`` has the stages of an upgrade."""
     is_replay: bool = False
     """Whether it repeats a saved finding, which alone decides the exit code."""
     fail_on: Severity = "error"

@@ -13,6 +13,7 @@ from polyarch.diagnosis.request_names import is_called
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.runner.timeouts import longest_timeout
 from polyarch.diagnosis.ways import USUAL
+from polyarch.own_systems.versions.older import Older
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -51,6 +52,8 @@ class Scope:
     """Whether this copy is that of a journey."""
     moves: Sequence[str] = ()
     """The names of ``--as``.  With any, only those architectures are tried."""
+    older: Older | None = None
+    """The version of ``--since``.  With it, only the upgrade is tried."""
     is_a_share: bool = False
     """Whether this is a further copy, which only takes faults from the first."""
 

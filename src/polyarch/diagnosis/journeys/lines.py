@@ -44,6 +44,10 @@ class Sources:
         self.has_hooked_code = any(name.endswith(SUFFIXES) for name in self._named)
         self._known: dict[tuple[str, Frame], Location | None] = {}
 
+    def named(self, name: str) -> list[Path]:
+        """The project's files with this name."""
+        return self._named[name]
+
     def waiting(self, service: Service, held: Sequence[Stack], idle: Sequence[Stack]) -> Lines:
         """The only stack that the idle service lacks; empty if there are several."""
         known = {(), *(self._lines(service, one) for one in idle)}

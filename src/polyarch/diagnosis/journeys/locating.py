@@ -106,7 +106,7 @@ def _located(finding: Finding, stacks: dict[Call, Lines]) -> Finding:
     return replace(finding, story=story, locations=tuple(lines))
 
 
-class _Asking:
+class Asking:
     """Asks for stacks where a race would send the second request, or a fault would kill the caller."""
 
     def __init__(self, visitor: Visitor) -> None:
@@ -120,17 +120,21 @@ class _Asking:
     async def before(self, x: Experimenter, plan: Plan) -> None:
         self.held, self._handled = {}, 0
         for process, service in self.visitor.services.items():
-            if service == plan.aims[0].call.caller:
-                stacks = await self._stacks(process)
-                if stacks is None and await self._wake(x, process):
-                    stacks = await self._stacks(process)
-                if stacks is not None:
-                    self.idle[process] = stacks
+            is_the_caller = service == plan.aims[0].call.caller
+            if is_the_caller and (stacks := await self.awake_stacks(x, process)) is not None:
+                self.idle[process] = stacks
         if not self.idle:
             raise Unreadable(_SILENT)
 
+    async def awake_stacks(self, x: Experimenter, process: str) -> list[Stack] | None:
+        """Wakes its hook if necessary.  None if that does not answer."""
+        stacks = await self.stacks(process)
+        if stacks is None and await self._wake(x, process):
+            stacks = await self.stacks(process)
+        return stacks
+
     async def during(self, x: Experimenter, hit: Hit) -> None:
-        stacks = await self._stacks(hit.process) if hit.process in self.idle else None
+        stacks = await self.stacks(hit.process) if hit.process in self.idle else None
         await self.visitor.look(x)
         hits = self.visitor.hits
         self._handled += 1
@@ -149,7 +153,7 @@ class _Asking:
         await x.sleep(_WAKING)
         return True
 
-    async def _stacks(self, process: str) -> list[Stack] | None:
+    async def stacks(self, process: str) -> list[Stack] | None:
         """A local program's folder can be reached without starting a shell in its namespaces."""
         is_local = self.subject.description.project is None
         for pid in self.subject.programs[process].pids if is_local else ():
@@ -257,7 +261,7 @@ class _Locator:
         request, visitor, caller = self.requests[calls[0]], self.visitor, calls[0].caller
         if not request.works or caller in self._silent or time.monotonic() > self._until:
             return {}
-        origin, asking = self.origins[request], _Asking(visitor)
+        origin, asking = self.origins[request], Asking(visitor)
         plan = plan_of(request, [Aim(one, way) for one in calls])
         origin.stage.onlooker, visitor.sqlite.holding = asking, Holding()
         try:

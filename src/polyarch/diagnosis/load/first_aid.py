@@ -38,13 +38,17 @@ async def logs_of(subject: Subject) -> dict[str, str]:
     return found
 
 
+def since(old: str, log: str) -> str:
+    """What a log has gained since ``logs_of`` gave the old text."""
+    return log.removeprefix(old) if len(log) < _END else log.partition(old[-2000:] or "\0")[2]
+
+
 async def error_since(subject: Subject, before: dict[str, str]) -> str:
     """The errors that services have logged since an earlier look at their logs; empty if there are none."""
     await asyncio.sleep(0.2)  # some log after they have answered
     errors = {}
     for process, log in (await logs_of(subject)).items():
-        old = before.get(process, "")
-        line = cause_in(log.removeprefix(old) if len(log) < _END else log.partition(old[-2000:] or "\0")[2])
+        line = cause_in(since(before.get(process, ""), log))
         if complains(line):
             errors[subject.programs[process].declared.service.name] = line[:240]
     return "; ".join(f"{service} logs: {line}" for service, line in list(errors.items())[:2])

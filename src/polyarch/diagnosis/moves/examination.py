@@ -6,7 +6,7 @@ import contextlib
 import copy
 import dataclasses
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, cast
 
 from msgspec.structs import replace
@@ -89,10 +89,11 @@ class MoveExamination:
         self.remarks: list[str] = []
         self._components = contextlib.AsyncExitStack()
         self._calls_at_start = 0
-        self._doing = "the unchanged system"
+        self.doing = "the unchanged system"
 
-    def show(self) -> None:
-        """Let the journey happen on the first instances."""
+    def show(self, prepared: Callable[[], Awaitable[None]] | None = None) -> list[str]:
+        """Let the journey happen on the first instances.  ``prepared`` is called after the setup.  Returns
+        the gaps that all verdicts have."""
         shown, wait, stores, instances = (
             self.shown,
             self.subject.wait,
@@ -105,6 +106,8 @@ class MoveExamination:
         async def after_the_setup() -> None:
             nonlocal beginning
             await instances.note_files()
+            if prepared:
+                await prepared()
             if beginning:  # a table that shrinks by itself is a queue, whose length depends on the moment
                 now = (await beginning_of(stores)).rows
                 beginning = steps.Beginning(
@@ -138,8 +141,10 @@ class MoveExamination:
             beginning=beginning,
             databases=sorted(set().union(*self.visitor.changes.volumes.databases.values())),
         )
+        gaps = [*self._left_out(installed)]
         for verdict in self.verdicts:
-            verdict.gaps += self._left_out(installed)
+            verdict.gaps += gaps
+        return gaps
 
     async def _mounts(self) -> dict[str, bool]:
         found: dict[str, bool] = {}
@@ -192,7 +197,7 @@ class MoveExamination:
                 self.shown.source.announce(finding)
 
     def _try(self, verdict: Verdict) -> None:
-        began, self._doing = time.monotonic(), f"as {verdict.move.name}"
+        began, self.doing = time.monotonic(), f"as {verdict.move.name}"
         if verdict.move.needs_spares and not self.known.programs:
             verdict.because, verdict.is_untried = "no service is a program of your own", True
             return
@@ -212,11 +217,11 @@ class MoveExamination:
                 verdict.remarks.append(steps.Remark(f"These kept their one instance: {some(single)}."))
 
     def perform(self, step: Step[Any]) -> object:
-        self._check_the_time()
+        self.check_the_time()
         stage, perform, wait = self.stage, self.trial.perform, self.subject.wait
         match step:
             case steps.Send():
-                self.trial.phase(f"{self._doing}: {step.step.name}")
+                self.trial.phase(f"{self.doing}: {step.step.name}")
                 return perform(lambda x: stage.send(x, step))
             case steps.Restart():
                 return perform(lambda x: stage.restart(x, step))
@@ -225,14 +230,14 @@ class MoveExamination:
             case steps.RestoreFolder(state, folder):
                 return wait(lambda: self.visitor.changes.rewind_folder(state.stores, folder))
             case steps.WatchIdle():
-                self.trial.phase(f"{self._doing}: watching the timers")
+                self.trial.phase(f"{self.doing}: watching the timers")
                 return perform(lambda x: stage.watch_idle(x, step))
             case steps.OwnFiles():
                 return wait(stage.instances.files_of_the_first)
             case steps.RaceAcross(run, writes):
                 crossed = race_across(self.shown, stage.instances, run, writes)
                 if not crossed.findings:
-                    self._check_the_time()
+                    self.check_the_time()
                 return crossed
             case steps.StartAnew():
                 return start_together(
@@ -246,7 +251,8 @@ class MoveExamination:
                 return wait(action)
         raise TypeError(f"{step} is not a step of an architecture")
 
-    def _check_the_time(self) -> None:
+    def check_the_time(self) -> None:
+        """``Unreadable`` if no further step may begin."""
         if not self.shown.can_go_on:
             raise Unreadable(self.visitor.stopped.stranded or "the time limit was reached")
 

@@ -16,7 +16,7 @@ from polyarch.diagnosis.usual.costs import service_of
 from polyarch.own_systems.spares import programs_in
 from polyarch.runtimes.component import ComponentError
 
-_NO_DATA = re.compile(r"/__pycache__(/|$)|/node_modules/|\.(log|pid|sock)$|/hsperfdata_")
+NO_DATA = re.compile(r"/__pycache__(/|$)|/node_modules/|\.(log|pid|sock)$|/hsperfdata_")
 _CRASHES = 3
 """Ends in a row after which a start has failed, although a restart policy would go on trying."""
 _NOTICED = 0.005
@@ -40,36 +40,44 @@ class Instances:
         """By process, the files that are not the journey's."""
         self.left_over: list[str] = []
         """The files that could not be removed, as in an image without ``rm``."""
-        self._chosen: int | None = None
+        self._avoided: list[str] | None = None
 
     async def steer(self, instance: int) -> None:
         """Send all further requests to this instance of each program."""
-        if instance != self._chosen:
-            self._chosen = instance
-            others = [f"{name}-{number}" for name in self.doubled for number in BOTH if number != instance]
+        if (others := self.avoided_for(instance)) != self._avoided:
+            self._avoided = others
             if await self.operations.steer(others):
                 await asyncio.sleep(_NOTICED)
 
+    def avoided_for(self, instance: int) -> list[str]:
+        """The processes that get no requests while this instance is chosen."""
+        return [f"{name}-{number}" for name in self.doubled for number in BOTH if number != instance]
+
     async def freeze(self, services: Collection[str]) -> None:
         """Until they are ended."""
-        wanted = (name for name in self._running() if service_of(name) in services)
+        wanted = (name for name in self.running() if service_of(name) in services)
         await asyncio.gather(*(self.subject.sandbox.kill(name, signal.SIGSTOP) for name in wanted))
 
     async def end(self, *, keeps_files: bool) -> None:
         """Kill all of them, and remove what they have written outside their volumes."""
-        await asyncio.gather(*(self.subject.programs[name].kill() for name in self._running()))
+        await asyncio.gather(*(self.subject.programs[name].kill() for name in self.running()))
         for process in self._installed:
             if not (keeps_files and process.endswith(f"-{FIRST}")):
-                await self._clean(process)
+                await self.clean(process)
 
     async def start(self, instances: Sequence[int]) -> None:
-        """``NoStart`` names one that fails.  A program starts after those that it needs."""
+        """These instances of all programs."""
         await self.steer(instances[0])
-        waiting = [
-            name
-            for name in self.processes
-            if service_of(name) not in self.doubled or int(name.rpartition("-")[2]) in instances
-        ]
+        await self.start_processes(
+            [
+                name
+                for name in self.processes
+                if service_of(name) not in self.doubled or int(name.rpartition("-")[2]) in instances
+            ]
+        )
+
+    async def start_processes(self, waiting: list[str]) -> None:
+        """``NoStart`` names one that fails.  A program starts after those that it needs."""
         while waiting:
             services = {*map(service_of, waiting)}
             ready = [
@@ -79,10 +87,10 @@ class Instances:
             waiting = [name for name in waiting if ready and name not in ready]
         if self.subject.description.project is not None:  # it has resolved their names at its own start
             for name, program in self.subject.programs.items():
-                if self.subject.services[service_of(name)].what == "nginx":
+                if self.subject.services[service_of(name)].what == "nginx" and program.running:
                     await program.kill()
                     await self._start_at_once([name])
-        await self.note_files([name for name in self._running() if name not in self._installed])
+        await self.note_files([name for name in self.running() if name not in self._installed])
 
     async def _start_at_once(self, processes: Sequence[str]) -> None:
         programs, ends = self.subject.programs, Counter[str]()
@@ -106,14 +114,15 @@ class Instances:
         finally:
             await self.subject.sandbox.ended()
 
-    def _running(self) -> list[str]:
+    def running(self) -> list[str]:
+        """The processes that should be up."""
         return [name for name in self.processes if self.subject.programs[name].running]
 
     # -- their own files ----------------------------------------------------------------------------------
 
     async def note_files(self, processes: Sequence[str] | None = None) -> None:
         """What they have written so far belongs to their installation."""
-        for process in self._running() if processes is None else processes:
+        for process in self.running() if processes is None else processes:
             self._installed[process] = {*await self.operations.own_files(process)}
 
     async def files_of_the_first(self) -> list[str]:
@@ -126,10 +135,11 @@ class Instances:
         new = (
             path for path in await self.operations.own_files(process) if path not in self._installed[process]
         )
-        return [path for path in new if not path.startswith(elsewhere) and not _NO_DATA.search(path)]
+        return [path for path in new if not path.startswith(elsewhere) and not NO_DATA.search(path)]
 
-    async def _clean(self, process: str) -> None:
-        if not (files := await self.files_of(process)):
+    async def clean(self, process: str) -> None:
+        """Remove what an ended process has written outside its volumes."""
+        if process not in self._installed or not (files := await self.files_of(process)):
             return
         if self.subject.description.project is not None:  # an engine runs commands only in a live container
             await self.operations.launch(process)

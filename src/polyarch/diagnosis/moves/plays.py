@@ -26,7 +26,8 @@ _SAMPLES = 6
 def learn(known: Unchanged) -> Steps[None]:
     """Make two undisturbed runs.  The second instance makes one of them on its own, which shows the words
     that merely name an instance.  That cannot excuse a key of its own, since no token crosses over."""
-    first = yield from _patient_play(known)
+    yield Restart(known.start)
+    first = yield from patient_run(known)
     known.runs.append(first)
     try:
         second = yield from play(known, instance=SECOND if known.programs else FIRST)
@@ -38,11 +39,10 @@ def learn(known: Unchanged) -> Steps[None]:
     known.runs.append(second)
 
 
-def _patient_play(known: Unchanged) -> Steps[Run]:
+def patient_run(known: Unchanged) -> Steps[Run]:
     """Waits after each kind of write, in order to learn which work follows it."""
     run: Run = {}
     prompt: set[str] = set()
-    yield Restart(known.start)
     for step in known.steps:
         is_awaited = (step.has_late_work or not step.is_read) and step.name not in prompt
         run[step] = yield from Send(step, patience=(lambda _: known.wait) if is_awaited else no_patience)

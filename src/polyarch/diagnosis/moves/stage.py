@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from polyarch.core import Failure, Request, Response, Task
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.aims import Call
 from polyarch.diagnosis.journeys.rewinding import Rewound
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.journeys.visible import embedded_words, page_of
@@ -45,13 +46,15 @@ class MoveStage:
         await awaited(self.instances.steer(order.instance))
         before = (await awaited(self.watcher.state()))._replace(substitutes=dict(self.origin.substitutes))
         sent = with_substitutes(step.sent, before.substitutes)
+        if order.target:
+            sent = replace(sent, target=order.target)
         if order.headers is not None:
             sent = replace(sent, headers=dict(order.headers))
         await visitor.watch(
             x, step.mark, {order.held.point(reply=False): "hold"} if order.held else {}, usual=step.calls
         )
         exchange = x.spawn(self._exchange(x, step, sent))
-        is_kept_back = bool(order.held) and await self._hold(x, order, exchange)
+        is_kept_back = bool(order.held) and await self.hold(x, order, exchange)
         response, answer = await exchange
         if order.frozen:
             await awaited(self.instances.freeze(order.frozen))
@@ -60,10 +63,18 @@ class MoveStage:
         if is_kept_back:
             seen = replace(seen, calls=tuple(timed for timed in seen.calls if not timed.struck))
         if not order.is_aside and (answer.accepted or response.status == step.response.status):
-            self.origin.substitutes |= substitutes(step.response, response)
+            self.origin.substitutes |= self.substitutes(step.response, response)
         page = replace(page_of(step.name, step.person, response), is_accepted=answer.accepted)
         page = replace(page, words=page.words + embedded_words(response))
-        return steps.Outcome(step, before, sent, response, page, seen)
+        refusals = tuple(
+            (Call(step.name, point.caller, point.callee, point.name, point.occurrence), text)
+            for point, text in visitor.refusals
+        )
+        return steps.Outcome(step, before, sent, response, page, seen, refusals)
+
+    def substitutes(self, shown: Response, response: Response) -> dict[str, str]:
+        """For each token of the answer that was shown, that of a later one."""
+        return substitutes(shown, response)
 
     async def _exchange(self, x: Experimenter, step: Shown, sent: Request) -> tuple[Response, Answer]:
         assert not step.is_unsafe, f"{step.name} must not be sent again"
@@ -76,7 +87,7 @@ class MoveStage:
             step.name, "accepted" if step.accepts(response) else "error", str(response.status), x.now - began
         )
 
-    async def _hold(self, x: Experimenter, order: steps.Send, exchange: Task) -> bool:
+    async def hold(self, x: Experimenter, order: steps.Send, exchange: Task) -> bool:
         """Returns whether the call stays held, because the answer has come first and its caller is frozen."""
         visitor, since = self.visitor, x.now
         while x.now < since + order.seconds:

@@ -42,6 +42,8 @@ class Outcome(NamedTuple):
     response: Response
     page: Page
     seen: Observation
+    refusals: tuple[tuple[Call, str], ...] = ()
+    """The calls that have got an error, with its text, if the visitor reads those."""
 
 
 Run = dict[Shown, Outcome]
@@ -88,6 +90,8 @@ class Send(Step[Outcome]):
     """For which that call is held."""
     frozen: Sequence[str] = ()
     """The services that stop at its answer, until the next ``Restart``.  A held call then stays undone."""
+    target: str = ""
+    """In place of its own."""
 
 
 @dataclass(frozen=True)

@@ -65,8 +65,7 @@ class Verdict:
                     self.remarks.append(step)
                 case _:
                     result = perform(step)
-                    if isinstance(result, steps.Outcome) and result.seen.gap and known.is_steady(result.step):
-                        raise Unreadable(f"{result.step.name}: {result.seen.gap}")
+                    refuse_a_gap(known, result)
                     return result
             return None
 
@@ -102,6 +101,12 @@ class Verdict:
         if self.gaps or not self.because:
             return replace(found, works="unknown", because=next(iter(self.gaps), "the run ended early"))
         return found
+
+
+def refuse_a_gap(known: Unchanged, result: object) -> None:
+    """``Unreadable`` for an incomplete outcome of a step that counts."""
+    if isinstance(result, steps.Outcome) and result.seen.gap and known.is_steady(result.step):
+        raise Unreadable(f"{result.step.name}: {result.seen.gap}")
 
 
 def unjudged(known: Unchanged) -> Iterator[str]:

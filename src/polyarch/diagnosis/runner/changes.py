@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine, Mapping
-from typing import Any, TypeVar
+from collections.abc import Coroutine, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
 
 from polyarch.diagnosis.stores import Stores
 from polyarch.own_systems.feeds.feed import WAITING, Change, Conflict, Difference, Feed, Place, Position
@@ -24,6 +24,22 @@ _ATTEMPTS = 3
 
 class Unreadable(Exception):
     """A store could not be read."""
+
+
+class Column(NamedTuple):
+    """A column in any relational database of the system."""
+
+    table: str
+    name: str
+    type: str
+
+
+class Inventory(NamedTuple):
+    """The shape of a system's data."""
+
+    columns: frozenset[Column]
+    files: Sequence[tuple[str, str, bool]]
+    """The services that can write to each, its path there, and whether it is a database."""
 
 
 class _Queues(Feed):
@@ -55,10 +71,15 @@ class _Volumes(Feed):
         """By service, the names of the SQLite files that it can write to."""
 
     async def look(self) -> None:
+        await self.report_of(in_full=False)
+
+    async def report_of(self, *, in_full: bool) -> Mapping[str, Any]:
+        """Look, and return what ``Files.changes`` does."""
         subject = self.subject
         if subject.operations is None:
             raise ComponentError("they are on other machines")
-        found = await subject.operations.written([n for n in subject.parts if not subject.services[n].what])
+        own = [name for name in subject.parts if not subject.services[name].what]
+        found: Mapping[str, Any] = await subject.operations.written(own, in_full=in_full)
         for change in (Change(*one) for one in found["changes"]):
             if index := index_of(change.table):
                 self.indexes.add(index)
@@ -70,6 +91,7 @@ class _Volumes(Feed):
                 self.databases.setdefault(service, set()).add(name)
         self.state, self.why_shared = found["state"], found.get("shared", "")
         self.may_instrument = not self.why_shared
+        return found
 
     def mark(self) -> Position:
         return Position(self.state)
@@ -194,6 +216,17 @@ class Changes:
             changes += found
         await self._follow_the_ignored()
         return changes
+
+    async def inventory(self) -> Inventory:
+        """The columns and the files, as they are now."""
+        await self.read_ahead()
+        found = await self._alone(self.volumes.report_of(in_full=True))
+        tables = (
+            table for feed in self.feeds.values() if isinstance(feed, Sql) for table in feed.tables.values()
+        )
+        columns = [(table.name, column.name, column.type) for table in tables for column in table.columns]
+        every = frozenset(Column(*column) for column in (*columns, *found.get("columns", ())))
+        return Inventory(every, found.get("files", ()))
 
     async def read_ahead(self) -> None:
         """Do the work of the next ``read`` during a wait.  That still looks again, and reports all changes,

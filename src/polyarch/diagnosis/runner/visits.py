@@ -58,6 +58,8 @@ class Visitor:
         self.hits: list[Hit] = []
         self.faults: dict[Point, Action] = {}
         self.texts: dict[Point, bytes] = {}
+        self.reads_refusals = False
+        self.refusals: list[tuple[Point, str]] = []
         self.sqlite = SqliteCalls(self.subject)
         self.stopped = StoppedCalls(self.subject.sandbox, self.services, self.subject.programs)
         self.joining = False
@@ -111,6 +113,7 @@ class Visitor:
             faults=tuple(faults.items()),
             only=frozenset(only),
             statements=tuple(statements),
+            reads_refusals=self.reads_refusals,
         )
         await awaited(self.subject.sandbox.calls("begin", orders))
         await awaited(self.sqlite.begin(orders, self.changes.volumes.databases, usual))
@@ -126,6 +129,7 @@ class Visitor:
         self.asked += [one for one in seen.messages if one.point.caller == CLIENT and not one.point.reply]
         self.messages, self.hits, self.texts = self.messages + new, seen.hits, dict(seen.texts)
         self.joining = seen.joining
+        self.refusals = [refusal for refusal in seen.refusals if refusal[0].caller != CLIENT]
         return bool(new)
 
     async def look(self, x: Experimenter, step: str = "look") -> bool:

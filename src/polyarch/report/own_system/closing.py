@@ -8,7 +8,7 @@ from polyarch.diagnosis.call_records import Calls
 from polyarch.diagnosis.record import OF_WRITES, Diagnosis
 from polyarch.report.figures import counted, several
 from polyarch.report.own_system.findings import by_cause
-from polyarch.report.own_system.moves import moves_sentence
+from polyarch.report.own_system.moves import moves_sentence, upgrade_sentence
 from polyarch.report.verdict import targets
 
 INTERRUPTED = "The run was interrupted, so some experiments are missing."
@@ -36,7 +36,7 @@ def _count(found: Diagnosis, calls: Calls) -> Iterator[str]:
     if warnings := sum(first.severity == "warning" for first, *_ in findings):
         number += f" ({counted(warnings, 'warning')})"
     if found.moves:
-        yield moves_sentence(found)
+        yield upgrade_sentence(found) if found.since else moves_sentence(found)
     elif found.only_writes:
         if tested := sum(bool(one.faults or one.races) for one in calls.tested):
             kinds, experiments = counted(tested, "kind"), counted(calls.experiments, "experiment")

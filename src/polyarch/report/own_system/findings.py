@@ -67,6 +67,8 @@ def surprises_first(findings: Sequence[Finding]) -> list[Finding]:
 
 def by_cause(found: Diagnosis) -> list[list[Finding]]:
     """The groups of findings in which the first can stand for all."""
+    if found.since:
+        return [[finding] for finding in surprises_first(found.findings or ())]
     if found.moves:
         return _across_architectures(surprises_first(found.findings or ()))
     products = {part.name for part in found.parts if part.what}

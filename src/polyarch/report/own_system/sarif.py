@@ -36,7 +36,8 @@ _HELP = (
 def sarif_json(found: Diagnosis, project: Path) -> str:
     """Paths are relative to the current folder, which is the repository's in a CI."""
     rules = [_rule(kind, text) for kind, text in _RULES.items()]
-    rules += [_rule(row.name, f"The application breaks with --as {row.name}.") for row in found.moves]
+    what = "The upgrade fails at the stage" if found.since else "The application breaks with --as"
+    rules += [_rule(row.name, f"{what} {row.name}.") for row in found.moves]
     distinct: dict[str, Finding] = {}
     for one in surprises_first(found.findings or ()):
         distinct.setdefault(_fingerprint(one), one)

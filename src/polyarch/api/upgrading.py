@@ -1,0 +1,38 @@
+"""Finds the old version that ``--since`` names."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import cast
+
+from polyarch.api.examining import system_in
+from polyarch.core.printable import printable
+from polyarch.experiment.errors import BadUse
+from polyarch.experiment.settings.resolve import one_line
+from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.versions.migration import migration_in
+from polyarch.own_systems.versions.older import Older, older_version
+
+
+@contextlib.contextmanager
+def old_version_of(question: Question, since: str | Path | None) -> Iterator[Older | None]:
+    """Its files exist until the end of the block.  None without ``since``."""
+    if since is None:
+        yield None
+        return
+    if not str(since).strip() or not str(since).isprintable():
+        raise BadUse("--since takes a Git revision such as origin/main, a folder, or a Compose file")
+    system = cast("OwnSystem", question.architecture)
+    with one_line():
+        migration_in(system.description)
+    with contextlib.ExitStack() as stack:
+        try:
+            older = stack.enter_context(
+                older_version(str(since), system.description, system.overrides.splitlines(), system_in)
+            )
+        except ValueError as error:
+            raise BadUse(f"--since {printable(str(since))[:80]}: {error}") from None
+        yield older

@@ -1,0 +1,109 @@
+"""The safe order for a change, from how the schema differs and from the error."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from polyarch.diagnosis.moves.findings import some
+from polyarch.diagnosis.runner.changes import Column
+from polyarch.diagnosis.versions.plays import Fault
+from polyarch.diagnosis.versions.references import Versions
+
+_OF_A_PLAN = "cached plan must not change result type"
+
+
+def _without(columns: frozenset[Column], others: frozenset[Column]) -> list[Column]:
+    """Those that the others lack, whatever their type."""
+    names = {(column.table, column.name) for column in others}
+    return sorted(column for column in columns if (column.table, column.name) not in names)
+
+
+def _named(columns: Iterable[Column], error: str) -> list[Column]:
+    return [column for column in columns if re.search(rf"\b{re.escape(column.name)}\b", error)]
+
+
+def _for_the_schema(known: Versions, error: str) -> str:
+    """Empty unless the error names something that the migration has changed."""
+    old, new = known.old_schema, known.migrated_schema
+    dropped, added = _without(old, new), _without(new, old)
+    if _OF_A_PLAN in error:
+        return "Name the columns in place of SELECT * in one release, and change the table in the next."
+    for table in sorted({column.table for column in dropped} - {column.table for column in new}):
+        if re.search(rf"\b{re.escape(table)}\b", error):
+            return (
+                f"Stop using {table} in one release, and drop it in the next. After a rename, leave a view."
+            )
+    for column in _named(dropped, error):
+        advice = f"Stop using {column.name} in one release, and drop it in the next."
+        if any(other.table == column.table for other in added):
+            advice += " If a new column replaces it, write both until then."
+        return advice
+    for column in _named(added, error):
+        return f"Give {column.name} a default in the database, or require it only in the next release."
+    for column in _named(sorted(new - old), error):
+        return f"Add a column with the new type of {column.name}, write both, and switch in the next release."
+    return ""
+
+
+def for_the_old_code(known: Versions, fault: Fault) -> str:
+    """For a failure on the new schema."""
+    usual = "First release code that works before and after this migration, and migrate in the next release."
+    return _for_the_schema(known, fault.error) or usual
+
+
+def _for_what_is_missing(known: Versions) -> str:
+    if missing := _without(known.fresh_schema, known.migrated_schema):
+        names = some(f"{column.table}.{column.name}" for column in missing)
+        return f"Only a fresh installation gets {names}. Add that to the migration."
+    return ""
+
+
+def for_a_failed_migration(known: Versions) -> str:
+    """For a task or a start that ends with an error."""
+    return (
+        "It works on a fresh installation. Let it repair or fill the existing rows first, and add a "
+        "constraint only after that."
+    )
+
+
+def for_the_migration(known: Versions, _: Fault) -> str:
+    """For a new version that cannot use the old data."""
+    usual = "Convert the old data in the migration, or let the new version accept the old form too."
+    return _for_what_is_missing(known) or usual
+
+
+def for_a_cache(_known: Versions, _: Fault) -> str:
+    """For a value that outlives the version which has cached it."""
+    return "Cache the new form under a new key. Otherwise, empty the cache after the old version has stopped."
+
+
+def for_an_old_reader(_known: Versions, _: Fault) -> str:
+    """For what the new version writes."""
+    return (
+        "Accept the new form in one release, and write it only in the next. For a cache or a queue, a new "
+        "key or name keeps the forms apart."
+    )
+
+
+def for_a_new_reader(_known: Versions, _: Fault) -> str:
+    """For what the old version goes on writing after the migration."""
+    return "Let the new version accept the old form too, and remove that code in the next release."
+
+
+def for_turns(_known: Versions, _: Fault) -> str:
+    """For a row that both versions change."""
+    return "Write both forms but read the old one in one release, and switch to the new one in the next."
+
+
+def for_services(old: Sequence[str], new: Sequence[str]) -> str:
+    """For calls between two versions."""
+    return (
+        f"Let each side accept both forms of the call for one release. Until then, do not upgrade "
+        f"{some(new)} before {some(old)}."
+    )
+
+
+def for_a_rollback(known: Versions, fault: Fault) -> str:
+    """For an old version that starts again."""
+    return _for_the_schema(known, fault.error) or for_an_old_reader(known, fault)

@@ -1,0 +1,78 @@
+"""The whole journey after a migration of the bare installation, for each version by itself."""
+
+from __future__ import annotations
+
+from polyarch.diagnosis.loop.steps import Steps
+from polyarch.diagnosis.moves.findings import finding
+from polyarch.diagnosis.moves.steps import CannotTry, NoStart, Report
+from polyarch.diagnosis.stores import counted
+from polyarch.diagnosis.versions import remedies
+from polyarch.diagnosis.versions.findings import Setting, report
+from polyarch.diagnosis.versions.plays import Play, confirmed, journey, review, send
+from polyarch.diagnosis.versions.references import Versions
+from polyarch.diagnosis.versions.steps import Deploy, Mark
+from polyarch.diagnosis.versions.upgrade import NEW_ON_OLD_DATA, OLD_ON_THE_NEW_SCHEMA, migrate
+from polyarch.own_systems.versions.merging import NEW, OLD
+
+_AFTER_A_ROLLBACK = Setting(
+    "The old version fails on what the new one wrote", "After a rollback", remedies.for_a_rollback, "warning"
+)
+
+
+def migrate_the_installation(known: Versions) -> Steps[bool]:
+    """Rows cannot be rewound across a migration, so only this lets the whole journey meet the new schema."""
+    has_succeeded = yield from migrate(known)
+    known.start = yield from Mark()
+    return has_succeeded
+
+
+def old_on_the_new_schema(known: Versions) -> Steps[str]:
+    """The instance has served the journey before the migration, and has kept running."""
+    if known.conflict:
+        raise CannotTry("the old version cannot keep running")
+    old = known.processes(OLD)
+    play = Play(known.start, old, journey(known, OLD), kept=old)
+    yield from report(known, play, (yield from confirmed(known, play)), OLD_ON_THE_NEW_SCHEMA)
+    steps = [step for step in known.new.compared if step not in known.left_out]
+    return f"an instance that kept running serves {counted(len(steps), 'step')}"
+
+
+def new_on_the_migrated_schema(known: Versions) -> Steps[str]:
+    """A migration may lack what a fresh installation creates."""
+    play = Play(known.start, known.processes(NEW), journey(known, NEW))
+    yield from report(known, play, (yield from confirmed(known, play)), NEW_ON_OLD_DATA)
+    how = " and ".join(map(str, known.migration)) or "its own start"
+    return f"the new version serves the old data, migrated by {how}"
+
+
+def roll_back(known: Versions) -> Steps[str]:
+    """The schema stays, and no task of the old version runs."""
+    new, old = known.processes(NEW), known.processes(OLD)
+    yield Deploy(known.start, new, anew=new if known.remembers else ())
+    for turn in journey(known, NEW)[: known.cut]:
+        yield from send(turn, known.patience(turn))
+    for is_last in False, True:
+        try:
+            yield Deploy(None, old, anew=old)
+            break
+        except NoStart as error:
+            if is_last:
+                yield from _report_no_start(error)
+                return ""
+    play = Play((yield from Mark()), old, review(known, OLD), kept=old)
+    yield from report(known, play, (yield from confirmed(known, play)), _AFTER_A_ROLLBACK)
+    return "the old version starts, and serves what the new one wrote"
+
+
+def _report_no_start(error: NoStart) -> Steps[None]:
+    yield Report(
+        finding(
+            (),
+            cause="no-start",
+            service=error.service,
+            severity="warning",
+            title="The old version does not start again",
+            evidence=f"After the upgrade, the old {error.service} does not start: {error.cause.rstrip('.')}.",
+            advice="Do not restart old instances during the rollout, and keep a backup to roll back to.",
+        )
+    )

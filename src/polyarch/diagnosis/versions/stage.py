@@ -1,0 +1,168 @@
+"""Performs the steps of an upgrade on one copy of the system."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import tempfile
+from collections import Counter
+from collections.abc import Mapping
+from pathlib import Path
+
+from polyarch.core import Response, Task
+from polyarch.core.control import Experimenter
+from polyarch.core.redaction import redacted
+from polyarch.diagnosis.journeys.lines import Lines
+from polyarch.diagnosis.journeys.locating import Asking
+from polyarch.diagnosis.journeys.rewinding import Rewound
+from polyarch.diagnosis.load.first_aid import logs_of, since
+from polyarch.diagnosis.moves.stage import MoveStage
+from polyarch.diagnosis.moves.steps import NoStart, Outcome, Send
+from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.runner.visits import LOOK, QUIET
+from polyarch.diagnosis.subject import awaited
+from polyarch.diagnosis.usual.costs import service_of
+from polyarch.diagnosis.versions import steps
+from polyarch.diagnosis.versions.instances import NOBODY, VersionInstances
+from polyarch.diagnosis.versions.lines import Code
+from polyarch.own_systems.feeds.feed import net
+from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.stacks.asking import Stack
+from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.workload.recording.substitutes import substitutes
+from polyarch.runtimes.component import ComponentError
+
+_LONGEST_TASK = 600.0
+"""Seconds.  The data is tiny, so a slower migration is waiting for a lock."""
+_LOGGED = 0.1
+"""Seconds in which a program logs an error after its answer."""
+_CRASHES = 2
+"""Ends after which a program that has listened counts as not started."""
+
+
+class VersionStage(MoveStage):
+    """The people of a journey that was shown to another copy, and the instances of two versions."""
+
+    instances: VersionInstances
+
+    def __init__(self, origin: Rewound, tokens: set[str]) -> None:
+        """``tokens``: the values of the journey that are known to vary.  The first copy adds to them."""
+        super().__init__(origin)
+        self.subject, self.instances = origin.subject, VersionInstances(origin.subject)
+        self.tokens, self.visitor.reads_refusals = tokens, True
+        self.code: Mapping[int, Code] = {}
+        self._logs: dict[str, str] = {}
+        self._asked, self._stacks = "", list[Stack]()
+
+    def substitutes(self, shown: Response, response: Response) -> dict[str, str]:
+        """The pages of two versions also differ in plain words, which must not replace each other."""
+        found = substitutes(shown, response)
+        if not self.subject.description.old_tree:
+            self.tokens.update(found)
+        return {old: new for old, new in found.items() if old in self.tokens or _are_tokens(old, new)}
+
+    async def deploy(self, x: Experimenter, order: steps.Deploy) -> None:
+        instances = self.instances
+        await awaited(instances.keep_only([name for name in order.processes if name not in order.anew]))
+        if order.state:
+            await self.origin.rewind(x, order.state)
+        if missing := [name for name in order.processes if name not in instances.running()]:
+            await awaited(self.visitor.rest())
+            await awaited(self._start(missing))
+            await awaited(self.visitor.changes.read())
+
+    async def _start(self, processes: list[str]) -> None:
+        """``NoStart`` leaves none of them running."""
+        others = self.instances.running()
+        try:
+            await self.instances.steer(NOBODY)  # a program may call another while it starts
+            await self.instances.start_processes(processes)
+            for instance in sorted({int(name.rpartition("-")[2]) for name in processes}):
+                await self.instances.steer(instance)
+                await self._until_ready(processes)
+        except NoStart:
+            await self.instances.keep_only(others)
+            raise
+
+    async def _until_ready(self, processes: list[str]) -> None:
+        """A server may open its port, and fail only while it loads the application."""
+        ready, ends = asyncio.ensure_future(self.watcher.until_ready()), Counter[str]()
+        try:
+            while not ready.done():
+                await asyncio.wait([ready], timeout=0.2)
+                for end in await self.subject.sandbox.ended():
+                    ends[end.process] += 1
+                    returns = self.subject.services[service_of(end.process)].returns_after(end.status)
+                    if end.process in processes and (not returns or ends[end.process] >= _CRASHES):
+                        raise NoStart(service_of(end.process), end.cause)
+        finally:
+            ready.cancel()
+
+    async def relieve(self, x: Experimenter, order: steps.Relieve) -> Outcome:
+        others = self.instances.running()
+        await awaited(self.instances.start_processes([*order.processes]))
+        self.visitor.active = x.now
+        seen = await self.visitor.settled(x, order.outcome.seen, QUIET, order.patience)
+        await awaited(self.instances.keep_only(others))
+        return order.outcome._replace(seen=seen)
+
+    async def run_task(self, order: steps.RunTask) -> steps.Ran:
+        changes = self.visitor.changes
+        await changes.read()
+        await self.visitor.rest()
+        try:
+            async with asyncio.timeout(_LONGEST_TASK):
+                status, cause = await self._run(order)
+        except TimeoutError:
+            raise Unreadable(f"{order.task} has not ended after {_LONGEST_TASK / 60:g} minutes") from None
+        error = f"ends with status {status}: {redacted(cause).rstrip('.')}" if status else ""
+        return steps.Ran(error, net(await changes.read()))
+
+    async def _run(self, order: steps.RunTask) -> tuple[int, str]:
+        operations, process = self.instances.operations, f"{order.task.service}-{order.instance}"
+        if not order.task.words:
+            end = await operations.run_task(process)
+            return end.status, end.cause
+        kept = Path(self.subject.sandbox.description.logs, f"{order.task.service}-migration.txt")
+        with tempfile.NamedTemporaryFile() as log, kept.open("ab") as file:
+            status = await operations.execute(process, order.task.words, log.name)
+            file.write(output := log.read())
+        return status, cause_in(output.decode(errors="replace"))[:300] or "it printed nothing"
+
+    async def read_logs(self) -> dict[str, str]:
+        await asyncio.sleep(_LOGGED)
+        before, self._logs = self._logs, await logs_of(self.subject)
+        return {process: since(before.get(process, ""), log) for process, log in self._logs.items()}
+
+    # -- lines --------------------------------------------------------------------------------------------
+
+    async def locate(self, x: Experimenter, order: steps.Locate) -> Lines:
+        code = self.code[OLD if order.process.endswith(f"-{OLD}") else NEW]
+        if (service := code.services.get(service_of(order.process))) is None:
+            return ()
+        lines = code.in_a_traceback(service, order.log)
+        if not lines and order.call and code.sources.has_hooked_code:
+            idle = await Asking(self.visitor).awake_stacks(x, order.process)
+            if idle is not None:
+                self._asked, self._stacks = order.process, []
+                try:
+                    await self.send(x, Send(order.outcome.step, order.instance, held=order.call))
+                except (ComponentError, OSError):  # the finding stands without lines
+                    return ()
+                lines = code.sources.waiting(service, self._stacks, idle)
+        return code.telling(lines)
+
+    async def hold(self, x: Experimenter, order: Send, exchange: Task) -> bool:
+        """Here a call is held only in order to ask for the stacks."""
+        while not self.visitor.hits and not exchange.done:
+            await x.sleep(LOOK)
+            await self.visitor.look(x)
+        if self.visitor.hits:
+            self._stacks = await Asking(self.visitor).stacks(self._asked) or []
+        await self.visitor.look(x, "release")
+        return False
+
+
+def _are_tokens(old: str, new: str) -> bool:
+    """Such as the id of a seeded row, which is the same in each run of one copy."""
+    return len(old) == len(new) and all(re.search(r"\d", value) for value in (old, new))

@@ -1,0 +1,70 @@
+"""Tells the migration from the seeding.  Repeated on its own result, a migration changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from polyarch.diagnosis.loop.steps import Steps
+from polyarch.diagnosis.moves.findings import some
+from polyarch.diagnosis.moves.steps import FIRST, Remark, Restore
+from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.usual.facts import facts_of, place_of
+from polyarch.diagnosis.versions.references import Versions
+from polyarch.diagnosis.versions.steps import Ran, RunTask
+from polyarch.own_systems.versions.migration import AT_START, Task
+
+
+class Installation(NamedTuple):
+    """What has run once when the new version was installed."""
+
+    tasks: Sequence[Task]
+    named: Sequence[Task] | None
+    """The migration, if the settings name it."""
+    builders: Sequence[Task]
+    """Those that have been seen to create tables."""
+    unseen: Sequence[Task]
+    """Those of which at least one may have."""
+    added: Sequence[Task]
+    """Those that the old version lacks."""
+
+
+def choose_the_migration(known: Versions, installation: Installation) -> Steps[None]:
+    """``Unreadable`` asks the user, if the evidence does not tell."""
+    if installation.named is not None:
+        known.migration = installation.named
+        return
+    migration, seeding = [], []
+    for task in installation.tasks:
+        yield Restore(known.full)
+        if _is_without_effect(known, (yield from RunTask(task, FIRST))):
+            migration.append(task)
+        else:
+            seeding.append(task)
+    doubted = [task for task in seeding if task in (*installation.builders, *installation.added)]
+    if not any(task in migration for task in installation.unseen):
+        doubted += [task for task in seeding if task in installation.unseen]
+    if doubted:
+        raise Unreadable(question_about(doubted))
+    known.migration = migration
+    known.seeding = [task for task in seeding if task in installation.unseen]
+    if seeding:
+        yield Remark(f"Taken for seeding, and not repeated: {some(map(str, seeding))}.")
+
+
+def _is_without_effect(known: Versions, ran: Ran) -> bool:
+    context = known.new.context
+    restless = {place_of(change) for change in context.background}
+    facts = facts_of(ran.changes, (), context.ignored)
+    data = [fact for fact in facts if fact.kind.unit not in ("file", "line")]
+    return not ran.error and all(fact.kind.place in restless for fact in data)
+
+
+def question_about(tasks: Sequence[Task]) -> str:
+    """A clause, and the line that answers it."""
+    task = tasks[0]
+    example = f"{{service: {task.service}, command: …}}" if task.words else task.service
+    return (
+        f"{task} may migrate or seed. Name what an upgrade runs in polyarch.yaml, as in "
+        f'"migration: {example}", or write "migration: {AT_START}"'
+    )

@@ -1,0 +1,174 @@
+"""Performs the steps of ``--since`` on two versions of an application, each of which is one function."""
+
+import copy
+import json
+from types import SimpleNamespace
+
+from msgspec.structs import replace
+
+from polyarch.core import Request, Response
+from polyarch.diagnosis.aims import Call
+from polyarch.diagnosis.journeys.shown import Journey, Shown, State
+from polyarch.diagnosis.journeys.visible import page_of
+from polyarch.diagnosis.moves import steps as moves
+from polyarch.diagnosis.moves.unchanged import Unchanged
+from polyarch.diagnosis.moves.verdicts import OBSTACLES
+from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
+from polyarch.diagnosis.runner.changes import Column, Inventory
+from polyarch.diagnosis.versions import alone, order, steps
+from polyarch.diagnosis.versions.references import Versions
+from polyarch.diagnosis.versions.tasks import Installation
+from polyarch.diagnosis.versions.verdicts import ALL_STAGES, Stages
+from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.versions.migration import Task
+
+CONTEXT = Context(products={"web": "", "worker": "", "db": "PostgreSQL", "cache": "Redis"}, feeds=("db",))
+
+
+class Version(SimpleNamespace):
+    """``handle`` gets a request with ``rows``, ``cache``, ``jobs``, ``memory`` and ``fields``, and returns a
+    status or a dictionary.  ``tasks`` get the rows.  ``work`` gets them and a job, which may wait."""
+
+    def __init__(self, handle, *, tasks=(), work=None, start=lambda rows, others: None):
+        super().__init__(handle=handle, tasks={task.__name__: task for task in tasks}, work=work, start=start)
+
+
+class Copy:
+    """Rows are dictionaries by key.  The one under ``schema`` has the columns."""
+
+    def __init__(self, versions):
+        self.versions, self.states, self.logs = versions, [], {}
+        self.rows, self.cache, self.jobs = {}, {}, []
+        self.memory = {process: {} for process in ("web-0", *(["worker-0"] if versions[0].work else []))}
+        for task in versions[0].tasks.values():
+            task(self.rows)
+
+    def state(self):
+        self.states.append(copy.deepcopy((self.rows, self.cache, self.jobs)))
+        return State(len(self.states) - 1, 0)
+
+    def perform(self, step):
+        match step:
+            case moves.Restart(state, (instance,)):
+                every = [f"{name.partition('-')[0]}-{instance}" for name in self.memory]
+                self.perform(steps.Deploy(state, every, every))
+            case steps.Deploy(state, processes, anew):
+                self.memory = {p: kept for p, kept in self.memory.items() if p in processes and p not in anew}
+                if state:
+                    self.perform(moves.Restore(state))
+                for process in (name for name in processes if name not in self.memory):
+                    if cause := self.versions[int(process[-1])].start(self.rows, [*self.memory]):
+                        raise moves.NoStart(process[:-2], cause)
+                    self.memory[process] = {}
+            case moves.Restore(state):
+                self.rows, self.cache, self.jobs = copy.deepcopy(self.states[state.stores])
+            case moves.Send():
+                return self.send(step)
+            case steps.Mark():
+                return self.state()
+            case steps.TakeStock():
+                return Inventory(
+                    frozenset(Column("rows", name, "") for name in self.rows.get("schema", ())), ()
+                )
+            case steps.RunTask(task, instance):
+                before = copy.deepcopy(self.rows)
+                error = self.versions[instance].tasks[task.service](self.rows)
+                return steps.Ran(error or "", changes(before, self.rows))
+            case steps.Relieve(outcome, processes):
+                before = copy.deepcopy(self.rows)
+                self.work(processes)
+                seen = replace(outcome.seen, changes=(*outcome.seen.changes, *changes(before, self.rows)))
+                return outcome._replace(seen=seen)
+            case steps.ReadLogs():
+                logs, self.logs = self.logs, {}
+                return logs
+            case steps.Locate():
+                return ()
+
+    def work(self, processes):
+        for process in (name for name in processes if name.startswith("worker")):
+            for job in [*self.jobs]:
+                try:
+                    if self.versions[int(process[-1])].work(self.rows, job) == "waits":
+                        continue
+                except Exception as error:
+                    self.logs[process] = f"{type(error).__name__}: {error}"
+                self.jobs.remove(job)
+
+    def send(self, order):
+        step, before, rows = order.step, self.state(), copy.deepcopy(self.rows)
+        process = f"web-{order.instance}"
+        request = SimpleNamespace(
+            line=f"{step.sent.method} {order.target or step.sent.target}",
+            fields=json.loads(step.sent.body or "{}"),
+            rows=self.rows, cache=self.cache, jobs=self.jobs, memory=self.memory[process], calls=[],
+        )  # fmt: skip
+        cache = dict(self.cache)
+        try:
+            result = self.versions[order.instance].handle(request)
+        except Exception as error:
+            result, self.logs[process] = 500, f"{type(error).__name__}: {error}"
+        status, body = (result, {}) if isinstance(result, int) else (200, result or {})
+        response = Response(status, json.dumps(body).encode(), "application/json")
+        calls = [
+            Timed(Call(step.name, "web", "cache" if "page" in name else "db", name), 0, 0)
+            for name in request.calls
+        ]
+        if cache != self.cache:
+            calls.append(Timed(Call(step.name, "web", "cache", "SET page"), 0, 0))
+        if self.jobs:
+            calls.append(Timed(Call(step.name, "worker", "db", "INSERT INTO rows"), 2, 2))
+            self.work(self.memory)
+        outcome = "accepted" if step.accepts(response) else "error"
+        seen = Observation(
+            answers=(Answer(step.name, outcome, str(status), 1.0),), calls=tuple(calls),
+            changes=changes(rows, self.rows), rewound=True,
+        )  # fmt: skip
+        page = replace(page_of(step.name, "", response), is_accepted=outcome == "accepted")
+        return moves.Outcome(step, before, step.sent, response, page, seen)
+
+
+def changes(before, after):
+    def text(rows, key):
+        return json.dumps(rows[key]) if key in rows else None
+
+    keys = sorted(key for key in {*before, *after} - {"schema"} if before.get(key) != after.get(key))
+    return tuple(
+        Change("db", key.split()[0], "row", key, text(before, key), text(after, key)) for key in keys
+    )
+
+
+def upgrade(old, new, *lines, named=None, builders=(), unseen=()):
+    """The rows of the table by stage, and the findings."""
+    first, journey = Copy([new, new]), Journey(SimpleNamespace(context=CONTEXT))
+    for line in lines:
+        method, target, *body = line.split(" ", 2)
+        sent = Request(method, target, "".join(body).encode(), {"content-type": "application/json"})
+        step = Shown(journey, "web", sent, first.state())
+        step.response = first.send(moves.Send(step)).response
+        first.perform(moves.Restore(step.before))
+        step.note(first.send(moves.Send(step)).seen)
+        journey.add(step)
+    start, programs = journey.shown[0].before, ["web", *(["worker"] if new.work else [])]
+    unchanged = Unchanged(context=CONTEXT, steps=journey.shown, start=start, end=first.state(), wait=1.0)
+    known = Versions(
+        new=unchanged, programs={OLD: programs, NEW: programs}, workers={"worker"}, start=start, full=start,
+        fresh_schema=first.perform(steps.TakeStock()).columns,
+    )  # fmt: skip
+    tasks, stages = [*map(Task, new.tasks)], Stages()
+    added = [task for task in tasks if task.service not in old.tasks]
+    installation = Installation(tasks, named, [*map(Task, builders)], [*map(Task, unseen)], added)
+
+    def on_a_copy(part):
+        second = Copy([old, new, new])
+        known.start = second.state()
+        return part(lambda stage, steps: stages.follow(stage, steps(known), known, second.perform), stages)
+
+    try:
+        stages.follow(ALL_STAGES, alone.learn_the_new(known, installation), known, first.perform)
+        if on_a_copy(order.with_the_rows):
+            on_a_copy(order.without_the_rows)
+    except OBSTACLES as why:
+        stages.withhold(str(why))
+    return SimpleNamespace(rows=stages.rows(known), findings=stages.findings)

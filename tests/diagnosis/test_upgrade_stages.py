@@ -1,0 +1,273 @@
+"""What ``--since`` finds, excuses and leaves undecided, without any process."""
+
+import itertools
+
+import pytest
+from paper_versions import Version, upgrade
+
+from polyarch.own_systems.versions.migration import Task
+
+ADD, SHOW, EDIT = 'POST /mill {"city": "Leeds"}', "GET /mill", 'PUT /mill {"city": "Hull"}'
+REMOVE = "DELETE /mill"
+YES, UNKNOWN = ["yes"] * 4, ["unknown"] * 4
+
+
+def verdicts(found):
+    return [row.works for row in found.rows]
+
+
+def suppliers(writes=("city",), reads=("city",), field="city", **more):
+    """It writes some columns, and shows the first of ``reads`` that has a value."""
+
+    def handle(request):
+        if request.line in (ADD[:10], EDIT[:9]):
+            row = request.rows.setdefault("suppliers mill", {})
+            row |= dict.fromkeys(writes, request.fields["city"])
+        elif request.line == REMOVE:
+            request.rows.pop("suppliers mill", None)
+        elif request.line == SHOW:
+            request.calls.append("SELECT FROM suppliers")
+            if "suppliers mill" not in request.rows:
+                return 404
+            return {field: next(filter(None, map(request.rows["suppliers mill"].get, reads)), None)}
+        else:
+            return 404
+
+    return Version(handle, **more)
+
+
+def copy_the_city(rows):
+    for row in (row for key, row in rows.items() if key.startswith("suppliers")):
+        row.setdefault("town", row.get("city"))
+
+
+def nothing(rows):
+    pass
+
+
+def with_a_task(version, task):
+    """The old version has the same task, with less to do."""
+    version.tasks["migrate"] = task
+    return version
+
+
+def upgraded(old, new, migration, *lines):
+    return upgrade(with_a_task(old, nothing), with_a_task(new, migration), *lines)
+
+
+def test_a_renamed_field_is_no_finding():
+    assert verdicts(upgrade(suppliers(), suppliers(field="town"), ADD, SHOW, EDIT, SHOW)) == YES
+
+
+def test_a_migration_that_forgets_the_rows_fails_although_the_journey_deletes_them():
+    new = suppliers(writes=("city", "town"), reads=("town",), field="town")
+    found = upgraded(suppliers(), new, nothing, ADD, SHOW, REMOVE)
+    assert verdicts(found) == ["no", "untried", "untried", "untried"]
+    assert found.findings[0].evidence == 'After the upgrade, the new version\'s GET /mill lacks "Leeds".'
+
+
+def test_a_value_that_only_the_new_version_shows_must_survive_too():
+    old = suppliers(reads=())
+    assert verdicts(upgraded(old, suppliers(("town",), ("town",)), nothing, ADD, SHOW))[0] == "no"
+    assert verdicts(upgraded(old, suppliers(), nothing, ADD, SHOW)) == YES
+
+
+def test_the_new_version_must_read_what_the_old_one_writes_after_the_migration():
+    found = upgraded(suppliers(), suppliers(("city", "town"), ("town",)), copy_the_city, ADD, SHOW)
+    assert verdicts(found) == ["yes", "yes", "no", "yes"]
+    assert found.findings[0].title == "The new version fails on what the old one writes"
+
+
+def test_a_row_that_both_change_in_turn():
+    falls_back = suppliers(("city", "town"), ("town", "city"))
+    found = upgraded(suppliers(), falls_back, copy_the_city, ADD, EDIT, SHOW)
+    assert [finding.title for finding in found.findings] == ["The versions spoil each other's changes"]
+    assert verdicts(upgraded(suppliers(), suppliers(("city", "town")), copy_the_city, ADD, EDIT, SHOW)) == YES
+
+
+def test_an_old_version_shows_what_the_new_one_has_only_marked_as_deleted():
+    def listing(is_soft):
+        def handle(request):
+            if request.line == ADD[:10]:
+                request.rows["suppliers mill"] = request.fields
+            elif request.line == REMOVE and "suppliers mill" not in request.rows:
+                return 404
+            elif request.line == REMOVE and is_soft:
+                request.rows["suppliers mill"]["gone"] = True
+            elif request.line == REMOVE:
+                del request.rows["suppliers mill"]
+            else:
+                return {
+                    "all": [row["city"] for row in request.rows.values() if not (is_soft and "gone" in row)]
+                }
+
+        return Version(handle)
+
+    found = upgrade(listing(False), listing(True), ADD, REMOVE, "GET /")
+    assert verdicts(found)[2] == "no"
+    assert 'also shows "Leeds"' in found.findings[0].evidence
+
+
+def cached(key, form, read):
+    def handle(request):
+        request.calls.append("GET page")
+        return {"plans": read(request.cache.setdefault(key, form))}
+
+    return Version(handle)
+
+
+def test_a_cached_value_in_another_form():
+    old = cached("plans", "3", int)
+    found = upgrade(old, cached("plans", [3], lambda value: value[0] + 0), "GET /plans")
+    assert verdicts(found) == ["unknown", "yes", "no", "no"]
+    assert "empty the cache" in found.findings[0].advice
+    tolerant = cached("plans", [3], lambda value: int(value[0]))
+    found = upgrade(old, tolerant, "GET /plans")
+    assert verdicts(found) == ["yes", "yes", "no", "no"]
+    assert "The old web logs: TypeError" in found.findings[0].evidence
+    assert verdicts(upgrade(old, cached("plans:2", [3], lambda value: value[0]), "GET /plans")) == YES
+
+
+def queued(job, work):
+    return Version(lambda request: request.jobs.append(job) or request.calls.append("LPUSH jobs"), work=work)
+
+
+def mail(rows, job):
+    rows["letters ada"] = {"to": job["name"]}
+
+
+def mail_or_log(rows, job):
+    rows["letters ada" if "name" in job else "audit ada"] = {"to": "ada"}
+
+
+def test_a_job_that_waits_for_a_new_worker_is_not_lost():
+    def other_queue(rows, job):
+        return mail(rows, job) if "name" in job else "waits"
+
+    def both(rows, job):
+        mail(rows, {"name": "ada"})
+
+    new = queued({"user": "ada"}, both)
+    assert verdicts(upgrade(queued({"name": "ada"}, other_queue), new, "POST /signup")) == YES
+    found = upgrade(queued({"name": "ada"}, mail), new, "POST /signup")
+    assert [(finding.service, finding.move) for finding in found.findings] == [("worker", "both-versions")]
+
+
+def test_an_old_worker_need_not_do_new_work_but_must_not_fail_at_it():
+    new = Version(
+        lambda request: request.jobs.extend([{"name": "ada"}, {}]) or request.calls.append("LPUSH jobs"),
+        work=mail_or_log,
+    )
+    ignoring = queued({"name": "ada"}, lambda rows, job: job and mail(rows, job))
+    assert verdicts(upgrade(ignoring, new, "POST /signup")) == YES
+    assert (
+        "audit gains no row"
+        in upgrade(queued({"name": "ada"}, mail), new, "POST /signup").findings[0].evidence
+    )
+
+
+# -- what withholds a verdict -----------------------------------------------------------------------------
+
+
+def answering(line, status, calls=()):
+    usual = suppliers()
+    return Version(lambda r: r.calls.extend(calls) or status if r.line == line else usual.handle(r))
+
+
+def test_a_route_that_only_the_new_version_has_is_left_out_and_named():
+    found = upgrade(suppliers(), answering("GET /cities", 200), ADD, SHOW, "GET /cities")
+    assert verdicts(found) == YES
+    assert found.rows[0].remarks == ("Left out, because only the new version has them: GET /cities.",)
+
+
+@pytest.mark.parametrize(("status", "calls"), [(400, ()), (401, ()), (404, ["SELECT FROM suppliers"])])
+def test_a_route_that_the_old_version_has_but_refuses_is_not_cleared(status, calls):
+    found = upgrade(answering(EDIT[:9], status, calls), suppliers(), ADD, SHOW, EDIT)
+    assert verdicts(found) == UNKNOWN
+    assert found.rows[0].because.startswith(f"the old version alone refuses PUT /mill ({status})")
+
+
+def test_an_old_version_that_serves_nothing_is_not_cleared():
+    found = upgrade(Version(lambda request: 404), suppliers(), ADD, SHOW)
+    assert found.rows[0].because == "the old version alone fails at POST /mill and GET /mill"
+    assert verdicts(found) == UNKNOWN
+
+
+def test_state_in_one_instance_is_neither_blamed_on_the_change_nor_cleared():
+    tokens = itertools.count()
+
+    def handle(request):
+        request.calls.append("SELECT FROM users")
+        if request.line == "POST /login":
+            request.memory["user"] = request.rows["logins ada"] = {"token": next(tokens)}
+        return 200 if request.memory.get("user") == request.rows["logins ada"] else 401
+
+    found = upgrade(Version(handle), Version(handle), "POST /login", "GET /me")
+    assert not found.findings
+    assert verdicts(found) == UNKNOWN
+    assert found.rows[0].because.startswith("any new instance loses what GET /me needs")
+    assert "even two instances of the new version disagree on GET /me" in found.rows[2].gaps[1]
+
+
+def test_a_difference_that_does_not_repeat_is_neither_a_finding_nor_a_pass():
+    usual, failures = suppliers(), itertools.count()
+
+    def handle(request):
+        is_migrated = "marks done" in request.rows
+        return 500 if request.line == SHOW and is_migrated and not next(failures) else usual.handle(request)
+
+    found = upgraded(Version(handle), suppliers(), lambda rows: rows.update({"marks done": {}}), ADD, SHOW)
+    assert not found.findings
+    assert found.rows[1].because == "GET /mill differed once, but not again"
+
+
+def test_a_new_version_that_starts_only_alone():
+    new = suppliers(start=lambda rows, others: "the queue is locked" if others else "")
+    found = upgrade(suppliers(), new, ADD, SHOW)
+    assert verdicts(found) == ["yes", "untried", "no", "yes"]
+    assert "the new web does not start: the queue is locked" in found.findings[0].evidence
+
+
+# -- migration and seeding --------------------------------------------------------------------------------
+
+
+def seed(rows):
+    rows[f"plans {len(rows)}"] = {}
+
+
+def install(*columns):
+    def install(rows):
+        rows["schema"] = columns
+        seed(rows)
+
+    return install
+
+
+def test_seeding_is_not_repeated():
+    calls = []
+
+    def seed(rows):
+        calls.append("suppliers mill" in rows)
+        rows.pop("suppliers mill", None)
+
+    found = upgrade(suppliers(tasks=[seed]), suppliers(tasks=[seed]), ADD, SHOW)
+    assert verdicts(found) == YES
+    assert calls == [False, True, False, False], "three installations, and the trial"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "evidence"),
+    [
+        ([install("city")], [install("city")], {"builders": ["install"]}),
+        ([install("city")], [install("city")], {"unseen": ["install"]}),
+        ([install("city"), nothing], [install("city", "town"), nothing], {"unseen": ["install", "nothing"]}),
+        ([], [seed], {}),
+    ],
+    ids=["it creates tables", "nothing else can have", "the schema falls short without it", "it is new"],
+)
+def test_a_task_that_may_do_both_is_asked_about(old, new, evidence):
+    found = upgrade(suppliers(tasks=old), suppliers(tasks=new), ADD, SHOW, **evidence)
+    assert verdicts(found) == UNKNOWN
+    assert f'as in "migration: {new[0].__name__}"' in found.rows[0].because
+    named = [Task(new[0].__name__)]
+    assert verdicts(upgrade(suppliers(tasks=old), suppliers(tasks=new), ADD, SHOW, named=named)) == YES

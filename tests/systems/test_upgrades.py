@@ -1,0 +1,97 @@
+"""``break --since``: each stage with a change that breaks it.  One safe change is the twin of them all."""
+
+import pytest
+
+from upgrades import JOURNEY, SAFE, changed_project, check_a_dropped_column, commit, upgrade, verdicts
+
+pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
+
+
+@pytest.fixture
+def with_a_queue(monkeypatch):
+    monkeypatch.setenv("COMPOSE_PROFILES", "worker")
+    return lambda kind: monkeypatch.setenv("QUEUE", kind)
+
+
+def test_the_safe_twins_can_be_rolled_out(tmp_path, with_a_queue):
+    with_a_queue("lenient")
+    changes = *SAFE, "job with an ignored argument", "unknown migration"
+    found = upgrade(changed_project(tmp_path, changes, [*JOURNEY, "GET /cities"]))
+    assert (found.exit_code, verdicts(found)) == (0, ["yes"] * 4), found.text()
+    assert found.moves[0].remarks == (
+        "Taken for seeding, and not repeated: the service seed.",
+        "Left out, because only the new version has them: GET /cities.",
+    )
+    assert found.sentences[0].startswith("This change can be rolled out (")
+
+
+def test_a_migration_meets_the_rows_that_the_journey_deletes_later(tmp_path):
+    found = upgrade(changed_project(tmp_path, ["required column"]))
+    assert (found.exit_code, verdicts(found)) == (1, ["no", "untried", "untried", "untried"]), found.text()
+    assert "contains null values" in found.findings[0].evidence
+    assert found.sentences[0].startswith("The upgrade fails")
+
+
+def test_the_old_code_needs_a_dropped_column(tmp_path):
+    check_a_dropped_column(tmp_path, "local")
+
+
+def test_an_old_worker_fails_at_a_new_job(tmp_path, with_a_queue):
+    with_a_queue("strict")
+    found = upgrade(changed_project(tmp_path, ["job with a new argument"], JOURNEY[:2]))
+    assert (found.exit_code, verdicts(found)) == (1, ["yes", "yes", "no", "yes"]), found.text()
+    (finding,) = found.findings
+    assert finding.service == "worker"
+    assert "letters gains no row" in finding.evidence
+    assert "unexpected keyword argument 'city'" in finding.evidence
+
+
+def test_a_rollback_that_does_not_start_is_a_warning(tmp_path, monkeypatch):
+    monkeypatch.setenv("STRICT", "1")
+    found = upgrade(changed_project(tmp_path, ["unknown migration"], JOURNEY[:2]))
+    assert (found.exit_code, verdicts(found)) == (0, ["yes", "yes", "yes", "no"]), found.text()
+    assert [finding.severity for finding in found.findings] == ["warning"]
+    assert "the database is newer than this program" in found.findings[0].evidence
+    assert found.sentences[0].startswith("This change can be rolled out, but not rolled back")
+
+
+def test_two_services_disagree_on_a_call(tmp_path, monkeypatch):
+    monkeypatch.setenv("COMPOSE_PROFILES", "back")
+    found = upgrade(changed_project(tmp_path, ["renamed call"], ["GET /prices/tea"]))
+    assert (found.exit_code, verdicts(found)) == (1, ["yes", "yes", "no", "yes"]), found.text()
+    assert "With the old back and the new web" in found.findings[0].evidence
+
+
+LEDGER = """import os, sqlite3, sys
+from http.server import BaseHTTPRequestHandler, HTTPServer
+db = sqlite3.connect("ledger.db", isolation_level=None)
+if sys.argv[1:] == ["migrate"]:
+    for script in sorted(os.listdir("migrations"))[db.execute("PRAGMA user_version").fetchone()[0]:]:
+        db.executescript(open(f"migrations/{script}").read() + f"; PRAGMA user_version = {script[0]}")
+    sys.exit()
+
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        db.execute("INSERT INTO entries (%s) VALUES ('tea')")
+        self.send_response(200), self.end_headers()
+
+HTTPServer(("", int(os.environ["PORT"])), Handler).serve_forever()
+"""
+
+
+def test_both_versions_share_a_database_in_the_project(tmp_path):
+    project = tmp_path / "ledger"
+    (project / "migrations").mkdir(parents=True)
+    (project / "Procfile").write_text("web: python3 app.py\n")
+    (project / "app.py").write_text(LEDGER % "memo")
+    (project / "migrations/1.sql").write_text("CREATE TABLE entries (id integer PRIMARY KEY, memo text)")
+    commit(project)
+    (project / "app.py").write_text(LEDGER % "note")
+    (project / "migrations/2.sql").write_text("ALTER TABLE entries RENAME memo TO note")
+    (project / "polyarch.yaml").write_text(
+        "setup: [{service: web, command: python3 app.py migrate}]\njourney: [POST /entries]\n"
+    )
+    found = upgrade(project)
+    assert verdicts(found) == ["yes", "no", "untried", "no"], found.text()
+    assert "has no column named memo" in found.findings[0].evidence
+    assert str(found.findings[0].locations[0]) == "app.py:11 do_POST"
