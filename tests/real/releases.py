@@ -7,7 +7,6 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-import yaml
 from checkouts import HERE, PROGRAMS, copy_sources
 
 STAGES = MIGRATION, OLD_CODE, BOTH, ROLLBACK = (
@@ -74,7 +73,7 @@ def replace(file, old, new):
     file.write_text(text.replace(old, new))
 
 
-def lay_out(pair, folder, *, marks_migration=True, on="local"):
+def lay_out(pair, folder, *, on="local"):
     """Makes the projects ``old`` and ``new`` in this folder."""
     for side, release in pair.releases.items():
         project, environment = Path(folder, side), environment_of(release)
@@ -91,10 +90,6 @@ def lay_out(pair, folder, *, marks_migration=True, on="local"):
             replace(project / "ihatemoney.cfg", "SECRET_KEY", "RATELIMIT_ENABLED = False\nSECRET_KEY")
         if release == "helpdesk-2.3.3":  # the last one that needs it
             replace(project / "settings.py", '"helpdesk"]', '"bootstrap4form", "helpdesk"]')
-        if marks_migration and (file := project / "polyarch.yaml").exists():
-            settings = yaml.safe_load(file.read_text())
-            settings["setup"][0]["migrates"] = True
-            file.write_text(yaml.safe_dump(settings, sort_keys=False))
 
 
 if __name__ == "__main__":

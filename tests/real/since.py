@@ -17,7 +17,7 @@ from rich.console import Console
 from rich.table import Table
 from yardstick import polyarch, record_in
 
-from releases import CHOICES, PAIRS, ROLLBACK, ROLLS_OUT, environment_of, image_of, lay_out, verdict
+from releases import CHOICES, PAIRS, ROLLBACK, ROLLS_OUT, STAGES, environment_of, image_of, lay_out, verdict
 
 
 def measure(pair, on, folder):
@@ -35,7 +35,8 @@ def measure(pair, on, folder):
         "break", ".", "--on", on, "--tests", user, "--since", "../old", "--json", "since.json",
     )  # fmt: skip
     record = record_in(folder / "new", "since")
-    return {row.name: row.works for row in record.moves} if record else {}, time.monotonic() - start
+    works = {stage: row.works for stage, row in zip(STAGES, record.moves)} if record else {}
+    return works, time.monotonic() - start
 
 
 def main():

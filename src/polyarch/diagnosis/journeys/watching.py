@@ -70,14 +70,15 @@ class Watcher:
             raise Unreachable(f"{service} has no port for users")
         return await self.doors[service].exchange(request)
 
-    async def until_ready(self) -> None:
-        """Wait for a front that listens before the program behind it does."""
+    async def until_ready(self) -> bool:
+        """Wait for a front that listens before the program behind it does.  Returns whether it answers."""
         until = time.monotonic() + STARTING
         while time.monotonic() < until and not self.visitor.stopped.stranded:
             with contextlib.suppress(Failure):
                 if (await self.exchange(self.front, Request("OPTIONS", "/"))).status not in (502, 503):
-                    return
+                    return True
             await asyncio.sleep(0.2)
+        return False
 
     async def until_migrated(self, tell: Callable[[str], None]) -> None:
         """Wait while a new system works off the rows that its start has queued.  Otherwise each rewind would

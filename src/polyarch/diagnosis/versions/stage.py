@@ -26,7 +26,7 @@ from polyarch.diagnosis.versions import steps
 from polyarch.diagnosis.versions.instances import NOBODY, VersionInstances
 from polyarch.diagnosis.versions.lines import Code
 from polyarch.own_systems.feeds.feed import net
-from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.logs import cause_in, complains
 from polyarch.own_systems.stacks.asking import Stack
 from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.workload.recording.substitutes import substitutes
@@ -97,6 +97,10 @@ class VersionStage(MoveStage):
                         raise NoStart(service_of(end.process), end.cause)
         finally:
             ready.cancel()
+        if not ready.result():  # its master may start a failing worker again and again
+            logs = await logs_of(self.subject)
+            for process in (name for name in processes if complains(cause_in(logs.get(name, "")))):
+                raise NoStart(service_of(process), cause_in(logs[process])[:300])
 
     async def relieve(self, x: Experimenter, order: steps.Relieve) -> Outcome:
         others = self.instances.running()
