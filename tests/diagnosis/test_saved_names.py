@@ -61,3 +61,8 @@ def test_a_shared_file_remembers_the_bypassed_refusal(commands):
     assert len({*commands(SEAT, bypass, replace(SEAT, damage=("c",)))}) == 1
     [file] = Path().rglob("*.json")
     assert read_finding(file, is_cached=True).damage == bypass.damage
+
+
+def test_two_requests_with_one_plain_name_keep_their_own_files(commands):
+    visit = replace(SEAT, request="POST /seat/{unique}", other="POST /seat/{unique}")
+    assert len({*commands(SEAT, visit)}) == len([*Path().rglob("*.json")]) == 2

@@ -71,6 +71,9 @@ class _Saver:
         if not self.found.only_writes:
             return replace(finding, repeat=self._in_the_cache(finding, saved), command=finding.repeat)
         file = private_folder(self.project) / f"{file_name(finding)}.json"
+        first = self.written.get(file, saved)
+        if {first.request, first.other} - {""} != {saved.request, saved.other} - {""}:
+            file = file.with_stem(file_name(finding, "a namesake"))  # as POST /a and POST /a/{unique} are
         self._write(file, saved)
         command = self._replay(os.path.relpath(file), self.options)
         if len(command) <= _LINE:

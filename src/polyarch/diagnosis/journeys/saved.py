@@ -80,8 +80,9 @@ def file_name(finding: Finding, *setting: object) -> str:
     question: tuple[object, ...] = finding.kind, finding.fault, requests
     if finding.move or not finding.call or finding.kind not in OF_WRITES or finding.cause == INVARIANT:
         question += finding.move, finding.cause, finding.service, finding.part
-    spelled = finding.kind, RACE if finding.kind == RACE else LOST_REPLY, [f"POST /{'/'.join(words)}"]
-    if question == spelled and not setting and len(name) <= _LONGEST_NAME:
+    fault, request = RACE if finding.kind == RACE else LOST_REPLY, f"POST /{'/'.join(words)}"
+    spelled = [(finding.kind, fault, [request + end]) for end in ("", "/{unique}")]
+    if question in spelled and not setting and len(name) <= _LONGEST_NAME:
         return name
     return f"{name[:_LONGEST_NAME]}-{hashlib.sha256(repr((question, setting)).encode()).hexdigest()[:6]}"
 
