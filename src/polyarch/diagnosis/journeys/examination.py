@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import dataclasses
+import functools
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from typing import Any, cast
@@ -12,18 +13,31 @@ from typing import Any, cast
 from msgspec.structs import replace
 
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.aims import AT_CALLS
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.journeys.background import Background
 from polyarch.diagnosis.journeys.controls import Controls
 from polyarch.diagnosis.journeys.locating import with_hooks, with_lines
+from polyarch.diagnosis.journeys.mirror import Relayed, mirror
 from polyarch.diagnosis.journeys.playing import Playing
 from polyarch.diagnosis.journeys.results import Results
 from polyarch.diagnosis.journeys.rewinding import Rewound
 from polyarch.diagnosis.journeys.safety import protect_real_data, sealed
+from polyarch.diagnosis.journeys.second_copy import (
+    Ended,
+    FirstCopy,
+    Offer,
+    Ready,
+    SecondCopy,
+    Taken,
+    conduct,
+    second_copy,
+)
 from polyarch.diagnosis.journeys.selection import work_of, writes_of
 from polyarch.diagnosis.journeys.shown import Reset, Shown, State
 from polyarch.diagnosis.journeys.watching import Watcher
 from polyarch.diagnosis.load.first_requests import FirstRequests
+from polyarch.diagnosis.load.guessing import way_out
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.loop.driver import Loop
 from polyarch.diagnosis.record import Diagnosis, Finding
@@ -40,6 +54,8 @@ from polyarch.diagnosis.usual.topology import configured_alike
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.experiment.workers.pool import can_fork, cores
+from polyarch.own_systems.invariants import invariants_in
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.visits import Script
@@ -64,15 +80,48 @@ class Source:
 
 def examine_writes(question: Question, source: Source, scope: Scope) -> Diagnosis:
     """``Interrupted``: Ctrl-C ended the experiments early."""
-    with fresh_copy(with_hooks(question), source, scope) as examination:
+    question = with_hooks(question)
+    with _second_copy(question, source, scope) as second, fresh_copy(question, source, scope) as examination:
+        examination.share_with(second)
         examination.show()
         try:
             examination.test()
         except KeyboardInterrupt:
             examination.trial.stopped = True
+            second.stop()
+            examination.take_over()
             raise Interrupted(replace(examination.results.record(), interrupted=True)) from None
         results = examination.results
         return with_lines(results.record(), results.loops)
+
+
+def _second_copy(
+    question: Question, source: Source, scope: Scope
+) -> contextlib.AbstractContextManager[SecondCopy]:
+    """Only the first breach of an invariant counts, so a system that has some keeps all in order."""
+    has_invariants = invariants_in(cast("OwnSystem", question.architecture).description)
+    is_divisible = scope.races and scope.ways_at_calls and not (scope.call or scope.pair or has_invariants)
+    is_possible = question.runtime == "local" and can_fork() and (scope.copies or cores()) > 1
+    if not (is_divisible and is_possible and (source.people or source.journey)):
+        return contextlib.nullcontext(SecondCopy())
+    work = functools.partial(_break_calls_for, question, source, scope)
+    return second_copy(work, is_asked_for=scope.copies is not None)
+
+
+def _break_calls_for(question: Question, source: Source, scope: Scope, first: FirstCopy) -> None:
+    """The work of the second copy.  The first finds all lines, since each stack helps to read the others."""
+    assert first.ready is not None
+    system = cast("OwnSystem", question.architecture).with_values(logs=f"{first.ready.logs}/copy-2")
+    question = dataclasses.replace(question, architecture=system, progress=lambda *_: None)
+    people = functools.partial(mirror, steps=first.steps()) if source.people else None
+    source = dataclasses.replace(source, people=people, announce=first.tell)
+    with fresh_copy(question, source, dataclasses.replace(scope, races=False, is_a_share=True)) as second:
+        second.show()
+        try:
+            second.test_for(first)
+        except KeyboardInterrupt:
+            second.trial.stopped = True
+        first.tell(second.results.outcome())
 
 
 @contextlib.contextmanager
@@ -126,9 +175,21 @@ class WriteExamination:
         programs = self.subject.programs
         self.workers = [name for name in self.subject.parts if not programs[f"{name}-0"].started.ports]
         self.has_workers = bool(self.workers)
+        self.second = SecondCopy()
+        self._lent: list[Experiment] = []
+        """Those that the second copy has taken."""
 
     async def _watcher(self, x: Experimenter) -> Watcher:
         return Watcher(self.visitor, x)
+
+    def share_with(self, second: SecondCopy) -> None:
+        """Copies must not meet, so a system that reaches anything outside its run stays alone."""
+        if not way_out(self.subject.sandbox):
+            self.second, second.announce = second, self.source.announce
+            second.tell(Ready(self.subject.sandbox.description.logs))
+            self.watcher.after_relaying = lambda shown: second.tell(
+                Relayed(shown.service, shown.person, shown.sent, shown.response, shown.began)
+            )
 
     # -- the journey --------------------------------------------------------------------------------------
 
@@ -147,6 +208,7 @@ class WriteExamination:
         else:
             self._show_visits()
         self.results.began = time.monotonic()
+        self.second.tell(Ended(self.results.began))
         self.trial.phase("watching the idle system")
         background = Background(self.watcher, self.workers)
         wait(background.watch_the_end)
@@ -180,18 +242,11 @@ class WriteExamination:
         self.invariants.planned()
         self.invariants.is_rewound, visits.keeps_results = True, bool(self.invariants.states)
         end = trial.perform(lambda _: visits.state())
-        controls = Controls(visits, works_later=self.has_workers, can_go_on=lambda: self.can_go_on)
-        trial.phase("sending each write again")
-        writes = [one for one in results.writes if not self._needs_new_visits(one.script)]
-        stubborn = trial.perform(lambda x: controls.rewound(x, writes, self.hints))
-        for one in [one for one in writes if one.works and one.is_read and one not in stubborn]:
-            if not work_of(one):  # that was the late work of another
-                writes.remove(one)
-                results.writes.remove(one)
-        visits.may_restart = True
+        controls, steady, stubborn = self._controlled()
         readers = [one for one in self.journey.shown if one.is_read and self.scope.takes(one)]
         slow = [one for one in stubborn if one.works and not self._may_be_visited(one.script)]
-        waiting = self._rewound([one for one in writes if one not in stubborn], readers)
+        waiting = self._rewound(steady, readers)
+        self._lend_faults(steady, waiting)
         self._perform(waiting, _BEFORE_RESTARTS if slow else 1.0)
         restarted = []
         for write in slow:
@@ -205,8 +260,57 @@ class WriteExamination:
         if restarted:
             self._perform(self._rewound(restarted, ()))
         self._perform(waiting)
+        self.second.wait()
+        self.take_over()
+        self._perform(self._lent)
         tested = results.tested_requests()
         self._visit_anew([one for one in self.scripts if self._is_left(one, tested)], end)
+
+    def _controlled(self) -> tuple[Controls, list[Shown], list[Shown]]:
+        """Also returns the writes for which rewinding is enough, and the others."""
+        trial, visits, results = self.trial, self.visits, self.results
+        controls = Controls(visits, works_later=self.has_workers, can_go_on=lambda: self.can_go_on)
+        trial.phase("sending each write again")
+        writes = [one for one in results.writes if not self._needs_new_visits(one.script)]
+        stubborn = trial.perform(lambda x: controls.rewound(x, writes, self.hints))
+        for one in [one for one in writes if one.works and one.is_read and one not in stubborn]:
+            if not work_of(one):  # that was the late work of another
+                writes.remove(one)
+                results.writes.remove(one)
+        visits.may_restart = True
+        return controls, [write for write in writes if write not in stubborn], stubborn
+
+    def _lend_faults(self, writes: Sequence[Shown], waiting: list[Experiment]) -> None:
+        """Perform the other experiments until the second copy has decided which faults it takes."""
+        second, until = self.second, self.results.began + _BEFORE_RESTARTS * self.scope.seconds
+        second.tell(Offer({write.name: conduct(write) for write in writes if write.works}))
+        for experiment in [experiment for experiment in waiting if experiment.queue != AT_CALLS]:
+            if not (second.may_help and self.can_go_on) or second.taken or time.monotonic() > until:
+                break
+            experiment.run()
+            waiting.remove(experiment)
+        taken = second.close_the_offer()
+        self._lent = [fault for fault in waiting if fault.queue == AT_CALLS and fault.request in taken]
+        waiting[:] = [experiment for experiment in waiting if experiment not in self._lent]
+
+    def take_over(self) -> None:
+        """Let the results of the second copy stand for its experiments, if they have arrived."""
+        if (outcome := self.second.outcome) and self._lent:
+            self.results.of_the_second = outcome
+            for experiment in self._lent:
+                self.results.loops[0].hand_over(experiment)
+            self._lent = [experiment for experiment in self._lent if not experiment.call]  # now needless
+
+    def test_for(self, first: FirstCopy) -> None:
+        """As the second copy: break the calls of the writes that do here what they do there."""
+        _, steady, _ = self._controlled()
+        offered = first.offer().writes
+        assert first.ended is not None
+        self.results.began = first.ended.at
+        writes = [write for write in steady if write.works and offered.get(write.name) == conduct(write)]
+        self.results.writes = writes
+        first.tell(Taken(frozenset(write.name for write in writes)))
+        self._perform(self._rewound(writes, ()))
 
     def _may_be_visited(self, script: Script | None) -> bool:
         return script is not None and self.source.visits is None
@@ -260,6 +364,7 @@ class WriteExamination:
         ):
             waiting[0].run()
             del waiting[0]
+            self.second.listen()
 
     @property
     def can_go_on(self) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.aims import RACE
+from polyarch.diagnosis.aims import AT_CALLS, RACE
 from polyarch.diagnosis.baseline import is_new, knows_damage, was_examined, weaker_than
 from polyarch.diagnosis.call_records import Calls, Gap, Tested, Writes
 from polyarch.diagnosis.calls.coverage import unmatched_once
@@ -19,6 +19,7 @@ from polyarch.diagnosis.copies.merging import combined, ranked
 from polyarch.diagnosis.damage import merged_by
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.journeys.playing import Playing
+from polyarch.diagnosis.journeys.second_copy import Outcome
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.journeys.watching import MOST
 from polyarch.diagnosis.loop.driver import Loop
@@ -51,6 +52,8 @@ class Results:
         self.remarks: list[str] = []
         self.is_guessed = False
         self.loops: list[Loop] = []
+        self.of_the_second = Outcome(frozenset(), (), Calls(), (), ())
+        """The faults that a second copy has taken over."""
 
     def tested_requests(self) -> list[Request]:
         """Those whose experiments have been planned."""
@@ -61,16 +64,19 @@ class Results:
         """The record, without targets."""
         subject, question, scope = self.subject, self.trial.question, self.scope
         findings = [finding for loop in self.loops for finding in loop.findings()]
+        findings = [*self.of_the_second.findings, *findings]
         findings = [_compared(one, scope.baseline) for one in (*findings, *self.invariants.findings())]
         hosts = [] if self.trial.stopped else subject.wait(subject.sandbox.outside_hosts)
-        calls = self._calls().with_gaps(gaps_outside(hosts, self.ignored))
+        hosts = [*hosts, *self.of_the_second.hosts]
+        calls = without_offers_for_pages(self._calls(), self.playing.watcher.journey.shown)
+        calls = calls.with_gaps(gaps_outside(hosts, self.ignored))
         subject.job.is_audited = False
         run = record_of(
             self.trial, Load(duration=0.0), [self.playing.watcher.visitor.users.result((), 1.0)], (None, None)
         )
         notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
         undecided = [reason for loop in self.loops for reason in loop.undecided]
-        undecided += self._why_cut_short()
+        undecided += [*self.of_the_second.undecided, *self._why_cut_short()]
         if not any(one.faults or one.races for one in calls.tested):
             undecided.append(NO_WRITE)
         found = Diagnosis(
@@ -91,11 +97,20 @@ class Results:
             findings=_distinct(ranked(findings)),
             calls=calls,
             quick=scope.quick,
+            copies=2 if self.of_the_second.names else 1,
             only_writes=True,
             undecided=tuple(undecided),
         )
         found = self.invariants.recorded(found)
         return _beside(found, scope.baseline) if scope.baseline else found
+
+    def outcome(self) -> Outcome:
+        """What a second copy adds to the record of the first."""
+        findings = [finding for loop in self.loops for finding in loop.findings()]
+        hosts = [] if self.trial.stopped else self.subject.wait(self.subject.sandbox.outside_hosts)
+        undecided = [reason for loop in self.loops for reason in loop.undecided]
+        names = frozenset(write.name for write in self.writes)
+        return Outcome(names, findings, self._calls(), hosts, undecided)
 
     def _part(self, name: str) -> Part:
         service, started = self.subject.services[name], self.subject.programs[f"{name}-0"].started
@@ -110,18 +125,20 @@ class Results:
             calls = calls.plus(loop.covered() or Calls())
         planned = [one.name for one in self.tested_requests()]
         calls = calls.with_gaps(self._untested(planned))
+        if self.of_the_second.names:
+            calls = _with_faults(calls, self.of_the_second.calls)
         shown = (one.name for one in self.writes if one.name in planned or not one.script)
         names = dict.fromkeys([*shown, *planned, *(gap.request for gap in calls.gaps)])
         calls = replace(calls, tested=tuple(map(self._tested, names)))
-        calls = calls.with_new_gaps(self._without_evidence(calls))
-        return without_offers_for_pages(calls, self.playing.watcher.journey.shown)
+        return calls.with_new_gaps(self._without_evidence(calls))
 
     def _tested(self, name: str) -> Tested:
         results = (result for loop in self.loops for result in loop.results)
         overlaps = (raced for loop in self.loops for raced in loop.notes.of(Raced))
+        elsewhere = sum(write.faults for write in self.of_the_second.calls.tested if write.request == name)
         return Tested(
             name,
-            sum(result.seen.hit and result.request.name == name for result in results),
+            sum(result.seen.hit and result.request.name == name for result in results) + elsewhere,
             sum(pair.first.name == name for pair, _ in overlaps),
         )
 
@@ -131,6 +148,7 @@ class Results:
         if time.monotonic() < self.began + self.scope.seconds:
             return
         begun = {entry.request for loop in self.loops for entry in loop.ledger.entries if entry.is_judged}
+        begun |= {write.request for write in self.of_the_second.calls.tested if write.faults}
         wanted = (write.name for write in (*self.writes, *self.tested_requests()) if write.works)
         if left := [name for name in dict.fromkeys(wanted) if name not in begun]:
             others = f" and {counted(len(left) - 1, 'other write')}" if left[1:] else ""
@@ -166,6 +184,8 @@ class Results:
             if len(scope.pair) > 1 and kind.name in calls.made:
                 continue  # one of the two may only be the partner
             for name in (write.request for write in calls.tested):
+                if kind.name == AT_CALLS and name in self.of_the_second.names:
+                    continue  # its gaps have come with its results
                 if not any(loop.ledger.has_judged(kind, name) for loop in self.loops):
                     yield not_fully_tested(name, kind.decides, "it makes no call that can be broken or held")
 
@@ -184,6 +204,18 @@ class Results:
             more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
             if names:
                 yield f"these {what}, so they were not tested: {', '.join([*names][:_NAMED])}{more}"
+
+
+def _with_faults(calls: Calls, second: Calls) -> Calls:
+    """Both copies have accounted for the same writes, but only the second has broken their calls."""
+    struck = {write.request: write for write in second.requests}
+    counts = Calls(hit=second.hit, judged=second.judged, experiments=second.experiments, made=second.made)
+    calls = replace(
+        counts.plus(calls),
+        requests=tuple(struck.get(write.request, write) for write in calls.requests),
+        limits=tuple(dict.fromkeys((*calls.limits, *second.limits))),
+    )
+    return calls.with_gaps(gap for gap in second.gaps if gap not in calls.gaps)
 
 
 def _distinct(findings: Sequence[Finding]) -> tuple[Finding, ...]:

@@ -60,6 +60,7 @@ class Watcher:
         """Whether those that come after a write are steps too, since they may be uploads."""
         self.unwatched = 0
         """The number of requests beyond the limit."""
+        self.after_relaying: Callable[[Shown], None] = lambda _: None
         self._turn = asyncio.Lock()
         self._latest: Shown | None = None
         self._is_answered = asyncio.Event()
@@ -133,6 +134,7 @@ class Watcher:
             yield
             shown.response = asked.response
             shown.person = asked.sender
+        self.after_relaying(shown)
 
     async def _watch_a_message(self, service: str, sent: Request) -> None:
         """Give a WebSocket its turn, so that its writes become a gap, and no other request's work."""

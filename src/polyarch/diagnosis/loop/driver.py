@@ -95,7 +95,7 @@ class Loop(Series):
             group = self._group(inquiry.request, aim)
             experiment = experiment._replace(part=aim.part, way=aim.way, group=group, call=str(aim.call))
             self._shared[experiment] = entry
-        if self.scope.is_a_share:  # the first copy accounts for what is left undone
+        if self.scope.is_a_share and not self.scope.rewinds:  # the first copy accounts for what is undone
             entry.ending = Ending.NEEDLESS
         return experiment
 

@@ -1,0 +1,94 @@
+"""``break``: a second copy breaks the calls of a journey, and the first does whatever that one does not."""
+
+import json
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+import polyarch as pa
+from polyarch.diagnosis.journeys import second_copy
+from polyarch.diagnosis.journeys.examination import WriteExamination
+
+pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
+
+BUGS = {("race", "POST /locker"), ("partial", "DELETE /members/me")}
+TESTS = {"on": "local", "tests": "python use.py", "workers": 2}
+
+
+@pytest.fixture(autouse=True)
+def _in_the_project(tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(Path(__file__).with_name("projects") / "club", tmp_path / "club"))
+
+
+def assert_complete(found, copies):
+    assert {(finding.kind, finding.request) for finding in found.findings} == BUGS, found.text()
+    assert (found.copies, found.calls.gaps) == (copies, ()), found.text()
+    assert all(write.faults and write.races for write in found.calls.tested)
+
+
+def instead_of_its_faults(monkeypatch, action):
+    perform = WriteExamination._perform
+
+    def changed(self, *arguments):
+        return action() if self.scope.is_a_share else perform(self, *arguments)
+
+    monkeypatch.setattr(WriteExamination, "_perform", changed)
+
+
+def test_two_copies_give_the_answer_of_one(monkeypatch):
+    early = []
+    found = pa.break_(**TESTS, confirmed=early.append)
+    assert_complete(found, copies=2)
+    assert {(finding.kind, finding.request) for finding in early} == BUGS
+    assert all(finding.locations for finding in found.findings)
+    assert all(any(call.struck for call in write.calls) for write in found.calls.requests)
+
+    shutil.copy(".polyarch/polyarch.yaml", ".")
+    monkeypatch.setattr(second_copy, "_HEAVY", 0.0)
+    alone = pa.break_(on="local", workers=1)
+    assert_complete(alone, copies=1)
+    for saved in found, pa.break_(on="local", workers=2):
+        assert (saved.copies, saved.calls.tested, saved.calls.hit) == (2, alone.calls.tested, alone.calls.hit)
+
+
+def test_the_first_copy_does_the_work_of_a_second_that_dies(monkeypatch):
+    instead_of_its_faults(monkeypatch, lambda: os._exit(1))
+    assert_complete(pa.break_(**TESTS), copies=1)
+
+
+def test_what_the_second_copy_leaves_undone_is_not_cleared(monkeypatch):
+    instead_of_its_faults(monkeypatch, lambda: None)
+    found = pa.break_(**TESTS)
+    assert found.copies == 2
+    assert {found.verdict(write.request, "partial") for write in found.calls.tested} == {"open"}
+
+
+def only_in_the_second_copy(monkeypatch, line):
+    start = second_copy.FirstCopy.needs_help
+
+    def changed(self, **options):
+        web = Path("web.py")
+        is_needed = start(self, **options)  # the first copy has read its program
+        web.write_text(web.read_text().replace("app.run(", f"{line}\napp.run("))
+        return is_needed
+
+    monkeypatch.setattr(second_copy.FirstCopy, "needs_help", changed)
+
+
+def test_a_write_that_works_differently_there_stays_with_the_first_copy(monkeypatch):
+    only_in_the_second_copy(monkeypatch, "SOUND = True")
+    assert_complete(pa.break_(**TESTS), copies=2)
+
+
+def test_a_copy_that_answers_differently_takes_nothing(monkeypatch):
+    only_in_the_second_copy(monkeypatch, "app.register_error_handler(409, lambda _: ({}, 403))")
+    assert_complete(pa.break_(**TESTS), copies=1)
+
+
+def test_a_system_that_reaches_outside_gets_no_second_copy():
+    Path("polyarch.yaml").write_text(json.dumps({"outside": ["bank.example:443"]}))
+    found = pa.break_(**TESTS)
+    assert_complete(found, copies=1)
+    assert not Path(found.logs, "copy-2").exists()
