@@ -83,8 +83,13 @@ def test_a_write_that_works_differently_there_stays_with_the_first_copy(monkeypa
 
 
 def test_a_copy_that_answers_differently_takes_nothing(monkeypatch):
-    only_in_the_second_copy(monkeypatch, "app.register_error_handler(409, lambda _: ({}, 403))")
-    assert_complete(pa.break_(**TESTS), copies=1)
+    refuses = "app.register_error_handler(409, lambda _: ({}, 403))"
+    sent = "(flask.request.get_json(silent=True) or {}).values()"
+    logs = f"app.before_request(lambda: print('got', *{sent}, flush=True))"
+    only_in_the_second_copy(monkeypatch, f"{refuses}\n{logs}")
+    found = pa.break_(**TESTS)
+    assert_complete(found, copies=1)
+    assert "got ada ***" in Path(found.logs, "copy-2/web-0.log").read_text()
 
 
 def test_a_system_that_reaches_outside_gets_no_second_copy():

@@ -18,7 +18,7 @@ from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.journeys.background import Background
 from polyarch.diagnosis.journeys.controls import Controls
 from polyarch.diagnosis.journeys.locating import with_hooks, with_lines
-from polyarch.diagnosis.journeys.mirror import Relayed, mirror
+from polyarch.diagnosis.journeys.mirror import Relayed, mirror, remember_secrets
 from polyarch.diagnosis.journeys.playing import Playing
 from polyarch.diagnosis.journeys.results import Results
 from polyarch.diagnosis.journeys.rewinding import Rewound
@@ -116,7 +116,11 @@ def _break_calls_for(question: Question, source: Source, scope: Scope, first: Fi
     people = functools.partial(mirror, steps=first.steps()) if source.people else None
     source = dataclasses.replace(source, people=people, announce=first.tell)
     with fresh_copy(question, source, dataclasses.replace(scope, races=False, is_a_share=True)) as second:
-        second.show()
+        try:
+            second.show()
+        except BaseException:
+            remember_secrets(second.watcher)
+            raise
         try:
             second.test_for(first)
         except KeyboardInterrupt:

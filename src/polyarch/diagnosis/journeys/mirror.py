@@ -61,6 +61,11 @@ async def mirror(watcher: Watcher, steps: AsyncIterator[Relayed]) -> None:
             await asyncio.sleep(_PAUSE)
         else:
             tokens |= substitutes(step.response, response)
+    remember_secrets(watcher)
+
+
+def remember_secrets(watcher: Watcher) -> None:
+    """Have them masked in the logs of this copy, however far it has got."""
     Privacy({asked: slots_of(asked) for asked in watcher.recorded}).remember()
 
 
