@@ -68,8 +68,7 @@ class Results:
         findings = [_compared(one, scope.baseline) for one in (*findings, *self.invariants.findings())]
         hosts = [] if self.trial.stopped else subject.wait(subject.sandbox.outside_hosts)
         hosts = [*hosts, *self.of_the_second.hosts]
-        calls = without_offers_for_pages(self._calls(), self.playing.watcher.journey.shown)
-        calls = calls.with_gaps(gaps_outside(hosts, self.ignored))
+        calls = self._calls().with_gaps(gaps_outside(hosts, self.ignored))
         subject.job.is_audited = False
         run = record_of(
             self.trial, Load(duration=0.0), [self.playing.watcher.visitor.users.result((), 1.0)], (None, None)
@@ -130,7 +129,8 @@ class Results:
         shown = (one.name for one in self.writes if one.name in planned or not one.script)
         names = dict.fromkeys([*shown, *planned, *(gap.request for gap in calls.gaps)])
         calls = replace(calls, tested=tuple(map(self._tested, names)))
-        return calls.with_new_gaps(self._without_evidence(calls))
+        calls = calls.with_new_gaps(self._without_evidence(calls))
+        return without_offers_for_pages(calls, self.playing.watcher.journey.shown)
 
     def _tested(self, name: str) -> Tested:
         results = (result for loop in self.loops for result in loop.results)
