@@ -99,10 +99,11 @@ def _second_copy(
     question: Question, source: Source, scope: Scope
 ) -> contextlib.AbstractContextManager[SecondCopy]:
     """Only the first breach of an invariant counts, so a system that has some keeps all in order."""
-    has_invariants = invariants_in(cast("OwnSystem", question.architecture).description)
+    description = cast("OwnSystem", question.architecture).description
+    has_invariants = invariants_in(description)
     is_divisible = scope.races and scope.ways_at_calls and not (scope.call or scope.pair or has_invariants)
     is_possible = question.runtime == "local" and can_fork() and (scope.copies or cores()) > 1
-    if not (is_divisible and is_possible and (source.people or source.journey)):
+    if description.outside or not (is_divisible and is_possible and (source.people or source.journey)):
         return contextlib.nullcontext(SecondCopy())
     work = functools.partial(_break_calls_for, question, source, scope)
     return second_copy(work, is_asked_for=scope.copies is not None)
