@@ -3,6 +3,7 @@
 import copy
 import json
 from types import SimpleNamespace
+from urllib.parse import parse_qsl
 
 from msgspec.structs import replace
 
@@ -28,7 +29,7 @@ CONTEXT = Context(products={"web": "", "worker": "", "db": "PostgreSQL", "cache"
 
 class Version(SimpleNamespace):
     """``handle`` gets a request with ``rows``, ``cache``, ``jobs``, ``memory`` and ``fields``, and returns a
-    status or a dictionary.  ``tasks`` get the rows.  ``work`` gets them and a job, which may wait."""
+    status, JSON or HTML.  ``tasks`` get the rows.  ``work`` gets them and a job, which may wait."""
 
     def __init__(self, handle, *, tasks=(), work=None, start=lambda rows, others: None):
         super().__init__(handle=handle, tasks={task.__name__: task for task in tasks}, work=work, start=start)
@@ -99,9 +100,10 @@ class Copy:
     def send(self, order):
         step, before, rows = order.step, self.state(), copy.deepcopy(self.rows)
         process = f"web-{order.instance}"
+        sent = order.edit(step.sent) if order.edit else step.sent
         request = SimpleNamespace(
-            line=f"{step.sent.method} {order.target or step.sent.target}",
-            fields=json.loads(step.sent.body or "{}"),
+            line=f"{sent.method} {sent.target}",
+            fields=json.loads(sent.body) if b"{" in sent.body else dict(parse_qsl(sent.body.decode())),
             rows=self.rows, cache=self.cache, jobs=self.jobs, memory=self.memory[process], calls=[],
         )  # fmt: skip
         cache = dict(self.cache)
@@ -115,6 +117,8 @@ class Copy:
             Timed(Call(step.name, "web", "cache" if "page" in name else "db", name), 0, 0)
             for name in request.calls
         ]
+        if isinstance(body, str):
+            response = Response(status, body.encode(), "text/html")
         if cache != self.cache:
             calls.append(Timed(Call(step.name, "web", "cache", "SET page"), 0, 0))
         if self.jobs:
@@ -144,7 +148,8 @@ def upgrade(old, new, *lines, named=None, builders=(), unseen=()):
     first, journey = Copy([new, new]), Journey(SimpleNamespace(context=CONTEXT))
     for line in lines:
         method, target, *body = line.split(" ", 2)
-        sent = Request(method, target, "".join(body).encode(), {"content-type": "application/json"})
+        kind = "x-www-form-urlencoded" if "=" in line else "json"
+        sent = Request(method, target, "".join(body).encode(), {"content-type": f"application/{kind}"})
         step = Shown(journey, "web", sent, first.state())
         step.response = first.send(moves.Send(step)).response
         first.perform(moves.Restore(step.before))

@@ -5,6 +5,8 @@ import itertools
 import pytest
 from paper_versions import Version, upgrade
 
+from polyarch.core import Request
+from polyarch.diagnosis.versions.forms import without_fields
 from polyarch.own_systems.versions.migration import Task
 
 ADD, SHOW, EDIT = 'POST /mill {"city": "Leeds"}', "GET /mill", 'PUT /mill {"city": "Hull"}'
@@ -106,6 +108,37 @@ def test_an_old_version_shows_what_the_new_one_has_only_marked_as_deleted():
     found = upgrade(listing(False), listing(True), ADD, REMOVE, "GET /")
     assert verdicts(found)[2] == "no"
     assert 'also shows "Leeds"' in found.findings[0].evidence
+
+
+def with_a_form(*names, required):
+    def handle(request):
+        request.calls.append("SELECT FROM suppliers")
+        if request.line == "GET /new":
+            return "<form>" + "".join(f"<input name={name}>" for name in names)
+        request.rows["suppliers mill"] = {}
+        return 200 if request.fields.keys() >= {*required} else 400
+
+    return Version(handle)
+
+
+def test_each_version_must_accept_the_form_of_the_other():
+    old, journey = with_a_form("city", required=["city"]), ("GET /new", "POST /new city=Leeds&zip=LS1")
+    assert verdicts(upgrade(old, with_a_form("city", "zip", required=["city"]), *journey)) == YES
+    found = upgrade(old, with_a_form("city", "zip", required=["zip"]), *journey)
+    assert verdicts(found) == ["yes", "yes", "no", "yes"]
+    assert found.findings[0].advice == "Let the new version do without zip for one release."
+    found = upgrade(old, with_a_form("town", required=[]), "GET /new", "POST /new town=Leeds")
+    assert found.findings[0].evidence.startswith("The new form lacks city, so the old version's POST /new")
+    assert verdicts(found)[2] == "no"
+
+
+def test_a_field_is_left_out_of_an_upload():
+    parts = (f'--x\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n1\r\n' for name in ("zip", "city"))
+    first, second = (part.encode() for part in parts)
+    sent = Request(
+        "POST", "/", first + second + b"--x--", {"content-type": "multipart/form-data; boundary=x"}
+    )
+    assert without_fields({"zip"}, sent).body == second + b"--x--"
 
 
 def cached(key, form, read):

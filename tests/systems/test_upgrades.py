@@ -22,7 +22,7 @@ def test_the_safe_twins_can_be_rolled_out(tmp_path, with_a_queue):
         "Taken for seeding, and not repeated: the service seed.",
         "Left out, because only the new version has them: GET /cities.",
     )
-    assert found.sentences[0].startswith("This change can be rolled out (")
+    assert found.sentences[0].startswith("As far as this journey shows, the change can be rolled out (")
 
 
 def test_a_migration_meets_the_rows_that_the_journey_deletes_later(tmp_path):
@@ -52,7 +52,7 @@ def test_a_rollback_that_does_not_start_is_a_warning(tmp_path, monkeypatch):
     assert (found.exit_code, verdicts(found)) == (0, ["yes", "yes", "yes", "no"]), found.text()
     assert [finding.severity for finding in found.findings] == ["warning"]
     assert "the database is newer than this program" in found.findings[0].evidence
-    assert found.sentences[0].startswith("This change can be rolled out, but not rolled back")
+    assert "can be rolled out, but not rolled back" in found.sentences[0]
 
 
 def test_two_services_disagree_on_a_call(tmp_path, monkeypatch):

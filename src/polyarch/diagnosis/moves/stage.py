@@ -46,8 +46,8 @@ class MoveStage:
         await awaited(self.instances.steer(order.instance))
         before = (await awaited(self.watcher.state()))._replace(substitutes=dict(self.origin.substitutes))
         sent = with_substitutes(step.sent, before.substitutes)
-        if order.target:
-            sent = replace(sent, target=order.target)
+        if order.edit:
+            sent = order.edit(sent)
         if order.headers is not None:
             sent = replace(sent, headers=dict(order.headers))
         await visitor.watch(

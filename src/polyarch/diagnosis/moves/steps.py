@@ -90,8 +90,8 @@ class Send(Step[Outcome]):
     """For which that call is held."""
     frozen: Sequence[str] = ()
     """The services that stop at its answer, until the next ``Restart``.  A held call then stays undone."""
-    target: str = ""
-    """In place of its own."""
+    edit: Callable[[Request], Request] | None = None
+    """Changes the request just before it is sent."""
 
 
 @dataclass(frozen=True)

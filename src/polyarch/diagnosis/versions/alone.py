@@ -6,27 +6,33 @@ import itertools
 import re
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from polyarch.diagnosis.calls.pairs import route_of
+from polyarch.diagnosis.checkers.pages import PageDifference
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.loop.steps import Steps
-from polyarch.diagnosis.moves.findings import some
+from polyarch.diagnosis.moves.findings import finding, some
 from polyarch.diagnosis.moves.plays import patient_run
 from polyarch.diagnosis.moves.steps import (
     FIRST,
     SECOND,
     Outcome,
     Remark,
+    Report,
     Restart,
     Restore,
     Run,
     Send,
     Withhold,
 )
-from polyarch.diagnosis.moves.unchanged import is_as_shown
+from polyarch.diagnosis.moves.unchanged import Difference, is_as_shown
 from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.versions import remedies
+from polyarch.diagnosis.versions.forms import form_change
 from polyarch.diagnosis.versions.plays import journey, review, send
 from polyarch.diagnosis.versions.references import Phase, Turn, Versions, typed_words, value_of
-from polyarch.diagnosis.versions.steps import Deploy, Mark
+from polyarch.diagnosis.versions.steps import BOTH_VERSIONS, Deploy, Mark
 from polyarch.diagnosis.versions.tasks import Installation, choose_the_migration
 from polyarch.own_systems.versions.merging import NEW, OLD
 
@@ -106,6 +112,7 @@ def _leave_out(known: Versions, run: Run) -> Steps[None]:
     this copy, which must not pass for a change on purpose."""
     working = [step for step in known.new.compared if step.seen.answers[0].accepted]
     known.left_out = [step for step in working if not run[step].page.is_accepted]
+    yield from _report_a_refused_form(known, run)
     shared = [step for step in working if step not in known.left_out]
     if not any(step.calls or step.seen.changes for step in shared):
         raise Unreadable(f"the old version alone fails at {some(step.name for step in working)}")
@@ -126,6 +133,22 @@ def _leave_out(known: Versions, run: Run) -> Steps[None]:
         )
 
 
+def _report_a_refused_form(known: Versions, run: Run) -> Steps[None]:
+    """Only the first write counts, since later ones may lack what that would have made."""
+    step = next((step for step in known.left_out if not step.is_read), None)
+    if step and run[step].response.status != 404 and (removed := form_change(known, step).removed):
+        page = PageDifference(run[step].page, known.alone(NEW, Phase.JOURNEY, step)[0].page)
+        difference = Difference(run[step], page)
+        found = finding(
+            [difference],
+            cause="new-form",
+            title="The old version refuses the new one's form",
+            evidence=f"The new form lacks {some(sorted(removed))}, so the old version's {difference.clause}.",
+            advice=remedies.FOR_A_NEW_FORM,
+        )
+        yield Report(replace(found, move=BOTH_VERSIONS, story=()))
+
+
 def _only_reads(run: Run, shared: Sequence[Shown], step: Shown) -> bool:
     """Whether the old version writes nothing on the route of this step, as with a query of GraphQL."""
     alike = (other for other in shared if route_of(other.name) == route_of(step.name))
@@ -141,7 +164,9 @@ def _is_absent(outcome: Outcome) -> Steps[bool]:
     path = outcome.sent.target.partition("?")[0]
     yield Restore(outcome.before)
     target = re.sub(r"(/?)$", rf"/{_NOWHERE}\1", path, count=1)
-    nowhere = yield from Send(outcome.step, OLD, is_aside=True, target=target)
+    nowhere = yield from Send(
+        outcome.step, OLD, is_aside=True, edit=lambda sent: replace(sent, target=target)
+    )
     made, usual = ({timed.call.name for timed in sent.seen.calls} for sent in (outcome, nowhere))
     return outcome.response.status == nowhere.response.status == 404 and made <= usual
 

@@ -188,7 +188,7 @@ class _Examination:
         if has_the_same_files or (not changed and len(pairs) == len(before) == len(new.services)):
             raise Unreadable(f"no service runs anything else than in {self.older.label}")
         if stores := [now.name for now in changed if now.what and now.what not in WEB_SERVERS]:
-            self.stages.remark(f"These kept their old definition and their old files: {some(stores)}.")
+            self.stages.remark(f"The change to {some(stores)} was not applied: stores keep their old setup.")
 
     # -- the upgrade --------------------------------------------------------------------------------------
 

@@ -13,6 +13,7 @@ from polyarch.diagnosis.stores import counted
 from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.versions import remedies
 from polyarch.diagnosis.versions.findings import Setting, report
+from polyarch.diagnosis.versions.forms import form_change
 from polyarch.diagnosis.versions.plays import Fault, Play, confirmed, faults_in
 from polyarch.diagnosis.versions.references import Phase, Turn, Versions
 from polyarch.own_systems.versions.merging import NEW, OLD, TWIN
@@ -32,7 +33,7 @@ def both_versions(known: Versions) -> Steps[str]:
     if known.conflict:
         yield from _report_the_conflict(known)
         return ""
-    mixes = [*_side_by_side(known), *(yield from _service_by_service(known))]
+    mixes = [*_side_by_side(known), *_old_forms(known), *(yield from _service_by_service(known))]
     for play, setting in mixes:
         faults = yield from confirmed(known, play)
         if faults and any(turn.instance != play.turns[0].instance for turn in play.turns):
@@ -135,6 +136,19 @@ def _without_those_of_replicas(known: Versions, play: Play, faults: Sequence[Fau
             f"even two instances of the new version disagree on {some(unshown)}; see --as replicas"
         )
     return [fault for fault in faults if fault.turn not in excused]
+
+
+def _old_forms(known: Versions) -> Iterator[_Mix]:
+    """The new version gets each form on trial without the fields that the old one lacks."""
+    turns = []
+    for step in known.steps:
+        if added := form_change(known, step).added:
+            turns.append(Turn(step, NEW, is_aside=True, is_undone=True, lacks=added))
+        turns.append(Turn(step, NEW))
+    if any(turn.lacks for turn in turns):
+        title = "The new version refuses the old one's form"
+        setting = Setting(title, "With the fields of the old form", remedies.for_an_old_form)
+        yield _Mix(_with_workers(known, NEW, turns), setting)
 
 
 # -- one instance of each service -------------------------------------------------------------------------

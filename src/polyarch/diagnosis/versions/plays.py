@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ from polyarch.diagnosis.moves.findings import some
 from polyarch.diagnosis.moves.steps import Outcome, Restore, Send, Withhold
 from polyarch.diagnosis.moves.unchanged import Difference, late_writes
 from polyarch.diagnosis.runner.plans import Patience
+from polyarch.diagnosis.versions.forms import without_fields
 from polyarch.diagnosis.versions.references import Phase, Turn, Versions
 from polyarch.diagnosis.versions.steps import Deploy, ReadLogs, Relieve
 from polyarch.own_systems.logs import cause_in, complains
@@ -82,7 +84,8 @@ def faults_in(known: Versions, play: Play, *, anew: bool) -> Steps[dict[int, Fau
     yield ReadLogs()
     faults = {}
     for number, turn in enumerate(play.turns):
-        outcome = yield from Send(turn.step, turn.instance, known.patience(turn), is_aside=turn.is_aside)
+        edit = functools.partial(without_fields, turn.lacks) if turn.lacks else None
+        outcome = yield from Send(turn.step, turn.instance, known.patience(turn), turn.is_aside, edit=edit)
         if fault := (yield from _judge(known, play, turn, outcome)):
             faults[number] = fault
         yield from _undo(turn, outcome)

@@ -53,6 +53,8 @@ class Turn(NamedTuple):
     """Whether the stores are put back afterwards."""
     is_echo: bool = False
     """Whether it repeats a read in order to meet what that has cached."""
+    lacks: frozenset[str] = frozenset()
+    """The fields of its form that are not sent."""
 
     @property
     def version(self) -> int:

@@ -11,6 +11,7 @@ from polyarch.diagnosis.versions.plays import Fault
 from polyarch.diagnosis.versions.references import Versions
 
 _OF_A_PLAN = "cached plan must not change result type"
+FOR_A_NEW_FORM = "Accept both sets of fields in one release, and change the form only in the next."
 
 
 def _without(columns: frozenset[Column], others: frozenset[Column]) -> list[Column]:
@@ -89,6 +90,11 @@ def for_an_old_reader(_known: Versions, _: Fault) -> str:
 def for_a_new_reader(_known: Versions, _: Fault) -> str:
     """For what the old version goes on writing after the migration."""
     return "Let the new version accept the old form too, and remove that code in the next release."
+
+
+def for_an_old_form(_known: Versions, fault: Fault) -> str:
+    """For a form that people have opened before the upgrade."""
+    return f"Let the new version do without {some(sorted(fault.turn.lacks)) or 'new fields'} for one release."
 
 
 def for_turns(_known: Versions, _: Fault) -> str:

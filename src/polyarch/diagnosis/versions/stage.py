@@ -15,6 +15,7 @@ from polyarch.core.redaction import redacted
 from polyarch.diagnosis.journeys.lines import Lines
 from polyarch.diagnosis.journeys.locating import Asking
 from polyarch.diagnosis.journeys.rewinding import Rewound
+from polyarch.diagnosis.journeys.safety import RESEND
 from polyarch.diagnosis.load.first_aid import logs_of, since
 from polyarch.diagnosis.moves.stage import MoveStage
 from polyarch.diagnosis.moves.steps import NoStart, Outcome, Send
@@ -80,8 +81,10 @@ class VersionStage(MoveStage):
             for instance in sorted({int(name.rpartition("-")[2]) for name in processes}):
                 await self.instances.steer(instance)
                 await self._until_ready(processes)
-        except NoStart:
+        except NoStart as error:
             await self.instances.keep_only(others)
+            if RESEND in error.cause:
+                raise Unreadable(error.cause) from None
             raise
 
     async def _until_ready(self, processes: list[str]) -> None:
@@ -114,11 +117,14 @@ class VersionStage(MoveStage):
         changes = self.visitor.changes
         await changes.read()
         await self.visitor.rest()
+        await self.visitor.stopped.begin()
         try:
             async with asyncio.timeout(_LONGEST_TASK):
                 status, cause = await self._run(order)
         except TimeoutError:
             raise Unreadable(f"{order.task} has not ended after {_LONGEST_TASK / 60:g} minutes") from None
+        if status and (gap := await self.visitor.stopped.gap(self.visitor.services.values())):
+            raise Unreadable(f"{order.task} fails, and {gap}")
         error = f"ends with status {status}: {redacted(cause).rstrip('.')}" if status else ""
         return steps.Ran(error, net(await changes.read()))
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from typing import NamedTuple
 
 from polyarch.diagnosis.loop.steps import Steps
 from polyarch.diagnosis.moves.findings import finding, some
-from polyarch.diagnosis.moves.steps import NoStart, Report, Withhold
+from polyarch.diagnosis.moves.steps import NoStart, Remark, Report, Withhold
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.versions import remedies
 from polyarch.diagnosis.versions.findings import Setting, report
@@ -89,7 +90,18 @@ def migrate_the_rows(known: Versions) -> Steps[bool]:
     """In the state with the most rows."""
     has_succeeded = yield from migrate(known)
     known.full = yield from Mark()
+    if unused := _unused_tables(known):
+        yield Remark(
+            f"The migration drops or changes columns of {some(unused)}, which no step was seen to use."
+        )
     return has_succeeded
+
+
+def _unused_tables(known: Versions) -> list[str]:
+    runs = [known.alone(OLD, Phase.JOURNEY, step)[0].seen for step in known.steps]
+    used = {change.table for seen in runs for change in seen.changes}
+    used |= {re.split(r"[ .]", timed.call.name)[-1] for seen in runs for timed in seen.calls}
+    return sorted({column.table for column in known.old_schema - known.migrated_schema} - used)
 
 
 def old_on_migrated_rows(known: Versions) -> Steps[None]:

@@ -35,7 +35,8 @@ def in_place(older: Older, new: Description, data: Collection[Path]) -> Descript
         if service.container:
             services.append(_on_an_engine(moved, covers))
         else:
-            services.append(_on_local(moved, successors.get(service.name), covers))
+            successor = successors.get(service.name)
+            services.append(_on_local(_with_the_program_of(successor, moved), successor, covers))
     return replace(older.description, services=tuple(services), old_tree=str(older.tree))
 
 
@@ -74,6 +75,24 @@ class _Covers:
 def _moved(service: Service, older: Older) -> Service:
     """All paths lead to the new version's folder, apart from those of its build."""
     old, new = str(older.tree), str(older.new_tree)
+    found = _with_paths(service, old, new)
+    build = {key: value for key, value in service.container.items() if key == "build"}
+    volumes = (replace(v, name=v.name.replace(name_for(old), name_for(new))) for v in found.volumes)
+    places = {field: older.in_words(place) for field, place in service.places.items()}
+    return replace(
+        found, container=found.container | build, volumes=tuple(volumes), places=places, is_older=True
+    )
+
+
+def _with_the_program_of(successor: Service | None, service: Service) -> Service:
+    """A local store was chosen for the extensions that its version needs, and the migration needs the new."""
+    if successor is None or not service.what or service.what != successor.what:
+        return service
+    old, new = (os.path.dirname(version.command[0]) for version in (service, successor))
+    return _with_paths(service, old, new) if old and new else service
+
+
+def _with_paths(service: Service, old: str, new: str) -> Service:
     pattern = re.compile(rf"{re.escape(old)}(?![\w.-])")
 
     def moved(value: Any) -> Any:
@@ -83,13 +102,7 @@ def _moved(service: Service, older: Older) -> Service:
             return [moved(inner) for inner in value]
         return pattern.sub(lambda _: new, value) if isinstance(value, str) else value
 
-    found = msgspec.convert(moved(msgspec.to_builtins(service)), Service)
-    build = {key: value for key, value in service.container.items() if key == "build"}
-    volumes = (replace(v, name=v.name.replace(name_for(old), name_for(new))) for v in found.volumes)
-    places = {field: older.in_words(place) for field, place in service.places.items()}
-    return replace(
-        found, container=found.container | build, volumes=tuple(volumes), places=places, is_older=True
-    )
+    return msgspec.convert(moved(msgspec.to_builtins(service)), Service)
 
 
 def _on_local(service: Service, successor: Service | None, covers: _Covers) -> Service:

@@ -86,10 +86,11 @@ def upgrade_sentence(found: Diagnosis) -> str:
         if migration != "yes":
             said += "; whether the upgrade works then is undecided"
     elif {migration, old_code, both} != {"yes"} or found.interrupted or _has_other_doubts(found):
-        said = "It is undecided whether this change can be rolled out"
+        said = "The upgrade is undecided"
     else:
         endings = {"yes": "", "no": ", but not rolled back"}
-        said = f"This change can be rolled out{endings.get(rollback, '; the rollback is undecided')}"
+        said = "As far as this journey shows, the change can be rolled out"
+        said += endings.get(rollback, "; the rollback is undecided")
     return f"{said} ({found.calls.seconds if found.calls else 0.0:.0f} s)."
 
 
