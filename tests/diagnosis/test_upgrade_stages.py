@@ -110,6 +110,22 @@ def test_an_old_version_shows_what_the_new_one_has_only_marked_as_deleted():
     assert 'also shows "Leeds"' in found.findings[0].evidence
 
 
+def test_all_errors_about_one_column_are_one_finding():
+    def handle(request):
+        request.calls.append("SELECT FROM suppliers")
+        if "fax" not in request.rows["schema"]:
+            raise LookupError(
+                "no such column: fax" if request.line == SHOW else "cannot flush fax\nError: wrapped"
+            )
+        return suppliers().handle(request)
+
+    old = with_a_task(Version(handle), lambda rows: rows.update(schema=("city", "fax")))
+    new = with_a_task(suppliers(), lambda rows: rows.update(schema=("city",)))
+    (finding,) = upgrade(old, new, ADD, SHOW).findings
+    assert (finding.cause, {*finding.pages}) == ("schema fax", {"POST /mill", SHOW})
+    assert finding.advice == "Stop using fax in one release, and drop it in the next."
+
+
 def with_a_form(*names, required):
     def handle(request):
         request.calls.append("SELECT FROM suppliers")

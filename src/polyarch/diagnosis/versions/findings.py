@@ -40,7 +40,7 @@ def report(known: Versions, play: Play, faults: Sequence[Fault], setting: Settin
     """A fault without an error of its own mostly follows from an earlier one."""
     groups: dict[str, list[Fault]] = {}
     for fault in faults:
-        cause = _cause(fault) if fault.error or not groups else next(iter(groups))
+        cause = _cause(known, fault) if fault.error or not groups else next(iter(groups))
         groups.setdefault(cause, []).append(fault)
     for cause, group in groups.items():
         first = group[0]
@@ -73,8 +73,10 @@ def _lines(play: Play, fault: Fault, process: str, call: Call | None) -> Steps[t
     return (yield from Locate(outcome, fault.turn.instance, process, fault.logs.get(process, ""), call))
 
 
-def _cause(fault: Fault) -> str:
-    """The same in each run."""
+def _cause(known: Versions, fault: Fault) -> str:
+    """The same in each run, and for each statement that misses one column."""
+    if name := known.changed_name_in(fault.error):
+        return f"schema {name}"
     return re.sub(r"\b[\w-]*\d[\w-]{3,}|\b\d+\b", "*", redacted(fault.error)[:_LONGEST]) or "differs"
 
 

@@ -41,11 +41,8 @@ class Fault(NamedTuple):
     """A call with the error that it has got, unlike in the references."""
     logs: Mapping[str, str] = {}
     """By process, the text with an error."""
-
-    @property
-    def error(self) -> str:
-        """That of a store, or else of a program."""
-        return self.refusal[1] if self.refusal else next(map(cause_in, self.logs.values()), "")
+    error: str = ""
+    """That of a store, or else of a program."""
 
 
 def journey(known: Versions, instance: int) -> list[Turn]:
@@ -108,9 +105,16 @@ def _judge(known: Versions, play: Play, turn: Turn, outcome: Outcome) -> Steps[F
         return None
     difference = difference or Difference(outcome, None, undone)
     has_failed = not 0 < outcome.response.status < 500 or not difference.page
-    return Fault(
-        turn, difference, next(_new_refusals(known, turn, outcome), None), logs if has_failed else {}
-    )
+    logs = logs if has_failed else {}
+    if refusal := next(_new_refusals(known, turn, outcome), None):
+        return Fault(turn, difference, refusal, logs, refusal[1])
+    return Fault(turn, difference, None, logs, _error_in(known, next(iter(logs.values()), "")))
+
+
+def _error_in(known: Versions, log: str) -> str:
+    """A library may wrap the store's error in one of its own, which does not name the column."""
+    telling = (line for line in log.splitlines() if complains(line) and known.changed_name_in(line))
+    return cause_in("\n".join(telling) or log)
 
 
 def _while_missing(known: Versions, samples: Sequence[Outcome]) -> Patience:

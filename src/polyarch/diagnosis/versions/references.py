@@ -8,6 +8,7 @@ import dataclasses
 import enum
 import functools
 import operator
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -116,6 +117,16 @@ class Versions:
         """Those of both versions, beginning with its own."""
         versions = (OLD, NEW) if turn.version == OLD else (NEW, OLD)
         return [sample for version in versions for sample in self.alone(version, turn.phase, turn.step)]
+
+    def changed_name_in(self, error: str) -> str:
+        """A table or a column that only one of the schemas has in that form; empty if it names none."""
+        old, new = self.old_schema, self.migrated_schema
+        tables = {column.table for column in old} ^ {column.table for column in new}
+        columns = [
+            column.name for column in (*sorted(old - new), *sorted(new - old)) if column.table not in tables
+        ]
+        words = {*re.findall(r"\w+", error)} if new else set()
+        return next((name for name in (*sorted(tables), *columns) if name in words), "")
 
     def may_fill_a_cache(self, step: Shown) -> bool:
         """Whether it is a read that writes in either version."""

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from polyarch.diagnosis.moves.findings import some
 from polyarch.diagnosis.runner.changes import Column
@@ -20,30 +19,23 @@ def _without(columns: frozenset[Column], others: frozenset[Column]) -> list[Colu
     return sorted(column for column in columns if (column.table, column.name) not in names)
 
 
-def _named(columns: Iterable[Column], error: str) -> list[Column]:
-    return [column for column in columns if re.search(rf"\b{re.escape(column.name)}\b", error)]
-
-
 def _for_the_schema(known: Versions, error: str) -> str:
     """Empty unless the error names something that the migration has changed."""
-    old, new = known.old_schema, known.migrated_schema
+    old, new, name = known.old_schema, known.migrated_schema, known.changed_name_in(error)
     dropped, added = _without(old, new), _without(new, old)
     if _OF_A_PLAN in error:
         return "Name the columns in place of SELECT * in one release, and change the table in the next."
-    for table in sorted({column.table for column in dropped} - {column.table for column in new}):
-        if re.search(rf"\b{re.escape(table)}\b", error):
-            return (
-                f"Stop using {table} in one release, and drop it in the next. After a rename, leave a view."
-            )
-    for column in _named(dropped, error):
-        advice = f"Stop using {column.name} in one release, and drop it in the next."
-        if any(other.table == column.table for other in added):
+    if name in {column.table for column in old} - {column.table for column in new}:
+        return f"Stop using {name} in one release, and drop it in the next. After a rename, leave a view."
+    if tables := {column.table for column in dropped if column.name == name}:
+        advice = f"Stop using {name} in one release, and drop it in the next."
+        if any(column.table in tables for column in added):
             advice += " If a new column replaces it, write both until then."
         return advice
-    for column in _named(added, error):
-        return f"Give {column.name} a default in the database, or require it only in the next release."
-    for column in _named(sorted(new - old), error):
-        return f"Add a column with the new type of {column.name}, write both, and switch in the next release."
+    if any(column.name == name for column in added):
+        return f"Give {name} a default in the database, or require it only in the next release."
+    if any(column.name == name for column in old):
+        return f"Add a column with the new type of {name}, write both, and switch in the next release."
     return ""
 
 

@@ -37,6 +37,8 @@ _LONGEST_TASK = 600.0
 """Seconds.  The data is tiny, so a slower migration is waiting for a lock."""
 _LOGGED = 0.1
 """Seconds in which a program logs an error after its answer."""
+_LONGEST_CAUSE = 300
+"""Characters, as for any other start."""
 _CRASHES = 2
 """Ends after which a program that has listened counts as not started."""
 
@@ -73,21 +75,32 @@ class VersionStage(MoveStage):
             await awaited(self.visitor.changes.read())
 
     async def _start(self, processes: list[str]) -> None:
-        """``NoStart`` leaves none of them running."""
-        others = self.instances.running()
+        """``NoStart`` leaves none of them running.  Its cause is from this start, not from earlier errors."""
+        others, before = self.instances.running(), await logs_of(self.subject)
         try:
             await self.instances.steer(NOBODY)  # a program may call another while it starts
             await self.instances.start_processes(processes)
             for instance in sorted({int(name.rpartition("-")[2]) for name in processes}):
                 await self.instances.steer(instance)
-                await self._until_ready(processes)
+                if not await self._until_ready(processes):
+                    # Its master may keep the port open, and start a failing worker again and again.
+                    causes = await self._causes(processes, before)
+                    for service in (name for name, cause in causes.items() if complains(cause)):
+                        raise NoStart(service, causes[service])
         except NoStart as error:
+            causes = await self._causes(processes, before)
             await self.instances.keep_only(others)
             if RESEND in error.cause:
                 raise Unreadable(error.cause) from None
-            raise
+            raise NoStart(error.service, causes.get(error.service) or "it prints nothing") from None
 
-    async def _until_ready(self, processes: list[str]) -> None:
+    async def _causes(self, processes: list[str], before: Mapping[str, str]) -> dict[str, str]:
+        """By service, the most telling line that these processes have logged since."""
+        logs = await logs_of(self.subject)
+        new = {name: since(before.get(name, ""), logs.get(name, "")) for name in processes}
+        return {service_of(name): redacted(cause_in(log))[:_LONGEST_CAUSE] for name, log in new.items()}
+
+    async def _until_ready(self, processes: list[str]) -> bool:
         """A server may open its port, and fail only while it loads the application."""
         ready, ends = asyncio.ensure_future(self.watcher.until_ready()), Counter[str]()
         try:
@@ -98,12 +111,9 @@ class VersionStage(MoveStage):
                     returns = self.subject.services[service_of(end.process)].returns_after(end.status)
                     if end.process in processes and (not returns or ends[end.process] >= _CRASHES):
                         raise NoStart(service_of(end.process), end.cause)
+            return ready.result()
         finally:
             ready.cancel()
-        if not ready.result():  # its master may start a failing worker again and again
-            logs = await logs_of(self.subject)
-            for process in (name for name in processes if complains(cause_in(logs.get(name, "")))):
-                raise NoStart(service_of(process), cause_in(logs[process])[:300])
 
     async def relieve(self, x: Experimenter, order: steps.Relieve) -> Outcome:
         others = self.instances.running()
@@ -137,7 +147,7 @@ class VersionStage(MoveStage):
         with tempfile.NamedTemporaryFile() as log, kept.open("ab") as file:
             status = await operations.execute(process, order.task.words, log.name)
             file.write(output := log.read())
-        return status, cause_in(output.decode(errors="replace"))[:300] or "it printed nothing"
+        return status, cause_in(output.decode(errors="replace"))[:_LONGEST_CAUSE] or "it printed nothing"
 
     async def read_logs(self) -> dict[str, str]:
         await asyncio.sleep(_LOGGED)

@@ -113,7 +113,7 @@ class Handler(BaseHTTPRequestHandler):
 
 def serve():
     if os.environ.get("STRICT") and int(sql("SELECT count(*) FROM migrations")) > 1 + len(CHANGES):
-        sys.exit("error: the database is newer than this program")
+        sys.exit("the database is newer than this program")
     ThreadingHTTPServer(("", 8000), Handler).serve_forever()
 
 
