@@ -105,6 +105,7 @@ class Copy:
             line=f"{sent.method} {sent.target}",
             fields=json.loads(sent.body) if b"{" in sent.body else dict(parse_qsl(sent.body.decode())),
             rows=self.rows, cache=self.cache, jobs=self.jobs, memory=self.memory[process], calls=[],
+            refusals=[], gap="",
         )  # fmt: skip
         cache = dict(self.cache)
         try:
@@ -127,10 +128,11 @@ class Copy:
         outcome = "accepted" if step.accepts(response) else "error"
         seen = Observation(
             answers=(Answer(step.name, outcome, str(status), 1.0),), calls=tuple(calls),
-            changes=changes(rows, self.rows), rewound=True,
+            changes=changes(rows, self.rows), rewound=True, gap=request.gap,
         )  # fmt: skip
         page = replace(page_of(step.name, "", response), is_accepted=outcome == "accepted")
-        return moves.Outcome(step, before, step.sent, response, page, seen)
+        refusals = tuple((Call(step.name, "web", "db", "SELECT"), text) for text in request.refusals)
+        return moves.Outcome(step, before, step.sent, response, page, seen, refusals)
 
 
 def changes(before, after):

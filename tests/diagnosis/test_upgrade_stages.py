@@ -1,13 +1,16 @@
 """What ``--since`` finds, excuses and leaves undecided, without any process."""
 
 import itertools
+from types import SimpleNamespace
 
 import pytest
 from paper_versions import Version, upgrade
 
 from polyarch.core import Request
 from polyarch.diagnosis.versions.forms import without_fields
+from polyarch.diagnosis.versions.verdicts import Stages
 from polyarch.own_systems.versions.migration import Task
+from polyarch.report.own_system.moves import upgrade_sentence
 
 ADD, SHOW, EDIT = 'POST /mill {"city": "Leeds"}', "GET /mill", 'PUT /mill {"city": "Hull"}'
 REMOVE = "DELETE /mill"
@@ -268,6 +271,89 @@ def test_a_difference_that_does_not_repeat_is_neither_a_finding_nor_a_pass():
     found = upgraded(Version(handle), suppliers(), lambda rows: rows.update({"marks done": {}}), ADD, SHOW)
     assert not found.findings
     assert found.rows[1].because == "GET /mill differed once, but not again"
+
+
+def mark(rows):
+    rows["marks done"] = {}
+
+
+def once_migrated(trouble):
+    """The old version, which has some trouble with its page after the migration."""
+
+    def handle(request):
+        is_due = request.line == SHOW and "marks done" in request.rows
+        return (is_due and trouble(request)) or suppliers().handle(request)
+
+    return upgraded(Version(handle), suppliers(), mark, ADD, SHOW)
+
+
+def test_a_stores_error_counts_even_if_the_driver_recovers():
+    errors = ["cached plan must not change result type"]
+    found = once_migrated(lambda request: errors and (request.refusals.append(errors.pop()) or 500))
+    assert verdicts(found)[1] == "no"
+    assert found.findings[0].advice.startswith("Name the columns in place of SELECT *")
+
+
+def test_an_incomplete_observation_clears_nothing():
+    found = once_migrated(lambda request: setattr(request, "gap", "db could not be read"))
+    assert (found.rows[1].works, found.rows[1].because) == ("unknown", "GET /mill: db could not be read")
+
+
+def test_a_step_that_the_new_version_does_not_repeat_clears_nothing():
+    successes = iter([200, 200])  # while it is shown
+    new = Version(lambda r: next(successes, 410) if r.line == "POST /once" else suppliers().handle(r))
+    found = upgrade(suppliers(), new, ADD, SHOW, "POST /once")
+    assert verdicts(found) == UNKNOWN
+    assert found.rows[0].because == "even the unchanged system does not repeat POST /once"
+
+
+def test_an_old_version_that_fails_in_its_second_copy_clears_nothing():
+    installations = []
+
+    def handle(request):
+        return 401 if installations[1:] else suppliers().handle(request)
+
+    old = with_a_task(Version(handle), installations.append)
+    found = upgrade(old, with_a_task(suppliers(), nothing), ADD, SHOW)
+    assert found.rows[1].because == "the old version alone does not repeat POST /mill"
+
+
+def test_a_failure_of_the_old_version_is_no_excuse_for_the_new():
+    def handle(request):
+        return (
+            {"zip": request.rows["suppliers mill"]["zip"]}
+            if request.line == EDIT[:9]
+            else new.handle(request)
+        )
+
+    new = suppliers(writes=("city", "zip"))
+    assert verdicts(upgrade(answering(EDIT[:9], 500), Version(handle), ADD, SHOW, EDIT))[0] == "no"
+
+
+def test_stages_that_have_not_ended_are_undecided():
+    known = SimpleNamespace(new=SimpleNamespace(runs=[]))
+    assert {(row.works, row.because) for row in Stages().rows(known)} == {("unknown", "the run ended early")}
+
+
+@pytest.mark.parametrize(
+    ("cells", "undecided", "sentence"),
+    [
+        ("yes yes yes yes", (), "As far as this journey shows, the change can be rolled out ("),
+        (
+            "yes yes yes unknown",
+            ("rollback: why",),
+            "the change can be rolled out; the rollback is undecided",
+        ),
+        ("yes yes yes yes", ("your tests failed",), "The upgrade is undecided"),
+        ("yes yes unknown yes", (), "The upgrade is undecided"),
+        ("unknown no untried no", (), "must stop first; whether the upgrade works then is undecided"),
+        ("no no untried untried", (), "The upgrade fails"),
+    ],
+)
+def test_the_last_line_says_no_more_than_was_shown(cells, undecided, sentence):
+    rows = [SimpleNamespace(works=works) for works in cells.split()]
+    found = SimpleNamespace(moves=rows, undecided=undecided, interrupted=False, calls=None)
+    assert sentence in upgrade_sentence(found)
 
 
 def test_a_new_version_that_starts_only_alone():

@@ -1,7 +1,11 @@
 """``break --since``: each stage with a change that breaks it.  One safe change is the twin of them all."""
 
+import shutil
+from pathlib import Path
+
 import pytest
 
+import polyarch as pa
 from upgrades import JOURNEY, SAFE, changed_project, check_a_dropped_column, commit, upgrade, verdicts
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
@@ -79,19 +83,52 @@ HTTPServer(("", int(os.environ["PORT"])), Handler).serve_forever()
 """
 
 
-def test_both_versions_share_a_database_in_the_project(tmp_path):
-    project = tmp_path / "ledger"
+@pytest.fixture
+def ledger(tmp_path):
+    """In a folder of its repository, with its database beside its code."""
+    project = tmp_path / "repository/ledger"
     (project / "migrations").mkdir(parents=True)
     (project / "Procfile").write_text("web: python3 app.py\n")
     (project / "app.py").write_text(LEDGER % "memo")
+    (project / "requirements.txt").write_text("paper==1\n")
     (project / "migrations/1.sql").write_text("CREATE TABLE entries (id integer PRIMARY KEY, memo text)")
-    commit(project)
-    (project / "app.py").write_text(LEDGER % "note")
-    (project / "migrations/2.sql").write_text("ALTER TABLE entries RENAME memo TO note")
+    (project / ".gitignore").write_text("polyarch.yaml\nledger.db\n")
+    commit(project.parent)
     (project / "polyarch.yaml").write_text(
         "setup: [{service: web, command: python3 app.py migrate}]\njourney: [POST /entries]\n"
     )
-    found = upgrade(project)
+    return project
+
+
+def test_both_versions_share_a_database_in_the_project(ledger):
+    (ledger / "app.py").write_text(LEDGER % "note")
+    (ledger / "migrations/2.sql").write_text("ALTER TABLE entries RENAME memo TO note")
+    found = upgrade(ledger)
     assert verdicts(found) == ["yes", "no", "untried", "no"], found.text()
     assert "has no column named memo" in found.findings[0].evidence
     assert str(found.findings[0].locations[0]) == "app.py:11 do_POST"
+
+
+@pytest.mark.parametrize(
+    ("files", "reason"),
+    [
+        ({}, "both versions run the same code"),
+        ({"requirements.txt": "paper==2"}, "ledger/requirements.txt has changed, but the old web runs with"),
+        ({"notes.txt": "", "ledger.db": ""}, "the project holds ledger.db"),
+    ],
+)
+def test_an_old_version_that_may_be_the_new_one_is_no_pass(ledger, files, reason):
+    for name, text in files.items():
+        (ledger / name).write_text(text)
+    found = upgrade(ledger)
+    assert (found.exit_code, verdicts(found)) == (3, ["unknown"] * 4), found.text()
+    assert found.moves[0].because.startswith(reason)
+
+
+def test_the_example_is_found_and_its_repair_replays(tmp_path):
+    project = shutil.copytree(Path(__file__).parents[2] / "examples/suppliers", tmp_path / "suppliers")
+    found = pa.break_(project, on="local", since=project / "before")
+    assert [str(finding.locations[0]) for finding in found.findings] == ["web.py:16 show"], found.text()
+    (project / "migrations/2-no-fax.sql").unlink()
+    (saved,) = project.glob(".polyarch/old-code-*.json")
+    assert pa.replay(saved, since=project / "before").exit_code == 0

@@ -186,7 +186,7 @@ class _Examination:
         changed = [now for earlier, now in pairs if has_changed(earlier, now)]
         has_the_same_files = not self.older.changed and self.older.file.name == os.path.basename(new.file)
         if has_the_same_files or (not changed and len(pairs) == len(before) == len(new.services)):
-            raise Unreadable(f"no service runs anything else than in {self.older.label}")
+            raise Unreadable("both versions run the same code, so there is no change to try")
         if stores := [now.name for now in changed if now.what and now.what not in WEB_SERVERS]:
             self.stages.remark(f"The change to {some(stores)} was not applied: stores keep their old setup.")
 
