@@ -118,12 +118,12 @@ def _leave_out(known: Versions, run: Run) -> Steps[None]:
         raise Unreadable(f"the old version alone fails at {some(step.name for step in working)}")
     absent, refused = list[Shown](), list[Shown]()
     for step in known.left_out:
-        is_tested = any(route_of(other.name) == route_of(step.name) for other in shared)
         may_follow = run[step].response.status == 404 and any(not earlier.is_read for earlier in absent)
-        if may_follow or (is_tested and step.is_read == _only_reads(run, shared, step)):
+        is_tried = _has_a_like_step(step, [run[other] for other in shared])
+        if may_follow or is_tried or (yield from _is_absent(run[step])):
             absent.append(step)
         else:
-            (absent if (yield from _is_absent(run[step])) else refused).append(step)
+            refused.append(step)
     if absent:
         yield Remark(f"Left out, because only the new version has them: {_all(absent)}.")
     if refused:
@@ -149,10 +149,10 @@ def _report_a_refused_form(known: Versions, run: Run) -> Steps[None]:
         yield Report(replace(found, move=BOTH_VERSIONS, story=()))
 
 
-def _only_reads(run: Run, shared: Sequence[Shown], step: Shown) -> bool:
-    """Whether the old version writes nothing on the route of this step, as with a query of GraphQL."""
-    alike = (other for other in shared if route_of(other.name) == route_of(step.name))
-    return all(other.is_read or not run[other].seen.changes for other in alike)
+def _has_a_like_step(step: Shown, accepted: Sequence[Outcome]) -> bool:
+    """Whether the old code of its route is tried anyway.  A query of GraphQL cannot stand for a mutation."""
+    alike = (outcome for outcome in accepted if route_of(outcome.step.name) == route_of(step.name))
+    return any(outcome.seen.changes or not step.seen.changes for outcome in alike)
 
 
 def _is_absent(outcome: Outcome) -> Steps[bool]:

@@ -52,7 +52,7 @@ def _for_what_is_missing(known: Versions) -> str:
     return ""
 
 
-def for_a_failed_migration(known: Versions) -> str:
+def for_a_failed_migration() -> str:
     """For a task or a start that ends with an error."""
     return (
         "It works on a fresh installation. Let it repair or fill the existing rows first, and add a "
@@ -62,26 +62,26 @@ def for_a_failed_migration(known: Versions) -> str:
 
 def for_the_migration(known: Versions, _: Fault) -> str:
     """For a new version that cannot use the old data."""
-    usual = "Convert the old data in the migration, or let the new version accept the old form too."
+    usual = "Convert the old data in the migration, or let the new version accept the old format too."
     return _for_what_is_missing(known) or usual
 
 
 def for_a_cache(_known: Versions, _: Fault) -> str:
     """For a value that outlives the version which has cached it."""
-    return "Cache the new form under a new key. Otherwise, empty the cache after the old version has stopped."
+    return "Cache the new format under a new key. Otherwise, empty the cache once the old version is gone."
 
 
 def for_an_old_reader(_known: Versions, _: Fault) -> str:
     """For what the new version writes."""
     return (
-        "Accept the new form in one release, and write it only in the next. For a cache or a queue, a new "
-        "key or name keeps the forms apart."
+        "Accept the new format in one release, and write it only in the next. For a cache or a queue, a new "
+        "key or name keeps the formats apart."
     )
 
 
 def for_a_new_reader(_known: Versions, _: Fault) -> str:
     """For what the old version goes on writing after the migration."""
-    return "Let the new version accept the old form too, and remove that code in the next release."
+    return "Let the new version accept the old format too, and remove that code in the next release."
 
 
 def for_an_old_form(_known: Versions, fault: Fault) -> str:
@@ -91,13 +91,13 @@ def for_an_old_form(_known: Versions, fault: Fault) -> str:
 
 def for_turns(_known: Versions, _: Fault) -> str:
     """For a row that both versions change."""
-    return "Write both forms but read the old one in one release, and switch to the new one in the next."
+    return "Write both formats but read the old one in one release, and switch to the new one in the next."
 
 
 def for_services(old: Sequence[str], new: Sequence[str]) -> str:
     """For calls between two versions."""
     return (
-        f"Let each side accept both forms of the call for one release. Until then, do not upgrade "
+        f"Let each side accept both versions of the call for one release. Until then, do not upgrade "
         f"{some(new)} before {some(old)}."
     )
 

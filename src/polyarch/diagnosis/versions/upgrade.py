@@ -61,7 +61,7 @@ def migrate(known: Versions) -> Steps[bool]:
                 service=failure.service,
                 title="The migration fails",
                 evidence=f"On what the old version has installed and written, {failure.clause}.",
-                advice=remedies.for_a_failed_migration(known),
+                advice=remedies.for_a_failed_migration(),
             )
         )
     elif not known.conflict:
