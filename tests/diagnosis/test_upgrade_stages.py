@@ -129,6 +129,17 @@ def test_all_errors_about_one_column_are_one_finding():
     assert finding.advice == "Stop using fax in one release, and drop it in the next."
 
 
+def test_a_rollback_also_tries_what_the_existing_rows_would_refuse():
+    def handle(request):
+        if request.line == ADD[:10] and "suppliers mill" in request.rows:
+            return 409
+        return (
+            500 if request.line == ADD[:10] and "marks done" in request.rows else suppliers().handle(request)
+        )
+
+    assert verdicts(upgraded(Version(handle), suppliers(), mark, ADD, SHOW)) == ["yes", "no", "untried", "no"]
+
+
 def with_a_form(*names, required):
     def handle(request):
         request.calls.append("SELECT FROM suppliers")

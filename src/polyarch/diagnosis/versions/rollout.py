@@ -15,7 +15,7 @@ from polyarch.diagnosis.versions.upgrade import NEW_ON_OLD_DATA, OLD_ON_THE_NEW_
 from polyarch.own_systems.versions.merging import NEW, OLD
 
 _AFTER_A_ROLLBACK = Setting(
-    "The old version fails on what the new one wrote", "After a rollback", remedies.for_a_rollback, "warning"
+    "The old version fails on the new data", "After a rollback", remedies.for_a_rollback, "warning"
 )
 
 
@@ -59,8 +59,14 @@ def roll_back(known: Versions) -> Steps[str]:
             if is_last:
                 yield from _report_no_start(error)
                 return ""
-    play = Play((yield from Mark()), old, review(known, OLD), kept=old)
-    yield from report(known, play, (yield from confirmed(known, play)), _AFTER_A_ROLLBACK)
+    # Among the new version's rows a sign-up is refused as a duplicate, so the whole journey follows.
+    for play in (
+        Play((yield from Mark()), old, review(known, OLD), kept=old),
+        Play(known.start, old, journey(known, OLD)),
+    ):
+        if faults := (yield from confirmed(known, play)):
+            yield from report(known, play, faults, _AFTER_A_ROLLBACK)
+            break
     return "the old version starts, and serves what the new one wrote"
 
 
