@@ -27,6 +27,7 @@ from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.processors import spent
 from polyarch.runtimes.supervise.guardian import Janitor, Process
 from polyarch.runtimes.supervise.janitor import parents
 from polyarch.runtimes.supervise.permissions import remedy
@@ -264,7 +265,7 @@ def _usage(first: int, pids: list[int]) -> Usage:
         cpu = gone.children_user + gone.children_system
     for pid in pids:
         with contextlib.suppress(psutil.Error, OSError):
-            cpu += sum(psutil.Process(pid).cpu_times()[:4])
+            cpu += spent(pid) + sum(psutil.Process(pid).cpu_times()[2:4])
             memory += _memory_mb(pid)
     return Usage(cpu_s=cpu, memory_mb=memory, pids=tuple(pids))
 
