@@ -8,11 +8,12 @@ from rich.console import Console
 from test_bytes_and_peaks import EXAMPLES
 from test_exact_results import search_of
 
+import polyarch as pa
 from polyarch.choosing.search.choice import estimate
 from polyarch.choosing.search.search import Needs
 from polyarch.experiment.results.base import parts
 from polyarch.experiment.settings.options import Conditions
-from polyarch.report.choice.advice import application_answer
+from polyarch.report.choice.advice import application_answer, essentials
 from polyarch.report.choice.deployment import svg_file
 from polyarch.report.choice.live_page import view_of
 
@@ -62,3 +63,37 @@ def test_only_a_long_enough_simulation_confirms(described, rate, seconds, state)
 def test_each_standby_is_drawn_in_the_zone_after_its_primary(described):
     choice = choice_of(described(*SMALL, "zones: 3"), shards=3)
     assert re.findall(r">for zone (\d)<", svg_file(choice.best, choice)) == ["3", "1", "2"]
+
+
+def remarks_of(choice):
+    return " ".join(essentials(choice, choice.best)[1])
+
+
+def test_a_survivor_at_the_same_price_is_not_named_as_another_layout(described):
+    choice = choice_of(described(*SMALL))
+    roles = {name: replace(role, busy_after_loss=0.5) for name, role in choice.best.roles.items()}
+    assert "For the same price" in remarks_of(replace(choice, survivor=replace(choice.best, roles=roles)))
+
+
+@pytest.mark.parametrize(("storage", "is_mixed"), [("", True), ("prices: {storage: 0}", False)])
+def test_only_default_prices_that_are_billed_mix_currencies(described, storage, is_mixed):
+    requests = "requests: {get: {size: 1kB, stale: 1s, steps: [web 1ms, read a 1ms]}}"
+    prices = storage.replace("}", ", traffic: 0}")
+    path = described("rate: 100", requests, "data: {a: {size: 1GB}}", "machine: {price: €35}", prices)
+    choice = choice_of(path, edge=0)
+    assert "prices.from" in choice.defaults
+    assert ("without conversion" in remarks_of(choice)) == is_mixed
+
+
+@pytest.mark.parametrize(("size", "is_named"), [("1GB", True), ("1000TB", False)])
+def test_fees_for_small_writes_are_named_if_they_are_most_of_the_price(described, size, is_named):
+    path = described(*SMALL, f"data: {{a: {{store: objects, size: {size}}}}}")
+    assert ("Write many items as one object" in remarks_of(choice_of(path))) == is_named
+
+
+def test_edge_servers_that_lose_only_by_their_price_are_priced(described):
+    requests = "requests: {get: {stale: 1h, size: 100B, steps: [web 1ms]}}"
+    choice = pa.choose(described("rate: 100", requests), "one_server", workers=1, duration=1)
+    fees = choice.outlook.with_edge.cost - choice.best.cost
+    assert fees == pytest.approx(263 * 0.75, rel=0.01)  # for 263 million requests a month
+    assert "With edge servers, it costs" in remarks_of(choice)

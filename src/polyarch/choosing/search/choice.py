@@ -90,6 +90,7 @@ def _record(needs: Needs, rows: list[Found]) -> Choice:
         "traffic": [kind.size for kind in application.requests],
     }
     kinds, monthly = application.requests, application.rate * application.load_factor * YEAR / 12
+    puts = sum(kind.share * times for kind in kinds for step, times in kind.runs if step.action == "put")
     return Choice(
         job=application.name,
         rate_per_s=application.rate,
@@ -115,6 +116,7 @@ def _record(needs: Needs, rows: list[Found]) -> Choice:
         sent_per_month=monthly * sum(kind.share * kind.sent for kind in kinds),
         pushed_per_s=application.rate * sum(kind.share * (kind.sent - (kind.size or 0.0)) for kind in kinds),
         uploaded_per_month=monthly * sum(k.share * k.upload for k in kinds if k.does("write", "put")),
+        object_write_fees=monthly * puts / 1e6 * application.prices.object_writes,
         remarks=tuple(mistyped_data(application)),
         has_transactions=any(kind.does("transaction") for kind in kinds),
     )

@@ -217,6 +217,18 @@ def without_shards(needs: Needs, winner: Found) -> Sized | None:
     return _cheapest(dataclasses.replace(_with(needs, machine=_with_larger(needs)), candidates=whole))
 
 
+def with_edge(needs: Needs, winner: Found) -> Sized | None:
+    """The cheapest layout behind edge servers, if the winner has none although they would answer most
+    requests.  Their price decides that, and it varies widely between providers."""
+    hits = needs.model.edge_hits
+    answered = sum(kind.share * hits.get(kind.name, 0.0) for kind in needs.model.application.requests)
+    if winner.layout.edge or answered <= 0.5:
+        return None
+    some = tuple((style, {**fixed, "edge": 1}) for style, fixed in needs.candidates if "edge" not in fixed)
+    best = _cheapest(dataclasses.replace(needs, candidates=some))
+    return best if best and (best.cost or 0.0) > (winner.sized.cost or 0.0) else None
+
+
 def _with_larger(needs: Needs) -> Machine:
     machine = needs.model.application.machine
     return replace(machine, other_cores=machine.other_cores or tuple(n for n in SIZES if n > machine.cores))
@@ -230,6 +242,7 @@ STUDIES: dict[str, Callable[[Needs, Found], Any]] = {
     "functions_until_per_s": functions_until,
     "larger_machines": larger_machines,
     "without_shards": without_shards,
+    "with_edge": with_edge,
 }
 """By field of ``Outlook``, the longest first.  ``growth`` has two fields."""
 

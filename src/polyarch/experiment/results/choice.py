@@ -236,6 +236,8 @@ class Outlook(Record, frozen=True, kw_only=True, omit_defaults=True):
     larger_machines: Sized | None = None
     """If the size of the machines is fixed: a cheaper layout with larger ones, at the same price per core."""
     without_shards: Sized | None = None
+    with_edge: Sized | None = None
+    """If edge servers would answer most requests, and only their price is against them."""
 
 
 class Choice(ResultRecord, frozen=True, kw_only=True):
@@ -299,12 +301,16 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """Sentences about what may be a mistake in the description."""
     pushed_per_s: float = 0.0
     """The bytes that are pushed to open connections at the peak."""
+    object_write_fees: float = 0.0
+    """The part of the object store's monthly price that is charged for each write."""
     checked: dict[str, str] = {}
     """For the user's own system: the verdict of each name of ``--as`` that the winner needs."""
     obstacles: tuple[str, ...] = ()
     """What must change in that system first."""
     undecided: tuple[str, ...] = ()
     """Why it may have further obstacles."""
+    one_process_per_s: dict[str, float] = {}
+    """For each of its programs that was seen to use only one core: the requests that this core handles."""
 
     @property
     def exit_code(self) -> int:

@@ -81,7 +81,9 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         *_pushes(choice, best),
         *_later(best),
         *_managed(choice, best),
+        *_write_fees(choice, best),
         *_needs(choice, best),
+        *_with_edge(choice),
         *_unpriced(choice),
         *_left_out(choice, best),
         *(_outlook(choice, choice.outlook, best) if choice.outlook else ()),
@@ -106,9 +108,11 @@ def essentials(choice: Choice, best: Sized) -> tuple[list[str], list[str]]:
     _, *risks = _risks(choice, best)
     has_other_survivor = choice.survivor and choice.survivor.roles != best.roles
     return required, [
+        *_write_fees(choice, best),
         *(f"{_capitalised(risk)}." for risk in risks[:-1]),
         *database_advice(best),
         *_pushes(choice, best),
+        *_with_edge(choice),
         *(_survivor(choice, best) if has_other_survivor and not _cheap_spares(choice, best) else ()),
         *_outbox(best),
         *_unpriced(choice),
@@ -267,6 +271,8 @@ def _survivor(choice: Choice, best: Sized) -> Iterator[str]:
             f"It is also the cheapest "
             f"{f'in {choice.zones} zones ' if choice.zones > 1 else ''}that {survives}."
         )
+    elif (named(survivor), price(survivor)) == (named(best), price(best)):
+        yield f"For the same price, --survive any gives a layout that {survives}."
     else:
         yield f"The cheapest that {survives} is {named(survivor)}, for {price(survivor)}; see --survive any."
 
@@ -391,6 +397,14 @@ def _managed(choice: Choice, best: Sized) -> Iterator[str]:
         )
 
 
+def _write_fees(choice: Choice, best: Sized) -> Iterator[str]:
+    if best.cost and choice.object_write_fees > best.cost / 2:
+        yield (
+            f"The object store's fee for each write is {percent(choice.object_write_fees / best.cost)} of "
+            f"the price. Write many items as one object."
+        )
+
+
 def _left_out(choice: Choice, best: Sized) -> Iterator[str]:
     if managed := [part for part in ("an object store", "edge servers") if part in best.features]:
         yield f"The downtime leaves out outages of {several(managed).replace('an object', 'the object')}."
@@ -405,7 +419,9 @@ def _left_out(choice: Choice, best: Sized) -> Iterator[str]:
         )
     if choice.has_transactions and "shards" in best.features:
         yield "A transaction across shards needs two-phase commit, whose cost is left out."
-    if choice.currency not in ("", "USD") and choice.defaults.keys() & {"prices.from", "machine.price"}:
+    bills_usage = any(cost for part, cost in best.cost_parts.items() if part != "machines")
+    has_dollars = "machine.price" in choice.defaults or ("prices.from" in choice.defaults and bills_usage)
+    if choice.currency not in ("", "USD") and has_dollars:
         yield f"The default prices are in USD, and were counted as {choice.currency} without conversion."
 
 
@@ -424,6 +440,14 @@ def _needs(choice: Choice, best: Sized) -> Iterator[str]:
         hits = several(f"{percent(share)} of {kind}" for kind, share in list(choice.edge_hits.items())[:4])
         verb = "answer" if "edge servers" in best.features else "were not chosen. They would answer"
         yield f"Edge servers {verb} {hits} requests, which depends on stale and on the data's keys and skew."
+
+
+def _with_edge(choice: Choice) -> Iterator[str]:
+    if choice.outlook and (other := choice.outlook.with_edge):
+        yield (
+            f"With edge servers, it costs {price(other)}. If your CDN charges less, set prices.cdn and "
+            f"prices.cdn_requests."
+        )
 
 
 def _unpriced(choice: Choice) -> Iterator[str]:
