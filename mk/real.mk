@@ -3,6 +3,7 @@
 #   APPS="kinto gitea"   only these; kinto:docker runs on a private engine, which needs root
 #   MOVES=replicas       the architectures of the second table; MOVES= leaves that out
 #   PAIRS=kinto-25.0.0   the pairs of releases of the third table, each named after its newer release; PAIRS= leaves it out
+#   PLANS=kinto          the applications of the fourth table, for polyarch choose; PLANS= leaves it out
 #   KEEP=FOLDER          where the drafted projects, their answers and their records are kept (out/real)
 #
 # tests/real/reproduce.py, reproduce_moves.py and reproduce_releases.py show the known findings without Polyarch.
@@ -15,6 +16,7 @@
 APPS ?= wordpress gitea oscar wagtail synapse ihatemoney helpdesk parse kinto kinto:docker
 MOVES ?= all
 PAIRS ?= kinto-25.0.0:docker helpdesk-2.4.0 helpdesk-2.6.0 ihatemoney-7.0.0 ihatemoney-7.0.1 ihatemoney-7.2.0
+PLANS ?= $(filter-out %:docker,$(APPS))
 KEEP ?= out/real
 REAL := .venv-real
 PAIRS_ON_ENGINE = $(filter %:docker,$(PAIRS))
@@ -31,6 +33,7 @@ real: real-packages $(INSTALLED_DEV) $(call chosen,wordpress gitea oscar wagtail
 	$(call chosen,%:docker,$(ON_ENGINE)) $(BIN)/python tests/real/yardstick.py --keep $(KEEP) $(APPS)
 	$(if $(MOVES),$(BIN)/python tests/real/moves.py --keep $(KEEP) --as $(MOVES) $(filter-out %:docker,$(APPS)))
 	$(if $(PAIRS),$(if $(PAIRS_ON_ENGINE),$(ON_ENGINE)) $(BIN)/python tests/real/since.py --keep $(KEEP) $(PAIRS))
+	$(if $(PLANS),$(BIN)/python tests/real/plans.py --keep $(KEEP) $(PLANS))
 
 # Predictions against live runs, on an idle machine and without a route out.  ONLY=lock,kinto selects some.
 predictions: install real-packages $(REAL)/.installed $(REAL)/conda/bin/gitea ## Predictions about real programs, against live runs

@@ -50,20 +50,21 @@ def use_server(name, image):
     return lambda statement: run([*command, statement])
 
 
-def use_sqlite(name):
+def use_sqlite(name, proxied):
     def sql(statement):
         with contextlib.closing(sqlite3.connect(f"data/{name}.db")) as database:
             return str(database.execute(statement).fetchone()[0])
 
     settings = Path(f"{name}.cfg")
     settings.write_text(settings.read_text().replace("/data", str(Path("data").resolve())))
-    shutil.copyfile(HERE / "sqlite_gate.py", "gunicorn.conf.py")
-    serve((PROXY, 5000), Gate)
+    if proxied:
+        shutil.copyfile(HERE / "sqlite_gate.py", "gunicorn.conf.py")
+        serve((PROXY, 5000), Gate)
     return sql
 
 
-def start_project(name):
-    """Starts the project in this folder, and returns a client."""
+def start_project(name, proxied=True):
+    """Starts the project in this folder, and returns a client.  ``proxied``: for injecting faults."""
     text = (
         Path("compose.yaml")
         .read_text()
@@ -73,7 +74,7 @@ def start_project(name):
     web, db = map(yaml.safe_load(text)["services"].get, ("web", "db"))
     os.environ |= {key: str(value) for key, value in web.get("environment", {}).items()}
     os.environ["PATH"] = f"{PROGRAMS}/bin:{POSTGRESQL}:{os.environ['PATH']}:/usr/sbin:{PROGRAMS}/conda/bin"
-    Path("hosts").write_text(f"127.0.0.1 localhost redis\n{PROXY} db\n")
+    Path("hosts").write_text(f"127.0.0.1 localhost redis\n{PROXY if proxied else '127.0.0.1'} db\n")
     run("ip link set lo up && mount --bind hosts /etc/hosts && mkdir data")
     if name == "wordpress":
         run(
@@ -81,7 +82,7 @@ def start_project(name):
         )
     if "redis" in yaml.safe_load(text)["services"]:
         start("redis-server --bind 127.0.0.1", 6379)
-    sql = use_server(name, db["image"]) if db else use_sqlite(name)
+    sql = use_server(name, db["image"]) if db else use_sqlite(name, proxied)
     start(web["command"], port := int(web["ports"][0].split(":")[1]))
     if (settings := Path("polyarch.yaml")).exists():
         for step in yaml.safe_load(settings.read_text())["setup"]:

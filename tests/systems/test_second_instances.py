@@ -1,14 +1,35 @@
 """``break --as replicas``, and ``choose`` for a system that it blocks."""
 
+import re
 import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
 import polyarch as pa
 from instances import check_replicas
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces", "without_lines")]
+
+BUSY = """
+import http.server, os, time
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    is_loaded = False
+
+    def do_GET(self):
+        seconds = (0.06 if self.path.endswith("slow") else 0.003) + (0 if Handler.is_loaded else 0.3)
+        Handler.is_loaded, end = True, time.thread_time() + seconds
+        while time.thread_time() < end:
+            pass
+        self.send_response(200)
+        self.send_header("Content-Length", "2")
+        self.end_headers()
+        self.wfile.write(b"ok")
+
+http.server.ThreadingHTTPServer(("", int(os.environ["PORT"])), Handler).serve_forever()
+"""
 
 
 def test_each_cause_is_found_behind_a_front_that_keeps_its_connections(tmp_path):
@@ -22,3 +43,19 @@ def test_choose_says_what_must_change_first(tmp_path):
     assert choice.exit_code == 1
     assert "get-photos-heron" in (project / ".polyarch/application.yaml").read_text()
     assert not (project / "media").exists()
+
+
+def test_choose_finds_the_cost_of_each_request_and_the_one_core_of_python(tmp_path):
+    (tmp_path / "app.py").write_text(BUSY)
+    (tmp_path / "Procfile").write_text("web: python3 app.py\n")
+    (tmp_path / "polyarch.yaml").write_text(
+        "visits: {use: [GET /a/long/path/to/the/api/of/slow, GET /quick, GET /quick, GET /quick, GET /quick]}"
+    )
+    choice = pa.choose(tmp_path, "one_server", on="local", rate=60)
+    described = yaml.safe_load((tmp_path / ".polyarch/application.yaml").read_text())["requests"]
+    times = {name: float(re.search(r"([\d.]+)ms", kind["steps"][0])[1]) for name, kind in described.items()}
+    assert 60 < times["get-path-to-the-api-of-slow"] < 70
+    assert 3 < times["get-quick"] < 9
+    assert 45 < choice.one_process_per_s["web"] < 70
+    assert any("Run a process of web for each core" in remark for remark in choice.remarks)
+    assert any("20 % of the journey's requests take" in remark for remark in choice.remarks)

@@ -106,17 +106,17 @@ def choose(
         if not conditions.rate:
             raise BadUse("for your own system, give its peak in requests per second, such as --rate 500")
 
-        def chooser(file: Path, styles: Sequence[str], values: Mapping[str, Any]) -> Choice:
+        def chooser(file: Path, styles: Any, values: Mapping[str, Any]) -> Choice:
             # A fork beside the threads of the running copy would be unsafe.
             return choose(
-                file, architectures or styles, expect=expect, survive=survive, most_cores=most_cores,
+                file, styles, expect=expect, survive=survive, most_cores=most_cores,
                 seed=seed, duration=duration, latency=latency, bandwidth=bandwidth, handler_cost=handler_cost,
                 disk_sync=disk_sync, profile=profile, workers=1, **values,
             )  # fmt: skip
 
         check_needs(architectures, conditions, parameters, expect)
         use = Use(browse, tests, on, resend, mix)
-        return plan(system_in(job), use, conditions.rate, parameters, chooser, progress)
+        return plan(system_in(job), architectures, use, conditions.rate, parameters, chooser, progress)
     # A job may have parameters of these names.
     of_a_use = {"browse": browse, "tests": tests, "on": on, "resend": resend, "mix": mix}
     parameters |= {

@@ -18,6 +18,7 @@ from polyarch.api.own_system import FALLBACK, in_a_sandbox
 from polyarch.api.showing import Browse, Showing, until_enter
 from polyarch.api.writes import WriteTests
 from polyarch.choosing.applications.drafts import draft
+from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.moves.examination import ALL, MoveExamination, shown_copy
@@ -35,11 +36,12 @@ from polyarch.own_systems.workload.formats.har_and_logs import arrivals
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.secrets import private_folder
 from polyarch.report.choice.demands import demands_of
-from polyarch.report.choice.obstacles import with_obstacles
+from polyarch.report.choice.obstacles import Effort, with_obstacles
+from polyarch.report.figures import percent
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.processors import BUSY
 
-Chooser = Callable[[Path, Sequence[str], Mapping[str, Any]], Choice]
+Chooser = Callable[[Path, Any, Mapping[str, Any]], Choice]
 """Answers for a description, among these architectures and with these parameters."""
 _REWRITES = {"shards": 1, "outbox": 0}
 """The values that keep parts out for which code would have to change."""
@@ -47,8 +49,11 @@ _OF_THE_SYSTEM = *OwnSystem.parameters, *Requests.parameters
 _STAND_IN = (
     "application: yours\nrate: 1\nrequests: {any: {steps: [web 1ms, write db 1ms, later worker 1ms]}}\n"
 )
+_COSTLY, _DOMINANT = 3, 1 / 3
+"""Requests that cost so many times the mean are named, if their share of the time can change the size."""
 _ASSUMED = (
     "The data was tiny, so real queries may cost far more.",
+    "Caches in the programs were warm, even for a person's first request.",
     "Each program is assumed to use all cores. Static files, locks and waits for outside hosts are left out.",
 )
 
@@ -89,6 +94,7 @@ def check_needs(
 
 def plan(
     target: str,
+    architectures: Any,
     use: Use,
     rate: float,
     parameters: Mapping[str, Any],
@@ -117,14 +123,14 @@ def plan(
 
         def planned(tell: Progress | None) -> Choice:
             with shown_copy(reporting([question], tell)[0], source, Scope(moves=[ALL], quick=True)) as copy:
-                file, remarks, seconds = _describe(copy, rate, logged)
-                styles, fixed = _without_a_rewrite(file)
+                file, remarks, effort = _describe(copy, rate, logged)
+                styles, fixed = _without_a_rewrite(file, architectures)
                 choice = chooser(file, styles, {**fixed, **others})
                 wanted = demands_of(choice.best) if choice.best else {}
                 copy.verdicts = [verdict for verdict in copy.verdicts if verdict.move.name in wanted]
                 copy.try_each()
                 found = WriteTests(showing).saved(copy.record(), question)
-            return with_obstacles(choice, found, [*remarks, *filter(None, [FALLBACK.get()])], seconds)
+            return with_obstacles(choice, found, [*remarks, *filter(None, [FALLBACK.get()])], effort)
 
         with showing.kept_if_interrupted() if showing else contextlib.nullcontext():
             return performed(planned, question.runtime, progress)
@@ -132,8 +138,8 @@ def plan(
     return in_a_sandbox(target, {"on": use.on, **own}, work)
 
 
-def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple[Path, list[str], float]:
-    """The new file, the remarks for the answer, and the core seconds of an average request."""
+def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple[Path, list[str], Effort]:
+    """The new file, the remarks for the answer, and the cost of an average request."""
     try:
         measured = measure(copy) if copy.learn() else None
     except OBSTACLES as why:
@@ -155,23 +161,52 @@ def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple
     notes = [
         f"Measured by polyarch choose. The mix is that of the {'log' if logged else 'journey'}.",
         *_ASSUMED,
+        *(
+            f"{name} computed on only one core, so it needs a process for each."
+            for name in measured.on_one_core
+        ),
         *doubts,
         f"Add the memory of your code to each machine: {memory}.",
     ]
     description = copy.subject.description
     file = _unused(private_folder(Path(description.root)))
     write_file(file, draft(description.name, requests, notes, wanted_rate=rate))
-    seconds = sum(weight * sum(measured.costs[name].processor.values()) for name, weight in mix.items())
-    return file, [f"{_ASSUMED[0]} Edit {file}, and give it to choose.", *doubts], seconds / mix.total()
+    seconds = {
+        service: sum(weight * measured.costs[name].mean(service) for name, weight in mix.items())
+        / mix.total()
+        for service in measured.memory_mb
+    }
+    effort = Effort(sum(seconds.values()), {name: seconds[name] for name in measured.on_one_core})
+    return file, [f"{_ASSUMED[0]} Edit {file}, and give it to choose.", *doubts], effort
 
 
 def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy: float) -> Iterator[str]:
     if lacking := [name for name in measured.counts if name not in measured.costs]:
-        yield redacted(f"These work only once, so their costs are left out: {some(lacking)}.")
+        yield redacted(f"These cannot be repeated, so their costs are left out: {some(lacking)}.")
+    if measured.cold:
+        yield redacted(
+            f"These work once after each start, so their times may be too long: {some(measured.cold)}."
+        )
+    if not logged:
+        yield from _dominant(measured, mix)
     if logged.total() > mix.total():
-        yield f"The journey lacks {1 - mix.total() / logged.total():.0%} of the log's requests."
+        yield f"The journey lacks {percent(1 - mix.total() / logged.total())} of the log's requests."
     if busy > BUSY:
         yield f"Other programs used {busy:.0f} % of the processors, so the times may be too long."
+
+
+def _dominant(measured: Measurement, mix: Counter[str]) -> Iterator[str]:
+    """One use logs in far more often than real traffic does, and hashing a password is slow."""
+    times = {name: n * sum(map(measured.costs[name].mean, measured.memory_mb)) for name, n in mix.items()}
+    mean = sum(times.values()) / mix.total()
+    if costly := [name for name, n in mix.items() if times[name] > _COSTLY * mean * n]:
+        requests = sum(mix[name] for name in costly) / mix.total()
+        time = sum(times[name] for name in costly) / sum(times.values())
+        if time > _DOMINANT:
+            yield redacted(
+                f"{percent(requests)} of the journey's requests take {percent(time)} of the processor time: "
+                f"{some(costly)}. If real users send fewer, give an access log with --mix."
+            )
 
 
 def _unused(folder: Path) -> Path:
@@ -180,11 +215,13 @@ def _unused(folder: Path) -> Path:
     return next(Path(os.path.relpath(folder / name)) for name in names if not os.path.lexists(folder / name))
 
 
-def _without_a_rewrite(file: Path) -> tuple[list[str], dict[str, int]]:
+def _without_a_rewrite(file: Path, architectures: Any) -> tuple[Any, dict[str, int]]:
+    """The architectures to search, unless the user has named some; and the parts to keep out of them."""
     with resolve.one_line():
         job = cast("Any", resolve.job(file).kind)
-    candidates, kinds = job.candidates, job.application.requests
-    programs = {step.subject for kind in kinds for step in kind.steps if step.action == "compute"}
-    left_out = ["functions"] if len(programs) > 1 else ["functions", "services"]
-    fixed = {name: value for name, value in _REWRITES.items() if name in candidates["replicated"].parameters}
-    return [style for style in candidates if style not in left_out], fixed
+        kinds = job.application.requests
+        programs = {step.subject for kind in kinds for step in kind.steps if step.action == "compute"}
+        left_out = ["functions"] if len(programs) > 1 else ["functions", "services"]
+        styles = architectures or [style for style in job.candidates if style not in left_out]
+        offered = {name for chosen in contestants(job, styles) for name in chosen.kind.parameters}
+    return styles, {name: value for name, value in _REWRITES.items() if name in offered}

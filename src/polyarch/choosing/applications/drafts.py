@@ -11,6 +11,7 @@ from polyarch.choosing.applications.description import RequestKind, Step
 from polyarch.choosing.applications.fitting import Observed, kinds_of
 from polyarch.choosing.applications.reader import MOST
 
+LONGEST_NAME = 30
 _SHAPES = {"exponential": "", "deterministic": " constant"}
 _RESERVED = ("read", "write", "wait", "later", "true", "false", "null")
 
@@ -97,5 +98,5 @@ def _texts(steps: Iterable[Step], names: _Names) -> list[str]:
 
 def _name(text: str) -> str:
     """A name that the reader accepts, and that is neither a word of steps nor one of YAML."""
-    name = re.sub(r"[^a-z0-9]+", "-", text.lower()).strip("-")[:30].strip("-")
+    name = re.sub(r"[^a-z0-9]+", "-", text.lower()).strip("-")[:LONGEST_NAME].strip("-")
     return f"the-{name}".rstrip("-") if name in _RESERVED or not name[:1].isalpha() else name

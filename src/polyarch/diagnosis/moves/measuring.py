@@ -1,40 +1,62 @@
-"""Measures what each kind of request of a journey costs, and writes that as a description for ``choose``."""
+"""Measures what each kind of request of a journey costs, and writes that as a description for ``choose``.
+
+The whole journey is played several times from the same data.  A request that is repeated on its own finds
+caches that it has just filled, and a program that has just started is still loading and compiling code."""
 
 from __future__ import annotations
 
-import functools
+import math
+import re
+import statistics
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from polyarch.choosing.applications.description import Step, repeated
+from polyarch.choosing.applications.drafts import LONGEST_NAME
 from polyarch.choosing.applications.fitting import Observed, Sample
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.pairs import route_of
-from polyarch.diagnosis.moves import plays, steps
+from polyarch.diagnosis.journeys.shown import Shown
+from polyarch.diagnosis.limits.loading import threads_watched
+from polyarch.diagnosis.moves import steps
 from polyarch.diagnosis.moves.examination import MoveExamination
 from polyarch.diagnosis.moves.unchanged import is_as_shown
-from polyarch.diagnosis.moves.verdicts import follow
 from polyarch.diagnosis.request_names import is_listed
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.usual.sent import is_write
+from polyarch.own_systems.workload.recording.substitutes import with_substitutes
+from polyarch.runtimes.sim.calibrated import Costs
 
-_ENOUGH = 0.3
-"""Core seconds for each kind.  The kernel counts in hundredths."""
-_BATCH, _ROUNDS = 10, 8
-"""Reads between two looks at the counters, and the most looks."""
+_WARMING, _MEASURING = 10.0, 20.0
+"""Seconds in which rounds of each phase may begin, so that the answer comes within two minutes."""
+_WARM_ROUNDS = 60
+"""Enough for a compiler such as V8 to optimise the code that every request runs."""
+_SAMPLES = 5
+"""Measured rounds, and measured steps of each kind in a round.  So many give a distribution its shape."""
 _ENDING = 0.02
 """Seconds in which a store ends the process of a closed connection, whose time counts only then."""
+_CLIENTS, _BURST = 4, 1.0
+"""Clients that read at once, as many as a small pool allows; and for how many seconds."""
+
+Spent = Mapping[str, float]
+"""Core seconds by service."""
 
 
 class Cost(NamedTuple):
-    """That of one request."""
+    """That of one kind of request."""
 
     outcome: steps.Outcome
-    processor: Mapping[str, float]
-    """Core seconds by service."""
+    """The one with the most calls."""
+    samples: Sequence[Spent]
+    size: int
+    """The mean of its responses, in bytes."""
+
+    def mean(self, service: str) -> float:
+        """Core seconds."""
+        return statistics.fmean(sample.get(service, 0.0) for sample in self.samples)
 
 
 class Measurement(NamedTuple):
@@ -44,50 +66,133 @@ class Measurement(NamedTuple):
     counts: Counter[str]
     """In the journey, also of the kinds that could not be repeated."""
     memory_mb: Mapping[str, float]
+    cold: Sequence[str] = ()
+    """The kinds that have worked only in the first round after a start."""
+    on_one_core: Sequence[str] = ()
+    """The programs that have used only one core for concurrent requests."""
 
 
 def measure(examination: MoveExamination) -> Measurement:
-    """Each step is repeated at its place in the journey.  Its first time only warms the programs up."""
-    known, costs = examination.known, dict[str, Cost]()
-    accepted = [step for step in known.steps if step.seen.answers[0].accepted]
-    wanted = {route_of(step.name): step for step in accepted}.values()
+    """Each kind gets its times from the warmest rounds in which it has worked."""
+    known, subject, rounds = examination.known, examination.subject, _Rounds(examination)
     examination.perform(steps.Restart(known.start))
-    for step in known.steps:
-        outcome = follow(plays.go_on(known, [step]), examination.perform)[step]
-        if step in wanted and is_as_shown(outcome):
-            processor = examination.trial.perform(functools.partial(_repeat, examination, outcome))
-            if processor is not None:
-                costs[route_of(step.name)] = Cost(outcome, processor)
-    used = examination.subject.wait(examination.subject.sandbox.used)
-    memory = {service_of(process): usage.memory_mb for process, usage in used.items()}
-    return Measurement(costs, Counter(route_of(step.name) for step in accepted), memory)
+    examination.trial.phase("measuring the requests")
+    phases = examination.trial.perform(rounds.measure)
+    costs = {}
+    for kind, own in rounds.kinds.items():
+        if samples := next((phase[kind] for phase in reversed(phases) if phase[kind]), None):
+            outcomes = [rounds.usual[step] for step in own]
+            size = statistics.fmean(len(outcome.response.body) for outcome in outcomes)
+            costs[kind] = Cost(max(outcomes, key=lambda outcome: len(outcome.seen.calls)), samples, int(size))
+    used = subject.wait(subject.sandbox.used)
+    return Measurement(
+        costs,
+        Counter(route_of(step.name) for step in known.steps if step.seen.answers[0].accepted),
+        {service_of(process): usage.memory_mb for process, usage in used.items()},
+        [kind for kind in costs if not any(phase[kind] for phase in phases[1:])],
+        _on_one_core(rounds, costs) if any(usage.pids for usage in used.values()) else (),
+    )
 
 
-async def _repeat(
-    examination: MoveExamination, usual: steps.Outcome, x: Experimenter
-) -> dict[str, float] | None:
-    """Rewinding and tracing lie outside the measured time.  None if the step works only once."""
-    origin, sandbox, step = examination.stage.origin, examination.subject.sandbox, usual.step
-    after, spent, sent = await origin.state(), defaultdict[str, float](float), 0
-    late = max((timed.end - usual.seen.answers[0].seconds for timed in usual.seen.calls), default=0.0)
-    await awaited(examination.visitor.rest())
-    for _ in range(_ROUNDS):
-        await origin.rewind(x, usual.before)
-        batch = _BATCH if step.is_read and not usual.seen.changes else 1
-        before = await awaited(sandbox.used())
+class _Rounds:
+    """Plays the journey without tracing it.  Rewinding and reading the stores are not measured."""
+
+    def __init__(self, examination: MoveExamination) -> None:
+        self.examination, self.known, self.origin = examination, examination.known, examination.stage.origin
+        accepted = (step for step in self.known.steps if step.seen.answers[0].accepted)
+        self.usual = {s: o for s in accepted for o in self.known.samples(s) if is_as_shown(o)}
+        self.kinds = defaultdict[str, list[Shown]](list)
+        for step in self.usual:
+            self.kinds[route_of(step.name)].append(step)
+
+    async def measure(self, x: Experimenter) -> list[dict[str, list[Spent]]]:
+        """The samples of each kind: from the first round, the second, and those after the warm-up."""
+        spread = {step for own in self.kinds.values() for step in own[:: math.ceil(len(own) / _SAMPLES)]}
+        first, second, warm = ({kind: list[Spent]() for kind in self.kinds} for _ in range(3))
+        await awaited(self.examination.visitor.rest())
+        await self.play(x, self.known.steps, spread, first)
+        began = x.now
+        await self.play(x, self.known.steps, spread, second)
+        for _ in range(_WARM_ROUNDS):
+            if x.now < began + _WARMING:
+                await self.play(x, self.known.steps, (), {})
+        for _ in range(_SAMPLES):
+            if x.now < began + _WARMING + _MEASURING:
+                await self.play(x, self.known.steps, spread, warm)
+        return [first, second, warm]
+
+    async def play(
+        self,
+        x: Experimenter,
+        journey: Iterable[Shown],
+        measured: Collection[Shown],
+        samples: Mapping[str, list[Spent]],
+    ) -> None:
+        """Rewind, and send these steps.  A measured write counts only if it has written again."""
+        sandbox, changes = self.examination.subject.sandbox, self.examination.visitor.changes
+        await self.origin.rewind(x, self.known.start)
+        for step in journey:
+            if step not in measured:
+                await self.send(step)
+                await x.sleep(self._late(step))
+                continue
+            must_write = not step.is_read and self.usual[step].seen.changes
+            if must_write:
+                await awaited(changes.read())
+            before = await awaited(sandbox.used())
+            is_accepted = await self.send(step)
+            await x.sleep(_ENDING + self._late(step))
+            spent = defaultdict[str, float](float)
+            for process, usage in (await awaited(sandbox.used())).items():
+                spent[service_of(process)] += max(0.0, usage.cpu_s - before.get(process, usage).cpu_s)
+            written = await awaited(changes.read()) if must_write else []
+            if is_accepted and (written or not must_write):
+                samples[route_of(step.name)].append(spent)
+
+    async def send(self, step: Shown) -> bool:
+        """Returns whether it has succeeded."""
         try:
-            if not all([step.accepts(await origin.exchange(step, usual.sent)) for _ in range(batch)]):
-                break
+            response = await self.origin.exchange(step, with_substitutes(step.sent, self.origin.substitutes))
         except Failure:
-            break
-        await x.sleep(_ENDING + max(0.0, late))
-        for process, usage in (await awaited(sandbox.used())).items():
-            spent[service_of(process)] += usage.cpu_s - before.get(process, usage).cpu_s
-        sent += batch
-        if sum(spent.values()) >= _ENOUGH:
-            break
-    await origin.rewind(x, after)
-    return {service: max(0.0, seconds) / sent for service, seconds in spent.items()} if sent else None
+            return False
+        if step.accepts(response) or response.status == step.response.status:
+            self.origin.substitutes |= self.examination.stage.substitutes(step.response, response)
+        return step.accepts(response)
+
+    def _late(self, step: Shown) -> float:
+        """The seconds for which its calls go on after its answer.  A timer's call is not in every run."""
+        runs = (outcome.seen for outcome in self.known.samples(step))
+        delays = (max([0.0, *(timed.end - seen.answers[0].seconds for timed in seen.calls)]) for seen in runs)
+        return min(delays, default=0.0)
+
+
+def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> list[str]:
+    """Send the costliest read concurrently, and see how many threads of its busiest program compute."""
+    trial, subject = rounds.examination.trial, rounds.examination.subject
+    programs = [name for name in subject.parts if not subject.services[name].what]
+    reads = [cost for cost in costs.values() if cost.outcome.step.is_read and not cost.outcome.seen.changes]
+    if not (programs and reads):
+        return []
+    read = max(reads, key=lambda cost: max(map(cost.mean, programs)))
+    step, busiest, threads = read.outcome.step, max(programs, key=read.mean), dict[str, Costs]()
+
+    async def client(x: Experimenter) -> bool:
+        end, request = x.now + _BURST, with_substitutes(step.sent, rounds.origin.substitutes)
+        try:
+            while step.accepts(await rounds.origin.exchange(step, request)):
+                if x.now > end:
+                    return True
+        except Failure:
+            pass
+        return False
+
+    async def burst(x: Experimenter) -> bool:
+        return all([await task for task in [x.spawn(client(x)) for _ in range(_CLIENTS)]])
+
+    trial.perform(lambda x: rounds.play(x, (s for s in rounds.known.steps if s.at < step.at), (), {}))
+    with threads_watched(trial, threads):
+        has_worked = trial.perform(burst)
+    return [busiest] if has_worked and busiest in threads and not threads[busiest].parallel else []
 
 
 def mix_of(logged: Mapping[str, int], kinds: Iterable[str]) -> Counter[str]:
@@ -101,20 +206,33 @@ def mix_of(logged: Mapping[str, int], kinds: Iterable[str]) -> Counter[str]:
 
 
 def observed(name: str, weight: float, cost: Cost, stores: Sequence[str], workers: Sequence[str]) -> Observed:
-    """A store's time is spread over its calls, so that each of them costs a round trip."""
-    outcome, now, later = cost.outcome, list[Step](), list[Step]()
-    calls = outcome.seen.calls
+    """The request in the terms of a description."""
+    samples = [_sample(cost, spent, stores, workers) for spent in cost.samples]
+    return Observed(_short(name), weight, samples, cost.size, len(cost.outcome.sent.body))
+
+
+def _short(name: str) -> str:
+    """The method and the end of the path, since the routes of an API often differ only there."""
+    method, *words = re.findall(r"[A-Za-z0-9]+", name) or [name]
+    while len(" ".join([method, *words])) > LONGEST_NAME and len(words) > 1:
+        del words[0]
+    return " ".join([method, *words])
+
+
+def _sample(cost: Cost, spent: Spent, stores: Sequence[str], workers: Sequence[str]) -> Sample:
+    """A store's time is spread over its calls, so that each of them costs a round trip.  It is the mean,
+    because the kernel counts that of ended processes only in hundredths of a second."""
+    now, later, calls = list[Step](), list[Step](), cost.outcome.seen.calls
     involved = [
-        outcome.step.service,
+        cost.outcome.step.service,
         *(name for timed in calls for name in (timed.call.caller, timed.call.callee)),
     ]
-    for service in (name for name in dict.fromkeys(involved) if name in cost.processor):
-        seconds = cost.processor[service]
+    for service in (name for name in dict.fromkeys(involved) if name in spent):
         if service not in stores:
-            (later if service in workers else now).append(Step("compute", service, seconds))
+            (later if service in workers else now).append(Step("compute", service, spent[service]))
             continue
         own = [timed for timed in calls if timed.call.callee == service]
-        each, reads = seconds / max(1, len(own)), len(own)
+        each, reads = cost.mean(service) / max(1, len(own)), len(own)
         if any(map(is_write, own)):
             now.append(Step("write", service, each))
             reads -= 1
@@ -122,6 +240,4 @@ def observed(name: str, weight: float, cost: Cost, stores: Sequence[str], worker
             now.append(
                 repeated(reads, Step("read", service, each)) if reads > 1 else Step("read", service, each)
             )
-    return Observed(
-        name, weight, [Sample(tuple(now), tuple(later))], len(outcome.response.body), len(outcome.sent.body)
-    )
+    return Sample(tuple(now), tuple(later))

@@ -2,19 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.record import Diagnosis
 from polyarch.experiment.results.choice import Choice
-from polyarch.report.choice.advice import application_answer
+from polyarch.report.choice.advice import application_answer, rate
 from polyarch.report.figures import counted, several
 
+_QUEUEING = 0.5
+"""From this share of a core on, requests wait noticeably for a single process."""
 
-def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], core_seconds: float) -> Choice:
-    """``core_seconds``: those of an average request, in all parts together."""
+
+class Effort(NamedTuple):
+    """The core seconds of an average request."""
+
+    total: float
+    on_one_core: Mapping[str, float] = {}
+    """Those in each program that uses only one core."""
+
+
+def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], effort: Effort) -> Choice:
+    """The choice, with the verdict in its answer."""
     errors = [finding for finding in found.findings or () if finding.severity == "error"]
     obstacles = [row.because for row in found.moves if row.works == "no"]
     details = [f"{f.title} ({f.request or f.part}). {f.advice} See: {f.repeat}" for f in errors]
@@ -30,18 +43,37 @@ def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], cor
         checked={row.name: row.works for row in found.moves},
         obstacles=tuple(map(redacted, obstacles)),
         undecided=tuple(dict.fromkeys(map(redacted, (*found.undecided, *untried)))),
-        remarks=tuple(map(redacted, (*details, *remarks, *choice.remarks))),
+        one_process_per_s={name: round(1 / s, 1) for name, s in effort.on_one_core.items() if s},
     )
+    said = (*details, *_processes(choice), *remarks, *choice.remarks)
+    choice = replace(choice, remarks=tuple(map(redacted, said)))
     winner, price, *rest = application_answer(choice)
-    return replace(choice, answer=(winner, f"{price} {_verdict(choice, core_seconds)}".strip(), *rest))
+    return replace(choice, answer=(winner, f"{price} {_verdict(choice, effort.total)}".strip(), *rest))
+
+
+def _processes(choice: Choice) -> Iterator[str]:
+    for name, per_s in choice.one_process_per_s.items():
+        if choice.best and choice.rate_per_s > _QUEUEING * per_s:
+            unchecked = "" if "replicas" in choice.checked else " They must keep no state in memory."
+            yield (
+                f"Run a process of {name} for each core: it used only one, which handles about "
+                f"{_rough(per_s)}.{unchecked}"
+            )
+
+
+def _rough(per_s: float) -> str:
+    return rate(float(f"{per_s:.2g}"))
 
 
 def _verdict(choice: Choice, core_seconds: float) -> str:
     if choice.best and choice.obstacles:
         cores = max(role.cores for role in choice.best.roles.values())
         today = "As it is, it can run on one server"
-        if core_seconds:
-            today += f", where {counted(cores, 'core')} allow at most {cores / core_seconds:,.0f} requests/s"
+        most = cores / core_seconds if core_seconds else math.inf
+        if (single := min(choice.one_process_per_s.values(), default=math.inf)) < most:
+            today += f", for about {_rough(single)}"
+        elif core_seconds:
+            today += f" with {counted(cores, 'core')}, for up to {_rough(most)}"
         return f"First this must change: {'; '.join(choice.obstacles)}. {today}."
     if choice.undecided:
         return f"It is unknown whether your application works there ({choice.undecided[0]})."

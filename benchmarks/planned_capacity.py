@@ -1,0 +1,178 @@
+"""The capacity that ``polyarch choose`` derives from one use of a released application, beside a live run.
+
+One script is both that use and, under new names, each visit of the live run, so they have the same mix.  The
+live application runs without Polyarch, in namespaces of its own, and eight clients keep it busy.  They share
+its cores, so the prediction is for the cores that they leave.  If the answer says to run a process for each
+core, the application is loaded both in that way and as it is.
+
+It needs what ``make real`` installs, and an idle machine."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, cast
+
+from common import arguments, emit, environment
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/real"))
+import journeys
+from checkouts import check_out
+from users import PASSWORD
+
+CLIENTS, WARMING, SECONDS = 8, 10.0, 20.0
+PROCESSES = {"helpdesk": "WEB_CONCURRENCY", "ihatemoney": "WEB_CONCURRENCY", "parse": "PARSE_SERVER_CLUSTER"}
+"""The variable that sets their number.  Kinto's server has none, and WordPress has four workers already."""
+
+
+def parse(site: Any, name: str) -> Any:
+    user, sightings = journeys.Visitor(site), "/parse/classes/Sighting"
+    user.session.headers["X-Parse-Application-Id"] = "birds"
+    account = user.send("POST", "/parse/users", json={"username": name, "password": PASSWORD}).json()
+    user.session.headers["X-Parse-Session-Token"] = account["sessionToken"]
+    made = user.send("POST", sightings, json={"title": "Herons at dawn", "count": 2}).json()
+    sighting = f"{sightings}/{made['objectId']}"
+    user.send("PUT", sighting, json={"count": {"__op": "Increment", "amount": 1}})
+    user.send("PUT", sighting, json={"status": "confirmed"})
+    user.send("GET", sighting, "confirmed")
+    user.send("DELETE", sighting)
+    return lambda: user.send("POST", "/parse/logout")
+
+
+def wordpress(site: Any, _: str) -> Any:
+    reader = journeys.Visitor(site)
+    for page in "/", "/?s=welcome", "/?rest_route=/wp/v2/posts":  # these never redirect to a permalink
+        reader.send("GET", page, "Hello world")
+    return lambda: reader.send("GET", "/?s=example", "Sample Page")
+
+
+VISITS = {**journeys.JOURNEYS, "parse": parse, "wordpress": wordpress}
+
+
+def use(name: str) -> None:
+    """The command of ``--tests``."""
+    site = journeys.Site(itertools.repeat(os.environ["POLYARCH_URL"]))
+    if name == "wordpress":
+        account = {"user_name": "ada", "admin_email": "ada@example.com", "blog_public": 0}
+        form = {"weblog_title": "Notes", "admin_password": PASSWORD, "admin_password2": PASSWORD, **account}
+        journeys.Visitor(site).send("POST", "/wp-admin/install.php?step=2", "Success", data=form)
+    VISITS[name](site, "herons")()
+
+
+def load(name: str, scale: float) -> None:
+    """Start the application in this folder, saturate it, and print the figures.  A failed request raises."""
+    from servers import start_project
+
+    from polyarch.runtimes.processors import Elsewhere
+
+    address, numbers = start_project(name, proxied=False).base, itertools.count()
+    sites, is_over = [journeys.Site(itertools.repeat(address)) for _ in range(CLIENTS)], False
+
+    def client(number: int) -> None:
+        time.sleep(scale * WARMING * number / CLIENTS / 2)  # or all would be at the same step
+        while not is_over:
+            VISITS[name](sites[number], f"herons{next(numbers)}")()
+
+    def counters() -> tuple[float, float, float]:
+        return time.monotonic(), sum(site.requests for site in sites), time.process_time()
+
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        clients, elsewhere = [pool.submit(client, number) for number in range(CLIENTS)], Elsewhere()
+        time.sleep(scale * WARMING)
+        with elsewhere.watch():
+            before = counters()
+            time.sleep(scale * SECONDS)
+            seconds, requests, own = (now - then for now, then in zip(counters(), before))
+        is_over = True
+    for finished in clients:
+        finished.result()
+    print(
+        json.dumps({"per_s": requests / seconds, "client_cores": own / seconds, "others": elsewhere.percent})
+    )
+
+
+def live(name: str, folder: Path, variables: dict[str, str], scale: float) -> dict[str, float]:
+    from reproduce import PRIVATE
+
+    check_out(name, folder)
+    command = [*PRIVATE, sys.executable, __file__, "--load", name, str(scale)]
+    with (folder / "live.log").open("w") as log:
+        printed = subprocess.check_output(command, cwd=folder, env=os.environ | variables, stderr=log)
+    return cast("dict[str, float]", json.loads(printed.splitlines()[-1]))
+
+
+def planned(name: str, folder: Path) -> tuple[float, float | None]:
+    """Requests a second: for each core of one server, and for a process that uses only one core."""
+    from yardstick import polyarch
+
+    import polyarch as pa
+
+    check_out(name, folder)
+    user = shlex.join([sys.executable, __file__, "--use", name])
+    options = "--on", "local", "--tests", user, "--rate", "1", "--json", "plan.json"
+    polyarch(folder, "plan.txt", "choose", ".", "one_server", *options)
+    single = json.loads((folder / "plan.json").read_text())["one_process_per_s"]
+    per_core = 1.0
+    for _ in range(2):  # the record rounds the utilisation, so ask again with the rate that fills a core
+        best = pa.choose(folder / ".polyarch/application.yaml", "one_server", rate=per_core, workers=1).best
+        assert best is not None
+        per_core /= best.utilisation["server"]["cores"] * best.cores
+    return per_core, min(single.values(), default=None)
+
+
+def compare(name: str, folder: Path, scale: float) -> list[dict[str, Any]]:
+    cores, (per_core, single) = len(os.sched_getaffinity(0)), planned(name, folder / "plan")
+    setups: dict[str, dict[str, str]] = {"as it is": {}}
+    if single and name in PROCESSES:
+        setups["a process for each core"] = {PROCESSES[name]: str(cores)}
+    rows = []
+    for number, (setup, variables) in enumerate(setups.items()):
+        seen = live(name, folder / f"live-{number}", variables, scale)
+        predicted = per_core * (cores - seen["client_cores"])
+        predicted = min(predicted, single) if single and not variables else predicted
+        rows.append({"application": name, "setup": setup, "predicted_per_s": predicted, **seen})
+        print(rows[-1], file=sys.stderr, flush=True)
+    return rows
+
+
+def main() -> int:
+    parser = arguments(__doc__, runs=1)
+    parser.add_argument("applications", nargs="*", default=[*VISITS], help=", ".join(VISITS))
+    parser.add_argument("--keep", type=Path, help="the folder for the projects, their answers and their logs")
+    options, results = parser.parse_args(), []
+    with tempfile.TemporaryDirectory() as temporary:
+        for name, run in itertools.product(options.applications, range(options.runs)):
+            folder = Path(options.keep or temporary, f"{name}-capacity-{run}").resolve()
+            if (folder / "plan/plan.txt").exists():  # from an earlier time
+                shutil.rmtree(folder)
+            results += compare(name, folder, 0.3 if options.quick else 1.0)
+    rows = [
+        [
+            row["application"], row["setup"], f"{row['predicted_per_s']:.1f}", f"{row['per_s']:.1f}",
+            f"{row['predicted_per_s'] / row['per_s'] - 1:+.0%}", f"{row['client_cores']:.2f}",
+            f"{row['others']:.0f} %",
+        ]
+        for row in results
+    ]  # fmt: skip
+    columns = ["application", "setup", "predicted", "live", "error", "cores of the clients", "other programs"]
+    emit(options, {"environment": environment(), "capacities": results}, "Requests a second", columns, rows)
+    return 0
+
+
+if __name__ == "__main__":
+    match sys.argv[1:]:
+        case ["--use", application]:
+            use(application)
+        case ["--load", application, factor]:
+            load(application, float(factor))
+        case _:
+            raise SystemExit(main())
