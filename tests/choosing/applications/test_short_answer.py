@@ -97,3 +97,9 @@ def test_edge_servers_that_lose_only_by_their_price_are_priced(described):
     fees = choice.outlook.with_edge.cost - choice.best.cost
     assert fees == pytest.approx(263 * 0.75, rel=0.01)  # for 263 million requests a month
     assert "With edge servers, it costs" in remarks_of(choice)
+
+
+@pytest.mark.parametrize(("average", "is_named"), [("", True), ("average: 90", False)])
+def test_traffic_without_an_average_is_said_to_be_that_of_the_peak(described, average, is_named):
+    choice = choice_of(described("rate: 100", average, "requests: {get: {size: 30kB, steps: [web 1ms]}}"))
+    assert ("as if the peak lasted" in " ".join(essentials(choice, choice.best)[0])) == is_named

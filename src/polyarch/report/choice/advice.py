@@ -32,6 +32,8 @@ _MANY_INSTANCES = 50
 """From this many on, a spike meets cold starts, and can meet the quota of a new account."""
 _CHEAP_SPARES = 0.1
 """Spares that add at most this much to the price are named right after it."""
+_MUCH_TRAFFIC = 0.25
+"""From this share of the price on, a lower average changes the total noticeably."""
 _DISCOUNTED = 50e12
 """Above this monthly traffic, CloudFront's list price per GB is 29 % lower than at first."""
 
@@ -85,6 +87,7 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         *_needs(choice, best),
         *_with_edge(choice),
         *_unpriced(choice),
+        *_endless_traffic(choice, best),
         *_left_out(choice, best),
         *(_outlook(choice, choice.outlook, best) if choice.outlook else ()),
         *_method(choice, best),
@@ -99,6 +102,7 @@ def essentials(choice: Choice, best: Sized) -> tuple[list[str], list[str]]:
         *_runner_up(choice, best),
         *demand_sentences(choice, best),
         *choice.remarks,
+        *_endless_traffic(choice, best),
         *_unfinished(choice),
     ]
     if _exceeds_site(choice):
@@ -403,6 +407,13 @@ def _write_fees(choice: Choice, best: Sized) -> Iterator[str]:
             f"The object store's fee for each write is {percent(choice.object_write_fees / best.cost)} of "
             f"the price. Write many items as one object."
         )
+
+
+def _endless_traffic(choice: Choice, best: Sized) -> Iterator[str]:
+    if "average" in choice.defaults and best.cost_parts.get("traffic", 0.0) > _MUCH_TRAFFIC * (
+        best.cost or 0
+    ):
+        yield "Traffic is priced as if the peak lasted all month. Add average to the description."
 
 
 def _left_out(choice: Choice, best: Sized) -> Iterator[str]:
