@@ -15,7 +15,7 @@ from typing import NamedTuple
 from polyarch.choosing.applications.description import Step, repeated
 from polyarch.choosing.applications.drafts import LONGEST_NAME
 from polyarch.choosing.applications.fitting import Observed, Sample
-from polyarch.core import Failure
+from polyarch.core import Failure, Response
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.pairs import route_of
 from polyarch.diagnosis.journeys.shown import Shown
@@ -82,7 +82,7 @@ def measure(examination: MoveExamination) -> Measurement:
     for kind, own in rounds.kinds.items():
         if samples := next((phase[kind] for phase in reversed(phases) if phase[kind]), None):
             outcomes = [rounds.usual[step] for step in own]
-            size = statistics.fmean(len(outcome.response.body) for outcome in outcomes)
+            size = statistics.fmean(_bytes(outcome.response) for outcome in outcomes)
             costs[kind] = Cost(max(outcomes, key=lambda outcome: len(outcome.seen.calls)), samples, int(size))
     used = subject.wait(subject.sandbox.used)
     return Measurement(
@@ -92,6 +92,11 @@ def measure(examination: MoveExamination) -> Measurement:
         [kind for kind in costs if not any(phase[kind] for phase in phases[1:])],
         _on_one_core(rounds, costs) if any(usage.pids for usage in used.values()) else (),
     )
+
+
+def _bytes(response: Response) -> int:
+    """With the headers, which are all that a redirect has."""
+    return len(response.body) + sum(len(f"{name}: {value}\r\n") for name, value in response.headers.items())
 
 
 class _Rounds:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.record import Diagnosis
 from polyarch.experiment.results.choice import Choice
-from polyarch.report.choice.advice import application_answer, rate
+from polyarch.report.choice.advice import application_answer
 from polyarch.report.figures import counted, several
 
 _QUEUEING = 0.5
@@ -62,7 +62,7 @@ def _processes(choice: Choice) -> Iterator[str]:
 
 
 def _rough(per_s: float) -> str:
-    return rate(float(f"{per_s:.2g}"))
+    return f"{float(f'{per_s:.2g}'):,g} requests/s"
 
 
 def _verdict(choice: Choice, core_seconds: float) -> str:
