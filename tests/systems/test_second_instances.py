@@ -13,7 +13,7 @@ from instances import check_replicas
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces", "without_lines")]
 
 BUSY = """
-import http.server, os, time
+import http.server, os, socketserver, sys, time
 
 class Handler(http.server.BaseHTTPRequestHandler):
     is_loaded = False
@@ -28,7 +28,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(b"ok")
 
-http.server.ThreadingHTTPServer(("", int(os.environ["PORT"])), Handler).serve_forever()
+server = socketserver.ForkingTCPServer if "forks" in sys.argv else socketserver.ThreadingTCPServer
+server.allow_reuse_address = True
+server(("", int(os.environ["PORT"])), Handler).serve_forever()
 """
 
 
@@ -59,3 +61,12 @@ def test_choose_finds_the_cost_of_each_request_and_the_one_core_of_python(tmp_pa
     assert 45 < choice.one_process_per_s["web"] < 70
     assert any("Run a process of web for each core" in remark for remark in choice.remarks)
     assert any("20 % of the journey's requests take" in remark for remark in choice.remarks)
+
+
+def test_choose_does_not_blame_one_core_on_a_server_that_forks(tmp_path):
+    (tmp_path / "app.py").write_text(BUSY.replace("is_loaded = False", "is_loaded = True"))
+    (tmp_path / "Procfile").write_text("web: python3 app.py forks\n")
+    (tmp_path / "polyarch.yaml").write_text("visits: {use: [GET /slow]}")
+    choice = pa.choose(tmp_path, "one_server", on="local", rate=10)
+    assert choice.best
+    assert choice.one_process_per_s == {}

@@ -216,15 +216,15 @@ async def _spent(x: Experimenter) -> dict[str, float]:
 @contextlib.contextmanager
 def threads_watched(trial: Trial, found: dict[str, Costs]) -> Iterator[None]:
     """Determine under load which services compute on several cores in parallel: ``found`` by service."""
-    before = _threads(Subject(trial))
+    before = thread_times(Subject(trial))
     yield
-    for process, threads in _threads(Subject(trial)).items():
+    for process, threads in thread_times(Subject(trial)).items():
         used = [seconds - before.get(process, {}).get(key, 0.0) for key, seconds in threads.items()]
         busy = sum(seconds > _BUSY * max(used) for seconds in used)
         found[service_of(process)] = Costs(parallel=busy > 1)
 
 
-def _threads(subject: Subject) -> dict[str, dict[int, float]]:
+def thread_times(subject: Subject) -> dict[str, dict[int, float]]:
     """For each process of a service, the processor time of its threads that can run in parallel."""
     found: dict[str, dict[int, float]] = {}
     for name, program in subject.programs.items():

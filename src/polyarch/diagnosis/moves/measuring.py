@@ -19,7 +19,7 @@ from polyarch.core import Failure, Response
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.calls.pairs import route_of
 from polyarch.diagnosis.journeys.shown import Shown
-from polyarch.diagnosis.limits.loading import threads_watched
+from polyarch.diagnosis.limits.loading import thread_times
 from polyarch.diagnosis.moves import steps
 from polyarch.diagnosis.moves.examination import MoveExamination
 from polyarch.diagnosis.moves.unchanged import is_as_shown
@@ -28,7 +28,6 @@ from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.costs import service_of
 from polyarch.diagnosis.usual.sent import is_write
 from polyarch.own_systems.workload.recording.substitutes import with_substitutes
-from polyarch.runtimes.sim.calibrated import Costs
 
 _WARMING, _MEASURING = 10.0, 20.0
 """Seconds in which rounds of each phase may begin, so that the answer comes within two minutes."""
@@ -40,6 +39,8 @@ _ENDING = 0.02
 """Seconds in which a store ends the process of a closed connection, whose time counts only then."""
 _CLIENTS, _BURST = 4, 1.0
 """Clients that read at once, as many as a small pool allows; and for how many seconds."""
+_ALONE = 0.75
+"""A thread with more of its program's time has only helpers beside it, such as a compiler."""
 
 Spent = Mapping[str, float]
 """Core seconds by service."""
@@ -90,7 +91,7 @@ def measure(examination: MoveExamination) -> Measurement:
         Counter(route_of(step.name) for step in known.steps if step.seen.answers[0].accepted),
         {service_of(process): usage.memory_mb for process, usage in used.items()},
         [kind for kind in costs if not any(phase[kind] for phase in phases[1:])],
-        _on_one_core(rounds, costs) if any(usage.pids for usage in used.values()) else (),
+        _on_one_core(rounds, costs),
     )
 
 
@@ -172,14 +173,14 @@ class _Rounds:
 
 
 def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> list[str]:
-    """Send the costliest read concurrently, and see how many threads of its busiest program compute."""
+    """Send the costliest read concurrently, and see whether one thread does all its program's work."""
     trial, subject = rounds.examination.trial, rounds.examination.subject
     programs = [name for name in subject.parts if not subject.services[name].what]
     reads = [cost for cost in costs.values() if cost.outcome.step.is_read and not cost.outcome.seen.changes]
     if not (programs and reads):
         return []
     read = max(reads, key=lambda cost: max(map(cost.mean, programs)))
-    step, busiest, threads = read.outcome.step, max(programs, key=read.mean), dict[str, Costs]()
+    step, busiest = read.outcome.step, max(programs, key=read.mean)
 
     async def client(x: Experimenter) -> bool:
         end, request = x.now + _BURST, with_substitutes(step.sent, rounds.origin.substitutes)
@@ -194,10 +195,19 @@ def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> list[str]:
     async def burst(x: Experimenter) -> bool:
         return all([await task for task in [x.spawn(client(x)) for _ in range(_CLIENTS)]])
 
+    def counters() -> tuple[float, dict[int, float]]:
+        process = f"{busiest}-{steps.FIRST}"
+        usage = subject.wait(subject.sandbox.used).get(process)
+        return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
+
     trial.perform(lambda x: rounds.play(x, (s for s in rounds.known.steps if s.at < step.at), (), {}))
-    with threads_watched(trial, threads):
-        has_worked = trial.perform(burst)
-    return [busiest] if has_worked and busiest in threads and not threads[busiest].parallel else []
+    before, threads_before = counters()
+    has_worked = trial.perform(burst)
+    after, threads = counters()
+    most = max(
+        (seconds - threads_before.get(thread, 0.0) for thread, seconds in threads.items()), default=0.0
+    )
+    return [busiest] if has_worked and most > _ALONE * (after - before) > 0 else []
 
 
 def mix_of(logged: Mapping[str, int], kinds: Iterable[str]) -> Counter[str]:
