@@ -23,7 +23,7 @@ def test_the_safe_twins_can_be_rolled_out(tmp_path, with_a_queue):
     found = upgrade(changed_project(tmp_path, changes, [*JOURNEY, "GET /cities"]))
     assert (found.exit_code, verdicts(found)) == (0, ["yes"] * 4), found.text()
     assert found.moves[0].remarks == (
-        "Taken for seeding, and not repeated: the service seed.",
+        "Polyarch took the service seed for seeding, and did not repeat it.",
         "Left out, because only the new version has them: GET /cities.",
     )
     assert found.sentences[0].startswith("As far as this journey shows, the change can be rolled out (")

@@ -59,7 +59,7 @@ class VersionCopy(MoveExamination):
                 return self.take_stock()
             case steps.RunTask():
                 self.trial.phase(f"{self.doing}: {step.task}")
-                return wait(lambda: stage.run_task(step))
+                return perform(lambda x: stage.run_task(x, step))
             case steps.Relieve():
                 return perform(lambda x: stage.relieve(x, step))
             case steps.ReadLogs():

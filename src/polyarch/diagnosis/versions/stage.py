@@ -123,20 +123,25 @@ class VersionStage(MoveStage):
         await awaited(self.instances.keep_only(others))
         return order.outcome._replace(seen=seen)
 
-    async def run_task(self, order: steps.RunTask) -> steps.Ran:
-        changes = self.visitor.changes
-        await changes.read()
-        await self.visitor.rest()
-        await self.visitor.stopped.begin()
+    async def run_task(self, x: Experimenter, order: steps.RunTask) -> steps.Ran:
+        visitor = self.visitor
+        await awaited(visitor.changes.read())
+        await visitor.watch(x)
         try:
-            async with asyncio.timeout(_LONGEST_TASK):
-                status, cause = await self._run(order)
+            status, cause = await awaited(asyncio.wait_for(self._run(order), _LONGEST_TASK))
         except TimeoutError:
             raise Unreadable(f"{order.task} has not ended after {_LONGEST_TASK / 60:g} minutes") from None
-        if status and (gap := await self.visitor.stopped.gap(self.visitor.services.values())):
+        await visitor.fetch()
+        changes = net(await awaited(visitor.changes.read()))
+        if not status:
+            return steps.Ran("", changes)
+        if gap := await awaited(visitor.stopped.gap(visitor.services.values())):
             raise Unreadable(f"{order.task} fails, and {gap}")
-        error = f"ends with status {status}: {redacted(cause).rstrip('.')}" if status else ""
-        return steps.Ran(error, net(await changes.read()))
+        error = f"ends with status {status}: {cause.rstrip('.')}"
+        own = [(point.callee, text) for point, text in visitor.refusals if point.caller == order.task.service]
+        if own and own[-1][1] not in cause:
+            error += f". The last error of {own[-1][0]} was: {own[-1][1].rstrip('.')}"
+        return steps.Ran(redacted(error), changes)
 
     async def _run(self, order: steps.RunTask) -> tuple[int, str]:
         operations, process = self.instances.operations, f"{order.task.service}-{order.instance}"

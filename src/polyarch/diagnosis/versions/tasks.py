@@ -49,7 +49,7 @@ def choose_the_migration(known: Versions, installation: Installation) -> Steps[N
     known.migration = migration
     known.seeding = [task for task in seeding if task in installation.unseen]
     if seeding:
-        yield Remark(f"Taken for seeding, and not repeated: {some(map(str, seeding))}.")
+        yield Remark(f"Polyarch took {some(map(str, seeding))} for seeding, and did not repeat it.")
 
 
 def _is_without_effect(known: Versions, ran: Ran) -> bool:

@@ -28,7 +28,7 @@ class Task(NamedTuple):
         if not self.words:
             return f"the service {self.service}"
         line = " ".join(redacted(shlex.join(self.words)).split())
-        return f"the command {line if len(line) <= _NAMED else line[: _NAMED - 1] + '…'}"
+        return f"the command {line if len(line) <= _NAMED else line[: _NAMED - 2].rpartition(' ')[0] + ' …'}"
 
 
 def migration_in(description: Description) -> list[Task] | None:
