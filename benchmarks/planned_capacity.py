@@ -27,6 +27,7 @@ from common import arguments, emit, environment
 sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/real"))
 import journeys
 from checkouts import check_out
+from releases import replace
 from users import PASSWORD
 
 CLIENTS, WARMING, SECONDS = 8, 10.0, 20.0
@@ -58,6 +59,14 @@ def wordpress(site: Any, _: str) -> Any:
 VISITS = {**journeys.JOURNEYS, "parse": parse, "wordpress": wordpress}
 
 
+def lay_out(name: str, folder: Path) -> None:
+    check_out(name, folder)
+    if name == "helpdesk":  # each visit adds a user
+        replace(folder / "polyarch.yaml", "is_staff=True", "is_staff=True, is_superuser=True")
+    if name == "ihatemoney":  # all clients log in from one address
+        replace(folder / "ihatemoney.cfg", "SECRET_KEY", "RATELIMIT_ENABLED = False\nSECRET_KEY")
+
+
 def use(name: str) -> None:
     """The command of ``--tests``."""
     site = journeys.Site(itertools.repeat(os.environ["POLYARCH_URL"]))
@@ -75,36 +84,32 @@ def load(name: str, scale: float) -> None:
     from polyarch.runtimes.processors import Elsewhere
 
     address, numbers = start_project(name, proxied=False).base, itertools.count()
-    sites, is_over = [journeys.Site(itertools.repeat(address)) for _ in range(CLIENTS)], False
 
-    def client(number: int) -> None:
-        time.sleep(scale * WARMING * number / CLIENTS / 2)  # or all would be at the same step
-        while not is_over:
-            VISITS[name](sites[number], f"herons{next(numbers)}")()
+    def client(until: float) -> int:
+        """Only whole visits have the right mix."""
+        site = journeys.Site(itertools.repeat(address))
+        while time.monotonic() < until:
+            VISITS[name](site, f"herons{next(numbers)}")()
+        return int(site.requests)
 
-    def counters() -> tuple[float, float, float]:
-        return time.monotonic(), sum(site.requests for site in sites), time.process_time()
+    def saturate(seconds: float) -> dict[str, float | None]:
+        with ThreadPoolExecutor(CLIENTS) as pool, (elsewhere := Elsewhere()).watch():
+            began, spent = time.monotonic(), time.process_time()
+            requests = sum(pool.map(client, [began + seconds] * CLIENTS))
+            elapsed, spent = time.monotonic() - began, time.process_time() - spent
+        return {"per_s": requests / elapsed, "client_cores": spent / elapsed, "others": elsewhere.percent}
 
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        clients, elsewhere = [pool.submit(client, number) for number in range(CLIENTS)], Elsewhere()
-        time.sleep(scale * WARMING)
-        with elsewhere.watch():
-            before = counters()
-            time.sleep(scale * SECONDS)
-            seconds, requests, own = (now - then for now, then in zip(counters(), before))
-        is_over = True
-    for finished in clients:
-        finished.result()
-    print(
-        json.dumps({"per_s": requests / seconds, "client_cores": own / seconds, "others": elsewhere.percent})
-    )
+    saturate(scale * WARMING)
+    print(json.dumps(saturate(scale * SECONDS)))
 
 
 def live(name: str, folder: Path, variables: dict[str, str], scale: float) -> dict[str, float]:
     from reproduce import PRIVATE
 
-    check_out(name, folder)
+    lay_out(name, folder)
     command = [*PRIVATE, sys.executable, __file__, "--load", name, str(scale)]
+    if name == "ihatemoney" and variables:  # or each worker would migrate the empty database
+        variables = {**variables, "GUNICORN_CMD_ARGS": "--preload"}
     with (folder / "live.log").open("w") as log:
         printed = subprocess.check_output(command, cwd=folder, env=os.environ | variables, stderr=log)
     return cast("dict[str, float]", json.loads(printed.splitlines()[-1]))
@@ -116,7 +121,7 @@ def planned(name: str, folder: Path) -> tuple[float, float | None]:
 
     import polyarch as pa
 
-    check_out(name, folder)
+    lay_out(name, folder)
     user = shlex.join([sys.executable, __file__, "--use", name])
     options = "--on", "local", "--tests", user, "--rate", "1", "--json", "plan.json"
     polyarch(folder, "plan.txt", "choose", ".", "one_server", *options)

@@ -71,7 +71,7 @@ def _verdict(choice: Choice, core_seconds: float) -> str:
         today = "As it is, it can run on one server"
         most = cores / core_seconds if core_seconds else math.inf
         if (single := min(choice.one_process_per_s.values(), default=math.inf)) < most:
-            today += f", for about {_rough(single)}"
+            today += f", for about {_rough(single)} on one core"
         elif core_seconds:
             today += f" with {counted(cores, 'core')}, for up to {_rough(most)}"
         return f"First this must change: {'; '.join(choice.obstacles)}. {today}."
