@@ -27,8 +27,9 @@ from common import arguments, emit, environment
 sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/real"))
 import journeys
 from checkouts import check_out
-from releases import replace
 from users import PASSWORD
+
+from releases import replace
 
 CLIENTS, WARMING, SECONDS = 8, 10.0, 20.0
 PROCESSES = {"helpdesk": "WEB_CONCURRENCY", "ihatemoney": "WEB_CONCURRENCY", "parse": "PARSE_SERVER_CLUSTER"}
@@ -143,8 +144,8 @@ def compare(name: str, folder: Path, scale: float) -> list[dict[str, Any]]:
     for number, (setup, variables) in enumerate(setups.items()):
         seen = live(name, folder / f"live-{number}", variables, scale)
         predicted = per_core * (cores - seen["client_cores"])
-        predicted = min(predicted, single) if single and not variables else predicted
-        rows.append({"application": name, "setup": setup, "predicted_per_s": predicted, **seen})
+        row = {"application": name, "setup": setup, "predicted_per_s": predicted, "one_core_per_s": single}
+        rows.append(row | seen)
         print(rows[-1], file=sys.stderr, flush=True)
     return rows
 
@@ -163,12 +164,12 @@ def main() -> int:
     rows = [
         [
             row["application"], row["setup"], f"{row['predicted_per_s']:.1f}", f"{row['per_s']:.1f}",
-            f"{row['predicted_per_s'] / row['per_s'] - 1:+.0%}", f"{row['client_cores']:.2f}",
-            f"{row['others']:.0f} %",
+            f"{row['predicted_per_s'] / row['per_s'] - 1:+.0%}", str(row["one_core_per_s"] or "-"),
+            f"{row['client_cores']:.2f}", f"{row['others']:.0f} %",
         ]
         for row in results
     ]  # fmt: skip
-    columns = ["application", "setup", "predicted", "live", "error", "cores of the clients", "other programs"]
+    columns = ["", "setup", "description", "live", "error", "on one core", "clients' cores", "other programs"]
     emit(options, {"environment": environment(), "capacities": results}, "Requests a second", columns, rows)
     return 0
 
