@@ -6,7 +6,7 @@ import contextlib
 import os
 import re
 import stat
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -49,9 +49,9 @@ def source_of(mount: Mapping[str, Any]) -> Path:
     return Path(os.path.realpath(mount["source"].replace("$$", "$")))
 
 
-def is_inside(path: Path, *roots: str) -> bool:
+def is_inside(path: Path, root: str, old_tree: str = "") -> bool:
     """Whether a real path belongs to the project's folder, or to that of its old version."""
-    return any(path.is_relative_to(os.path.realpath(root)) for root in roots if root)
+    return any(path.is_relative_to(os.path.realpath(folder)) for folder in (root, old_tree) if folder)
 
 
 def hazards_of(service: Service, project: Project, root: str) -> list[Hazard]:
@@ -72,7 +72,7 @@ def refusals(description: Description) -> list[str]:
     ]
 
 
-def _hazards(container: Mapping[str, Any], roots: Sequence[str]) -> Iterator[Hazard]:
+def _hazards(container: Mapping[str, Any], roots: tuple[str, str]) -> Iterator[Hazard]:
     build, reserved = container.get("build", {}), container.get("deploy", {}).get("resources", {})
     hooks = [hook for key in ("pre_start", "post_start", "pre_stop") for hook in container.get(key, ())]
     if container.get("privileged") or any(hook.get("privileged") for hook in hooks):
@@ -103,7 +103,7 @@ def _hazards(container: Mapping[str, Any], roots: Sequence[str]) -> Iterator[Haz
     yield from _foreign(container)
 
 
-def _of_mount(source: Path, read_only: bool, roots: Sequence[str]) -> Iterator[Hazard]:
+def _of_mount(source: Path, read_only: bool, roots: tuple[str, str]) -> Iterator[Hazard]:
     mode = source.stat().st_mode if os.path.exists(source) else 0
     if _ENGINE_SOCKET.search(source.name) or _HOLDS_SOCKETS.fullmatch(str(source)) or stat.S_ISSOCK(mode):
         yield Hazard("socket", "volumes", f"can use the engine's or another server's socket through {source}")
