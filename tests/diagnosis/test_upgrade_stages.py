@@ -8,6 +8,7 @@ from paper_versions import Version, upgrade
 
 from polyarch.core import Request
 from polyarch.diagnosis.versions.forms import without_fields
+from polyarch.diagnosis.versions.references import value_of
 from polyarch.diagnosis.versions.verdicts import Stages
 from polyarch.own_systems.versions.migration import Task
 from polyarch.report.own_system.moves import upgrade_sentence
@@ -69,6 +70,29 @@ def test_a_migration_that_forgets_the_rows_fails_although_the_journey_deletes_th
     found = upgraded(suppliers(), new, nothing, ADD, SHOW, REMOVE)
     assert verdicts(found) == ["no", "untried", "untried", "untried"]
     assert found.findings[0].evidence == 'After the upgrade, the new version\'s GET /mill lacks "Leeds".'
+
+
+def priced(column, factor, form):
+    def handle(request):
+        if request.line == "POST /tea":
+            request.rows["items tea"] = {"euros": 12, column: 12 * factor}
+        return {"price": form.format(request.rows["items tea"].get(column, 0) / factor)}
+
+    return Version(handle)
+
+
+def test_a_price_is_compared_however_it_is_written():
+    old, journey = priced("euros", 1, "{:g}"), ("POST /tea", "GET /tea")
+    assert verdicts(upgrade(old, priced("cents", 100, "${:.2f}"), *journey))[0] == "no"
+    assert verdicts(upgrade(old, priced("euros", 1, "${:.2f}"), *journey)) == YES
+
+
+@pytest.mark.parametrize(
+    ("word", "value"),
+    [("a=12.50", "12.5"), ("1,200.00", "1200"), ("0.00", "0"), ("100", "100"), ("v1.0", "v1.0")],
+)
+def test_the_value_of_a_word(word, value):
+    assert value_of(word) == value
 
 
 def test_a_value_that_only_the_new_version_shows_must_survive_too():

@@ -28,6 +28,7 @@ from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.versions.migration import Task
 from polyarch.runtimes.links.call_names import may_write
 
+_NUMBER = re.compile(r"[^\w-]*(-?\d{1,3}(?:,\d{3})+|-?\d+)(?:[.,](\d+))?\W*")
 _TELLING = 3
 """Letters from which a typed word is unlikely to stand on a page by chance."""
 
@@ -207,8 +208,12 @@ def typed_words(steps: Iterable[Shown]) -> frozenset[str]:
 
 
 def value_of(word: str) -> str:
-    """A word of a page without the name of its field, which a version may have changed."""
-    return word.partition("=")[2] or word
+    """A word of a page without what a version may have changed: the name of its field, and how a number is
+    written.  ``12``, ``12.00`` and ``$12`` are one value."""
+    value = word.partition("=")[2] or word
+    if number := _NUMBER.fullmatch(value):
+        return f"{number[1].replace(',', '')}.{number[2] or ''}".rstrip("0").rstrip(".")
+    return value
 
 
 def _page_difference(

@@ -55,8 +55,8 @@ def _for_what_is_missing(known: Versions) -> str:
 def for_a_failed_migration() -> str:
     """For a task or a start that ends with an error."""
     return (
-        "It works on a fresh installation. Let it repair or fill the existing rows first, and add a "
-        "constraint only after that."
+        "If it works on a fresh installation, let it repair or fill the existing rows before it adds a "
+        "constraint. If it does not, check its command."
     )
 
 

@@ -50,7 +50,7 @@ def migration_in(description: Description) -> list[Task] | None:
     for task in tasks:
         if task.service not in every:
             raise ValueError(
-                f"{settings.at('migration')}: migration takes a one-off service ({', '.join(names)}), "
+                f"{settings.at('migration')}: migration takes the name of a one-off service, "
                 f"{AT_START}, or {{service: NAME, command: …}}; unknown service {task.service[:40]!r}"
             )
     return tasks
