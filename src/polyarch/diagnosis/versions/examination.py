@@ -133,7 +133,7 @@ class _Examination:
         return old
 
     def _note_the_journey(self, first: VersionCopy, inventory: Inventory) -> None:
-        """Each version performs its own setup, so that is no part of the journey."""
+        """Leave the setup out of the journey, because each version runs its own."""
         shown, new = first.shown, first.known
         own = [step for step in new.steps if step.person != SETUP]
         if own and own != new.steps:
@@ -186,7 +186,7 @@ class _Examination:
         changed = [now for earlier, now in pairs if has_changed(earlier, now)]
         has_the_same_files = not self.older.changed and self.older.file.name == os.path.basename(new.file)
         if has_the_same_files or (not changed and len(pairs) == len(before) == len(new.services)):
-            raise Unreadable("both versions run the same code, so there is no change to try")
+            raise Unreadable("both versions run the same code, so there is nothing to compare")
         if stores := [now.name for now in changed if now.what and now.what not in WEB_SERVERS]:
             self.stages.remark(f"The change to {some(stores)} was not applied: stores keep their old setup.")
 

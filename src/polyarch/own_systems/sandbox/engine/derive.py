@@ -123,12 +123,12 @@ class _Deriving:
         bases = {
             base.removesuffix(":latest") for one in built for base in base_images(one.container["build"])
         }
-        for one in (service for service in built if not service.is_older):
-            if (image := one.container.get("image", "")).removesuffix(":latest") in bases - set(
-                base_images(one.container["build"])
+        for newer in (service for service in built if not service.is_older):
+            if (image := newer.container.get("image", "")).removesuffix(":latest") in bases - set(
+                base_images(newer.container["build"])
             ):
-                self.built[one.declared_as] = image
-                self.note(one, "image", f"{image} is built under its own name, because it is a base image")
+                self.built[newer.declared_as] = image
+                self.note(newer, "image", f"{image} is built under its own name, because it is a base image")
         self.renamed = {
             (s.container["image"], s.is_older): self.built[_tag(s)] for s in built if "image" in s.container
         }
