@@ -132,3 +132,12 @@ def test_the_example_is_found_and_its_repair_replays(tmp_path):
     (project / "migrations/2-no-fax.sql").unlink()
     (saved,) = project.glob(".polyarch/old-code-*.json")
     assert pa.replay(saved, since=project / "before").exit_code == 0
+
+
+def test_a_database_in_the_project_is_noticed_whatever_its_name(ledger):
+    program = ledger / "app.py"
+    program.write_text(program.read_text().replace("ledger.db", "ledger.log"))
+    (ledger / "ledger.log").write_text("")
+    found = upgrade(ledger)
+    assert (found.exit_code, verdicts(found)) == (3, ["unknown"] * 4), found.text()
+    assert found.moves[0].because.startswith("the project holds ledger.log")

@@ -84,7 +84,8 @@ def data_in_the_project(
     found = {}
     for store, shown, is_database in inventory.files:
         for file in _originals(description, store, shown):
-            if (is_database or shown in written or not file.exists()) and not NO_DATA.search(shown):
+            is_written = shown in written or not file.exists()
+            if is_database or (is_written and not NO_DATA.search(shown)):
                 found[file] = is_database
     for step in steps:  # a file may be gone again by now
         for change in (change for change in step.seen.changes if change.unit == "file"):
