@@ -21,7 +21,7 @@ from releases import CHOICES, PAIRS, ROLLBACK, ROLLS_OUT, STAGES, environment_of
 
 
 def measure(pair, on, folder):
-    """Whether each stage works, and the seconds that the command took."""
+    """Whether each stage works, the seconds that the command took, and those beside starts and migration."""
     if (folder / "old").exists():  # from an earlier time
         shutil.rmtree(folder)
     lay_out(pair, folder, on=on)
@@ -36,7 +36,8 @@ def measure(pair, on, folder):
     )  # fmt: skip
     record = record_in(folder / "new", "since")
     works = {stage: row.works for stage, row in zip(STAGES, record.moves)} if record else {}
-    return works, time.monotonic() - start
+    beside = f"{record.calls.seconds - record.calls.seconds_starting:.0f}" if record else "-"
+    return works, time.monotonic() - start, beside
 
 
 def main():
@@ -44,16 +45,18 @@ def main():
     parser.add_argument("pairs", nargs="+", choices=CHOICES)
     parser.add_argument("--keep", type=Path, default=Path("out/real"))
     given = parser.parse_args()
-    table = Table("", "since", "truth", "verdict", "rolls back", "verdict", "seconds", box=None)
+    table = Table(
+        "", "since", "truth", "verdict", "rolls back", "verdict", "seconds", "beside starts", box=None
+    )
     wrong, cleared = [], []
     for choice in given.pairs:
         print(f"{choice} …", flush=True)
         name, _, on = choice.partition(":")
         pair = PAIRS[name]
-        works, seconds = measure(pair, on or "local", given.keep.resolve() / choice.replace(":", "-"))
+        works, seconds, beside = measure(pair, on or "local", given.keep.resolve() / choice.replace(":", "-"))
         found = verdict(works) if works else "no answer"
         rollback = CELLS["yes" if pair.rolls_back else "no"], CELLS[works.get(ROLLBACK, "untried")]
-        table.add_row(choice, pair.old, pair.truth, found, *rollback, f"{seconds:.0f}")
+        table.add_row(choice, pair.old, pair.truth, found, *rollback, f"{seconds:.0f}", beside)
         if found != pair.truth:
             wrong.append(choice)
             cleared += [choice] if found == ROLLS_OUT else []

@@ -141,3 +141,12 @@ def test_a_database_in_the_project_is_noticed_whatever_its_name(ledger):
     found = upgrade(ledger)
     assert (found.exit_code, verdicts(found)) == (3, ["unknown"] * 4), found.text()
     assert found.moves[0].because.startswith("the project holds ledger.log")
+
+
+@pytest.mark.parametrize("command", ["pyton3 app.py migrate", "python3 ap.py migrate"])
+def test_a_mistyped_migration_is_not_a_failed_upgrade(ledger, command):
+    (ledger / "app.py").write_text(LEDGER % "memo" + "\n")
+    with (ledger / "polyarch.yaml").open("a") as settings:
+        settings.write(f"migration: {{service: web, command: {command}}}\n")
+    with pytest.raises(ValueError, match=f"even without an upgrade, the command {command} ends with"):
+        upgrade(ledger)

@@ -172,6 +172,8 @@ class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The kinds of experiment that have judged some request."""
     not_made: tuple[str, ...] = ()
     unguarded: tuple[Unguarded, ...] = ()
+    seconds_starting: float = 0.0
+    """For an upgrade: the part of ``seconds`` in which programs were started or stopped, or migrated."""
 
     @property
     def kinds_of_write(self) -> list[Tested]:

@@ -9,15 +9,16 @@ import functools
 import os
 import time
 from collections.abc import Callable, Iterator
-from typing import cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
 from polyarch.diagnosis.call_records import Calls
 from polyarch.diagnosis.journeys.examination import Source, fresh_copy
-from polyarch.diagnosis.loop.steps import Steps
+from polyarch.diagnosis.loop.steps import Step, Steps
 from polyarch.diagnosis.moves.baselines import beside
 from polyarch.diagnosis.moves.findings import some
+from polyarch.diagnosis.moves.steps import Restart
 from polyarch.diagnosis.moves.verdicts import OBSTACLES
 from polyarch.diagnosis.record import Diagnosis
 from polyarch.diagnosis.runner.changes import Inventory, Unreadable
@@ -33,6 +34,7 @@ from polyarch.diagnosis.versions.installation import (
 )
 from polyarch.diagnosis.versions.lines import Code
 from polyarch.diagnosis.versions.references import Versions
+from polyarch.diagnosis.versions.steps import Deploy, RunTask
 from polyarch.diagnosis.versions.verdicts import ALL_STAGES, Stages
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
@@ -70,6 +72,8 @@ class _Examination:
         self.shown: Diagnosis | None = None
         """The record of the first copy, as soon as the journey has ended."""
         self.began = time.monotonic()
+        self.starting = 0.0
+        """The seconds since then in which programs were started or stopped, or migrated."""
 
     def record(self) -> Diagnosis:
         assert self.shown is not None
@@ -80,7 +84,9 @@ class _Examination:
             moves=rows,
             compared=tuple(dict.fromkeys(step.name for step in new.compared if new.runs)),
             findings=self.stages.findings,
-            calls=Calls(seconds=round(time.monotonic() - self.began, 1)),
+            calls=Calls(
+                seconds=round(time.monotonic() - self.began, 1), seconds_starting=round(self.starting, 1)
+            ),
             undecided=tuple(f"{row.name}: {row.because}" for row in rows if row.works == "unknown"),
         )
 
@@ -103,7 +109,15 @@ class _Examination:
 
     def _follow(self, copy: VersionCopy, stage: str, part: Callable[[Versions], Steps[object]]) -> object:
         copy.doing = stage or copy.doing
-        return self.stages.follow(stage, part(self.known), self.known, copy.perform)
+        return self.stages.follow(stage, part(self.known), self.known, functools.partial(self._timed, copy))
+
+    def _timed(self, copy: VersionCopy, step: Step[Any]) -> object:
+        began = time.monotonic()
+        try:
+            return copy.perform(step)
+        finally:
+            if isinstance(step, Deploy | Restart | RunTask):
+                self.starting += time.monotonic() - began
 
     # -- the new version alone ----------------------------------------------------------------------------
 
@@ -200,12 +214,14 @@ class _Examination:
         if left <= 0:
             raise Unreadable("the time limit was reached")
         with contextlib.ExitStack() as stack:
+            began = time.monotonic()
             try:
                 found = stack.enter_context(
                     old_copy(first, old, self.question, dataclasses.replace(self.scope, seconds=left))
                 )
             except SessionError as error:
                 raise Unreadable(f"the old version does not start by itself: {error}") from None
+            self.starting += time.monotonic() - began
             services = [found.subject.services[name] for name in found.stage.instances.services]
             known.programs[OLD] = [service.name for service in services if not service.is_added]
             known.programs[NEW] = [service.name for service in services if service.has_spare]

@@ -80,6 +80,8 @@ class Versions:
     cut: int = 0
     """The number of steps that lead to it."""
     migration: Sequence[Task] = ()
+    errors_when_installed: dict[Task, str] = dataclasses.field(default_factory=dict)
+    """How a command that the settings name ends on a bare installation of the new version."""
     seeding: Sequence[Task] = ()
     """The tasks that are not repeated, although they may create tables."""
     fresh_schema: frozenset[Column] = frozenset()

@@ -33,6 +33,9 @@ def choose_the_migration(known: Versions, installation: Installation) -> Steps[N
     """``Unreadable`` asks the user, if the evidence does not tell."""
     if installation.named is not None:
         known.migration = installation.named
+        for task in (task for task in installation.named if task.words):
+            yield Restore(known.start)
+            known.errors_when_installed[task] = (yield from RunTask(task, FIRST)).error
         return
     migration, seeding = [], []
     for task in installation.tasks:

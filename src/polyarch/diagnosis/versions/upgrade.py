@@ -78,6 +78,8 @@ def _attempt(known: Versions, beside: list[str]) -> Steps[_Failure | None]:
             with contextlib.suppress(NoStart):  # it may need this very command
                 yield Deploy(None, [*beside, *new])
         if error := (yield from RunTask(task, NEW)).error:
+            if error == known.errors_when_installed.get(task):
+                raise ValueError(f"migration in polyarch.yaml: even without an upgrade, {task} {error}")
             return _Failure(task.service, f"{task} {error}", task)
     try:
         yield Deploy(None, [*beside, *new], anew=new)
