@@ -143,6 +143,9 @@ class Feed:
         """Whether a statement is known to be waiting for a lock."""
         return False
 
+    async def hasten(self) -> None:
+        """Shorten the wait until the jobs that a dead worker held are delivered again."""
+
     def describe(self, place: Place, row: Any) -> Change:
         """A row as an insertion."""
         assert isinstance(row, Change)
