@@ -36,8 +36,12 @@ ARRAY(SELECT (attname::text, quote_ident(attname), format_type(atttypid, atttypm
 EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{LOG}' AND tgenabled = 'A')
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN roots ON roots.oid = c.oid
 WHERE relkind = 'r' AND {_VISIBLE} ORDER BY 1"""
+_BLOCK = 10
+"""A sequence with this step or more hands out blocks of ids (Hibernate takes 50, Entity Framework 10).  It is
+never rewound, because a program that still has a block would get the same ids again."""
 _SEQUENCES = f"""SELECT c.oid, format('%I.%I', nspname, relname)
-FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'S' AND {_VISIBLE}"""
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'S' AND {_VISIBLE}
+AND NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = c.oid AND seqincrement >= {_BLOCK})"""
 _UNCOMPARED = f"""SELECT c.oid, format('%I.%I', nspname, relname), relname::text, relispopulated
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'm' AND {_VISIBLE}
 UNION ALL SELECT oid, relname, 'pg_largeobject', true FROM pg_class WHERE oid =

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 from polyarch.runtimes.links.protocols.decoder import Decoder
 from polyarch.runtimes.links.protocols.names import (
@@ -34,24 +35,34 @@ class PostgreSql(Decoder):
         return "log in" if head[4:8] in _LOGS_IN or _PASSWORD.match(head) else ""
 
     def prepare(self, data: bytes) -> None:
-        """Remember the statement in a Parse message of PostgreSQL."""
-        name, _, rest = data[5:].partition(b"\0")
+        """Remember the statements in Parse messages.  JDBC sends several at once."""
+        for kind, fields in _messages(data):
+            if kind == b"P":
+                self._remember(*fields[:2])
+
+    def _remember(self, name: bytes, statement: bytes) -> None:
         if len(self.statements) >= _MOST_STATEMENTS:
             del self.statements[next(iter(self.statements))]
-        self.statements[name] = rest.partition(b"\0")[0]
+        self.statements[name] = statement
 
     def request(self, data: bytes, new_turn: bool) -> str | None:
-        names, at = [], 0
-        while data[at + 1 : at + 2] == b"\0" and data[at] in b"QPBDECSH":
-            end = at + 1 + max(4, int.from_bytes(data[at + 1 : at + 5]))
-            kind, fields = data[at : at + 1], [*data[at + 5 : end].split(b"\0", 2), b""]
+        names = []
+        for kind, fields in _messages(data):
             if kind == b"P":
-                self.prepare(data[at:end])
+                self._remember(*fields[:2])
             elif kind in b"QB":
                 self.statement = fields[0] if kind == b"Q" else self.statements.get(fields[1], b"EXECUTE")
                 names.append(statement_name(self.statement))
-            at = end
         return first_write(names, SESSION if new_turn else "")
 
     def is_delivery(self, data: bytes) -> bool:
         return data.startswith(b"A\0\0")
+
+
+def _messages(data: bytes) -> Iterator[tuple[bytes, list[bytes]]]:
+    """The kind and the first strings of each message of a client."""
+    at = 0
+    while data[at + 1 : at + 2] == b"\0" and data[at] in b"QPBDECSH":
+        end = at + 1 + max(4, int.from_bytes(data[at + 1 : at + 5]))
+        yield data[at : at + 1], [*data[at + 5 : end].split(b"\0", 2), b""]
+        at = end

@@ -15,6 +15,7 @@ _CHANGE = re.compile(
     r"\b(INSERT(?: IGNORE)? INTO|REPLACE INTO|DELETE FROM|UPDATE(?= \S+ .*?\bSET\b)) ([\w.]+)", re.I
 )
 _NOT_OF_THE_FORM = re.compile(rb"(?s)/\*.*?\*/|'(?:[^'\\]++|\\.)*+'?|\b(?i:true|false|null)\b|[^A-Za-z]")
+_NEXT_ID = re.compile(r"(?i)select (nextval ?\([\w.]*\)|next value for [\w.]+);?$")
 _SOURCE = re.compile(r"\bFROM ([\w.]+)", re.I)
 _BUILT_IN = re.compile(r"(?i)unnest|generate_series|jsonb?_|pg_|now$|age$|lateral$|max$|min$")
 """Functions that are known to write nothing."""
@@ -34,13 +35,15 @@ def first_words(data: bytes) -> str:
 @functools.lru_cache(_REMEMBERED)
 def statement_name(sql: bytes) -> str:
     """``UPDATE stock``, ``SELECT FROM users``."""
-    text = " ".join(re.sub(r"/\*.*?\*/|'[^']*'|[\"`]", "", sql.decode(errors="replace")).split())
+    text = " ".join(re.sub(r"/\*.*?\*/|'[^']*'|--.*|[\"`]", "", sql.decode(errors="replace")).split())
     verb: str = (re.findall("[A-Za-z]+", text[:100]) or ["SET"])[0].upper()
     if change := _CHANGE.search(text):
         return f"{change[1].upper()} {without_values(change[2])}"
     if verb in ("SET", "SHOW", "DEALLOCATE", "DISCARD", "RESET") or re.match(
         r"(?i)select (1;?$|@@[\w.]+;?$|pg_advisory_unlock_all|set_config\([^()]*\);?$)", text
     ):
+        return SESSION
+    if _NEXT_ID.match(text):  # an ORM that allocates ids ahead asks only now and then
         return SESSION
     source = _SOURCE.search(text)
     if verb in ("COPY", "TRUNCATE", "MERGE", "CALL", "DO", "CREATE", "ALTER", "DROP", "LOAD", "DELETE"):
