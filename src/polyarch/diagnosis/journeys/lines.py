@@ -16,8 +16,10 @@ from polyarch.diagnosis.aims import Call
 from polyarch.diagnosis.record import Location
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.project_files import entries_below
+from polyarch.own_systems.stacks import dumps
 from polyarch.own_systems.stacks.asking import Frame, Stack
 from polyarch.own_systems.stacks.hooks import SUFFIXES
+from polyarch.own_systems.stacks.packages import function_of, modules_in, source_of
 
 Lines = tuple[Location, ...]
 """The project's frames of a stack, the innermost first."""
@@ -42,6 +44,8 @@ class Sources:
                 if not is_installed and entry.is_file(follow_symlinks=False):
                     self._named[entry.name].append(Path(entry.path))
         self.has_hooked_code = any(name.endswith(SUFFIXES) for name in self._named)
+        self.has_compiled_code = any(name.endswith(dumps.SUFFIXES) for name in self._named)
+        self.modules = modules_in(self._named["go.mod"])
         self._known: dict[tuple[str, Frame], Location | None] = {}
 
     def named(self, name: str) -> list[Path]:
@@ -56,7 +60,7 @@ class Sources:
         if len(found) != 1:
             return ()
         lines = found.pop()
-        is_asleep = re.search(r"sleep(\(|$)|^sleep ", lines[0].source)  # it waits to retry, or polls
+        is_asleep = re.search(r"[sS]leep(\(|$)|^sleep ", lines[0].source)  # it waits to retry, or polls
         return () if is_asleep else lines
 
     def _lines(self, service: Service, stack: Stack) -> Lines:
@@ -66,16 +70,19 @@ class Sources:
         return tuple(filter(None, (self._known[service.name, frame] for frame in stack.frames)))
 
     def _location(self, service: Service, frame: Frame) -> Location | None:
-        equal = {}
-        for file in self._named[Path(frame.path).name]:
+        equal, named = {}, self._named[Path(frame.path).name]
+        compiled = source_of(frame, named, self.modules) if frame.package else None
+        for file in named:
             with contextlib.suppress(OSError):
-                if zlib.crc32(content := file.read_bytes()) == frame.checksum:
+                content = file.read_bytes()
+                if file == compiled if frame.package else zlib.crc32(content) == frame.checksum:
                     equal[file] = content.splitlines()
         file = next(iter(equal)) if len(equal) == 1 else service.here(frame.path)
         if not 0 < frame.line <= len(equal.get(file, ())):
             return None
         source = redacted(equal[file][frame.line - 1].decode(errors="replace").strip())
-        function = frame.function if frame.function.isprintable() else ""
+        function = function_of(frame) if frame.package else frame.function
+        function = function if function.isprintable() else ""
         return Location(os.path.relpath(file, self.root), frame.line, function[:_WIDTH], source[:_WIDTH])
 
 

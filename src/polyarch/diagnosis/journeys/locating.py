@@ -10,7 +10,7 @@ import os
 import signal
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import cast
 
@@ -32,6 +32,7 @@ from polyarch.diagnosis.usual.costs import service_of
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.stacks.asking import ASK, PREPARE, WAKE_CONTAINER, Stack, ask_in, stacks_in
+from polyarch.own_systems.stacks.dumps import GO, Runtime, dump, runtime_of
 from polyarch.own_systems.stacks.hooks import FOLDER, folder_of, has_hooks
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.base import SessionError
@@ -41,6 +42,8 @@ from polyarch.runtimes.links.call_faults import Hit, Point
 _SECONDS, _SHARE = 30.0, 0.2
 """After this time no further call is held, since the user is waiting for an answer that is known.  A slow
 system gets this share of the time that its experiments took."""
+_WITH_RESTARTS = 2.0
+"""That time is so much longer if each look ends a program, which doubles the cost of an attempt."""
 _ATTEMPTS = 3
 """Two must agree, which rules out a timer that happened to run.  The first may meet an empty pool."""
 _CONTRASTS = 2
@@ -68,9 +71,9 @@ def with_lines(found: Diagnosis, loops: Sequence[Loop]) -> Diagnosis:
         return found
     began = time.monotonic()
     allowed = max(_SECONDS, _SHARE * found.calls.seconds if found.calls else 0.0)
-    locator = _Locator(loops, min(allowed, max(GRACE, loops[0].deadline - began)))
-    if not locator.sources.has_hooked_code:
-        return _without_lines(found, "the project has no sources in Python, Node.js or Ruby")
+    locator = _Locator(loops, allowed, max(GRACE, loops[0].deadline - began))
+    if not (locator.sources.has_hooked_code or locator.sources.has_compiled_code):
+        return _without_lines(found, "the project has no sources in Python, Node.js, Ruby, Java or Go")
     trial.phase("finding the lines")
     try:
         with contextlib.suppress(
@@ -78,7 +81,7 @@ def with_lines(found: Diagnosis, loops: Sequence[Loop]) -> Diagnosis:
         ):  # findings stand without lines
             if loops[0].runner.is_disturbed:
                 loops[0].runner.resume(loops[0].notes.writes)
-            trial.perform(lambda x: locator.run(x, calls))
+            trial.perform(lambda x: locator.run(x, calls, {finding.call for finding in findings}))
     except KeyboardInterrupt:
         trial.stopped = True
         raise Interrupted(replace(found, interrupted=True)) from None
@@ -172,8 +175,53 @@ class Asking:
         return None
 
 
+class _Dumping:
+    """Like ``Asking``, for the local programs that print their stacks instead."""
+
+    def __init__(self, visitor: Visitor, modules: Collection[str]) -> None:
+        self.visitor, self.subject, self.modules = visitor, visitor.subject, modules
+        self.idle: dict[str, list[Stack]] = {}
+        self.held: dict[Point, tuple[str, list[Stack]]] = {}
+        self._handled = 0
+
+    def program_of(self, process: str) -> tuple[int, Runtime] | None:
+        """A build tool that runs the program is its ancestor, so the youngest counts."""
+        description, service = self.subject.description, self.subject.services[service_of(process)]
+        if description.project is not None or not has_hooks(description, service):
+            return None
+        pids = reversed(self.subject.programs[process].pids)
+        return next(((pid, found) for pid in pids if (found := runtime_of(pid, self.modules))), None)
+
+    async def before(self, x: Experimenter, plan: Plan) -> None:
+        self.held, self._handled = {}, 0
+        own = [name for name, service in self.visitor.services.items() if service == plan.aims[0].call.caller]
+        for process in (name for name in own if name not in self.idle):
+            if stacks := await self._stacks(x, process):
+                self.idle[process] = stacks
+        if not any(name in self.idle for name in own):
+            raise Unreadable(_SILENT)
+
+    async def during(self, x: Experimenter, hit: Hit) -> None:
+        await self.visitor.look(x)
+        self._handled += 1
+        is_alone = len(self.visitor.hits) == self._handled and self.visitor.hits[-1].waiting
+        if is_alone and hit.process in self.idle and (stacks := await self._stacks(x, hit.process)):
+            self.held[hit.point] = hit.process, stacks
+        await self.visitor.look(x, "release")
+
+    async def _stacks(self, x: Experimenter, process: str) -> list[Stack] | None:
+        if (program := self.program_of(process)) is None:
+            return None
+        stacks = await awaited(dump(*program))
+        if program[1] is GO:
+            await x.control.crash(process)
+            await self.visitor.look(x, "release")
+            await x.control.restart(process)
+        return stacks
+
+
 class _Locator:
-    def __init__(self, loops: Sequence[Loop], seconds: float) -> None:
+    def __init__(self, loops: Sequence[Loop], seconds: float, most: float) -> None:
         self.visitor, self.subject = loops[0].runner.visitor, loops[0].runner.visitor.subject
         self.sources = Sources(self.subject.description.root, self.subject.services.values())
         self.origins = {request: loop.runner.origin for loop in loops for request in loop.notes.requests}
@@ -187,7 +235,14 @@ class _Locator:
         self._wanted: Sequence[Call] = ()
         self._silent: set[str] = set()
         """The services in which no hook answers."""
-        self._until = time.monotonic() + seconds
+        self._dumping = _Dumping(self.visitor, [*self.sources.modules.values()])
+        self._runtimes = {
+            service: program[1]
+            for process, service in self.visitor.services.items()
+            if self.sources.has_compiled_code and (program := self._dumping.program_of(process))
+        }
+        seconds *= _WITH_RESTARTS if GO in self._runtimes.values() else 1.0
+        self._until = time.monotonic() + min(seconds, most)
 
     @property
     def obstacle(self) -> str:
@@ -198,14 +253,16 @@ class _Locator:
             return "the time for that search ran out"
         return "their calls could not be traced to one line in the project's files"
 
-    async def run(self, x: Experimenter, calls: Sequence[Call]) -> None:
+    async def run(self, x: Experimenter, calls: Sequence[Call], struck: Collection[str]) -> None:
         self._wanted = calls
-        # A slow request must not use up the time of the others.
-        for batch in sorted(self._batches(calls), key=lambda batch: self.requests[batch[0]].usual.seconds):
+        # A slow request must not use up the time of the others, nor a restart that of a finding's own call.
+        batches = sorted(self._batches(calls), key=lambda batch: self.requests[batch[0]].usual.seconds)
+        batches.sort(key=lambda batch: self._ends(batch[0].caller) and str(batch[0]) not in struck)
+        for batch in batches:
             await self._confirm(x, batch, RACE)
             if batch[0].callee == SQLITE and batch[0] not in self.stacks:
                 await self._confirm(x, batch, KILLED)  # it does not wait for its lock, so hold its commit
-        for call in (one for one in calls if self.stacks.get(one, ())[1:]):
+        for call in (one for one in calls if self.stacks.get(one, ())[1:] and not self._ends(one.caller)):
             alike = self._contrasts(call)
             own = [one for one in alike if one.request == call.request]
             others = [one for one in alike if one not in own]
@@ -218,9 +275,13 @@ class _Locator:
         batches: dict[object, list[Call]] = {}
         for call in calls:
             if request := self.requests.get(call):
-                is_apart = call.callee == SQLITE or _is_pipelined(request, call)
+                is_apart = call.callee == SQLITE or _is_pipelined(request, call) or self._ends(call.caller)
                 batches.setdefault(call if is_apart else (request, call.caller), []).append(call)
         return [*batches.values()]
+
+    def _ends(self, service: str) -> bool:
+        """Whether a look at its stacks ends it, and with it the request."""
+        return self._runtimes.get(service) is GO
 
     def _contrasts(self, call: Call) -> list[Call]:
         """The other statements on its link, beginning with those whose stacks cost nothing more."""
@@ -261,7 +322,9 @@ class _Locator:
         request, visitor, caller = self.requests[calls[0]], self.visitor, calls[0].caller
         if not request.works or caller in self._silent or time.monotonic() > self._until:
             return {}
-        origin, asking = self.origins[request], Asking(visitor)
+        origin = self.origins[request]
+        asking = self._dumping if caller in self._runtimes else Asking(visitor)
+        asking.held = {}
         plan = plan_of(request, [Aim(one, way) for one in calls])
         origin.stage.onlooker, visitor.sqlite.holding = asking, Holding()
         try:
@@ -270,7 +333,7 @@ class _Locator:
             origin.stage.onlooker = None
         if seen.gap == _SILENT:
             self._silent.add(caller)
-        if not (seen.hit and seen.answers[0].accepted):
+        if not (seen.hit and seen.answers[0].accepted) and not self._ends(caller):
             return {}
         if calls[0].callee == SQLITE and not visitor.sqlite.holding.resumed:
             return {}

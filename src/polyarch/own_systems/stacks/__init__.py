@@ -1,1 +1,1 @@
-"""Asks the user's programs in Python, Node.js and Ruby at which lines they are waiting."""
+"""Asks the user's programs in Python, Node.js, Ruby, Java and Go at which lines they are waiting."""

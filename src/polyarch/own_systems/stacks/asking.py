@@ -50,6 +50,8 @@ class Frame(NamedTuple):
     function: str
     checksum: int
     """The CRC-32 of the whole file."""
+    package: str = ""
+    """In a compiled program, which has no checksums."""
 
 
 class Stack(Record, frozen=True):
