@@ -117,11 +117,11 @@ $(VENV)/.installed-%: requirements/%.lock $(INSTALLED)
 
 $(INSTALLED_DOCS) $(INSTALLED_BROWSER) $(INSTALLED_CLUSTER): $(INSTALLED_DEV)
 
-include $(addprefix mk/,suites.mk systems.mk engine.mk real.mk benchmarks.mk generated.mk)
+include $(addprefix mk/,suites.mk systems.mk engine.mk kafka.mk real.mk benchmarks.mk generated.mk)
 
 help: ## This list
 	@awk -F ':.*## ' 'FNR == 1 && NR > 1 { print "" } /^[a-z-]+:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 clean: ## Remove everything that these targets made
-	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) $(REAL) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) $(PROGRAMS) $(FOR_ENGINE) $(REAL) $(BUILT) out web/node_modules .pytest_cache .mypy_cache .ruff_cache .hypothesis
 	find src tests benchmarks -name __pycache__ -prune -exec rm -rf {} +

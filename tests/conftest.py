@@ -46,7 +46,7 @@ def _warn_of_our_threads():
 
 os.register_at_fork(before=_warn_of_our_threads)
 
-_LIVE = ("local", "systems", "docker", "cluster", "browser")
+_LIVE = ("local", "systems", "docker", "cluster", "browser", "kafka")
 
 # As in the command.  With Python's own threshold, the collector took a sixth of the tests' processor time.
 gc.set_threshold(50_000)

@@ -30,7 +30,7 @@ _HAS_WORKERS = ("gunicorn", "uvicorn", "hypercorn", "puma")
 _WORKERS = "4"
 _MOST = 4
 """Maximum number of processes of a service that runs as a function."""
-_BROKERS = ("RabbitMQ", "NATS")
+_BROKERS = ("RabbitMQ", "NATS", "Kafka")
 """They do not answer every message."""
 _PATIENCE = 1.0
 """Timeout of a request between two services, in seconds."""

@@ -31,6 +31,7 @@ from polyarch.own_systems.description import (
     members_with,
 )
 from polyarch.own_systems.fingerprints import fingerprints
+from polyarch.own_systems.kafka.members import Memberships
 from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.readers.detect import described, is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
@@ -328,6 +329,7 @@ class RunningProgram(LiveComponent):
         """The root of its process tree."""
         self.lacks = ""
         """The sealed hosts without which it has failed to start.  It is then not started again."""
+        self.memberships = Memberships()
 
     @property
     def process(self) -> str:
@@ -342,6 +344,7 @@ class RunningProgram(LiveComponent):
             self.started = Started(process=self.process, seconds=0.0, ports=())
             await self._open_doors()
             return
+        await self.memberships.end(self.wires)
         self.started = await self._started()
         self.up = True
         await self._open_doors()
@@ -392,6 +395,8 @@ class RunningProgram(LiveComponent):
         return {"memory_mb": found.memory_mb, "cpu_s": found.cpu_s}
 
     async def kill(self, signum: int = signal.SIGKILL) -> None:
+        if self.up and signum == signal.SIGKILL:
+            await self.memberships.note(self.wires, self.process)
         self.up = self.up and signum != signal.SIGKILL
         await self.wires.kill(self.process, signum)
 

@@ -11,6 +11,7 @@ from polyarch.diagnosis.stores import Stores
 from polyarch.own_systems.feeds.feed import WAITING, Change, Conflict, Difference, Feed, Place, Position
 from polyarch.own_systems.feeds.folders import index_of
 from polyarch.own_systems.feeds.history import NotRewound
+from polyarch.own_systems.feeds.kafka import Kafka
 from polyarch.own_systems.feeds.redis import Redis
 from polyarch.own_systems.feeds.sql import Sql
 from polyarch.own_systems.products.known import STORES
@@ -179,8 +180,23 @@ class Changes:
 
     @property
     def remarks(self) -> list[str]:
-        """What has changed, and is left out."""
-        return [f"the search index {one} is not compared" for one in sorted(self.volumes.indexes)]
+        """What has changed and is left out, and what is quicker than in production."""
+        indexes = [f"the search index {one} is not compared" for one in sorted(self.volumes.indexes)]
+        return [*indexes, *(feed.remark for feed in self._topics if feed.remark)]
+
+    @property
+    def _topics(self) -> list[Kafka]:
+        return [feed for feed in self.feeds.values() if isinstance(feed, Kafka)]
+
+    async def _await_consumers(self) -> None:
+        """Kafka is not put back with the other stores, so these must not be read in the middle of a job."""
+        subject = self.stores.subject
+        for feed in self._topics:
+            await feed.drain()
+        if self._topics:  # a consumer that ends by itself has no connections left to ask
+            connections = await subject.connections()
+            for process, program in subject.programs.items():
+                program.memberships.add(connections, process)
 
     @property
     def hidden(self) -> dict[str, str]:
@@ -209,6 +225,7 @@ class Changes:
         return await self._alone(self._read())
 
     async def _read(self) -> list[Change]:
+        await self._await_consumers()
         changes: list[Change] = []
         for found in await asyncio.gather(*map(self._of, self.feeds.values()), return_exceptions=True):
             if isinstance(found, BaseException):
@@ -278,6 +295,7 @@ class Changes:
 
     async def _rewind_all(self, positions: Mapping[str, Position]) -> dict[str, str]:
         """Redis comes last, because a worker takes a restored job at once, and then needs its rows."""
+        await self._await_consumers()
         names, reasons = sorted({*self.feeds, *positions}), dict[str, str]()
         last = [name for name in names if isinstance(self._feed(name), Redis)]
         for group in [name for name in names if name not in last], last:

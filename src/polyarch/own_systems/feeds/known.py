@@ -3,9 +3,16 @@
 from __future__ import annotations
 
 from polyarch.own_systems.feeds.feed import Feed
+from polyarch.own_systems.feeds.kafka import Kafka
 from polyarch.own_systems.feeds.mongodb import MongoDb
 from polyarch.own_systems.feeds.mysql import MySql
 from polyarch.own_systems.feeds.postgresql import PostgreSql
 from polyarch.own_systems.feeds.redis import Redis
 
-FEEDS: dict[str, type[Feed]] = {"PostgreSQL": PostgreSql, "MySQL": MySql, "MongoDB": MongoDb, "Redis": Redis}
+FEEDS: dict[str, type[Feed]] = {
+    "PostgreSQL": PostgreSql,
+    "MySQL": MySql,
+    "MongoDB": MongoDb,
+    "Redis": Redis,
+    "Kafka": Kafka,
+}

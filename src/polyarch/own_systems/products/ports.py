@@ -22,6 +22,10 @@ def client_ports(service: Service, usual: Sequence[int], listening: Sequence[int
     """The open ports that are usual for its product, and then those that its configuration sets."""
     named = _SETTING.findall(configuration_of(service))
     named += [value for name, value in service.environment.items() if _VARIABLE.fullmatch(name)]
+    listeners = (
+        value for name, value in service.environment.items() if name.endswith("ADVERTISED_LISTENERS")
+    )
+    named += re.findall(r":(\d+)", ",".join(listeners))
     return [port for port in usual if port in listening] + [p for p in listening if str(p) in named]
 
 

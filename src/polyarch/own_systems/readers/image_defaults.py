@@ -33,7 +33,9 @@ _DEFAULTS = {
 _OF_THE_MAKERS = (
     "redis/redis-stack", "redis/redis-stack-server", "redislabs/redismod", "nginxinc/nginx-unprivileged",
     "quay.io/coreos/etcd", "gcr.io/etcd-development/etcd", "registry.k8s.io/etcd",
-    "docker.elastic.co/elasticsearch/elasticsearch",
+    "docker.elastic.co/elasticsearch/elasticsearch", "apache/kafka", "apache/kafka-native",
+    "confluentinc/cp-kafka", "confluentinc/cp-server", "confluentinc/cp-zookeeper", "bitnami/kafka",
+    "bitnami/zookeeper", "bitnamilegacy/kafka", "bitnamilegacy/zookeeper",
 )  # fmt: skip
 """Like the other official images, these keep their program's settings.  No remedy changes their commands."""
 

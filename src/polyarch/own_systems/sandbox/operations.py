@@ -34,6 +34,8 @@ class Connection(Record, frozen=True, array_like=True):
     """Whether the client is a consumer that waits for its group."""
     unacknowledged: dict[str, int] = {}
     """By queue, the messages that the client has received and not yet acknowledged."""
+    members: tuple[tuple[str, str], ...] = ()
+    """The consumer groups for which the client has spoken, each with its id as a member."""
 
 
 class Operations(Protocol):
@@ -115,6 +117,7 @@ def connections_of(wires: Wires) -> list[Connection]:
                     received,
                     end.is_joining(),
                     held,
+                    tuple(end.streams.decoder.members) if end.streams else (),
                 )
             )
     return found

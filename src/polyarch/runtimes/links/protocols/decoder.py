@@ -78,6 +78,8 @@ class Framed(Decoder):
     """Whether its pieces tell the calls apart."""
     joins_until = 0.0
     """The monotonic time until which the client counts as waiting for its consumer group."""
+    members = frozenset[tuple[str, str]]()
+    """The consumer groups for which the client has spoken, each with its id as a member."""
 
     def __init__(self) -> None:
         self._rest = bytearray(), bytearray()

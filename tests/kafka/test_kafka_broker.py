@@ -1,0 +1,176 @@
+"""The decoder, the feed and the removal of members, with Apache's broker and real clients.
+
+``CAPTURE=1`` writes the bytes that ``tests/runtimes/test_kafka_captures.py`` decodes.
+"""
+
+import asyncio
+import contextlib
+import gzip
+import json
+import os
+import socket
+import subprocess
+import sys
+import time
+from asyncio.subprocess import PIPE
+from pathlib import Path
+
+import pytest
+
+from polyarch.own_systems.feeds.history import NotRewound
+from polyarch.own_systems.feeds.kafka import Kafka
+from polyarch.own_systems.kafka.broker import Broker
+from polyarch.own_systems.readers.detect import read
+from polyarch.own_systems.sandbox.operations import connections_of
+from polyarch.runtimes.links.protocols import kafka
+from polyarch.runtimes.links.wires import Wire, Wires
+
+pytestmark = pytest.mark.kafka
+HERE = Path(__file__).parent
+BUILT = HERE.parents[1] / ".venv-kafka"
+CLIENTS = {
+    "java": ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{BUILT}/kafka/libs/*", HERE / "clients/Client.java"],
+    "librdkafka": [HERE.parents[1] / ".venv-systems/bin/python", HERE / "clients/client.py"],
+    "go": [BUILT / "client"],
+}
+
+
+@pytest.fixture(scope="module")
+def ports(tmp_path_factory):
+    """Those of a broker on loopback: the one that it advertises, and the one at which it listens."""
+    folder = tmp_path_factory.mktemp("kafka")
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
+        advertised, own, controller = (sock.getsockname()[1] for sock in sockets)
+    settings = {
+        "KAFKA_LISTENERS": f"PLAINTEXT://:{own}",
+        "KAFKA_ADVERTISED_LISTENERS": f"PLAINTEXT://127.0.0.1:{advertised}",
+    }
+    (folder / "compose.yaml").write_text(
+        json.dumps({"services": {"kafka": {"image": "apache/kafka", "environment": settings}}})
+    )
+    (service,) = read(folder / "compose.yaml").services
+    command = [
+        word.replace("://:", "://127.0.0.1:").replace("39093", str(controller)) for word in service.command
+    ]
+    with subprocess.Popen(command, cwd=folder, stdout=sys.stderr) as broker:
+        try:
+            while subprocess.run(service.health.command, capture_output=True).returncode:
+                assert broker.poll() is None
+                time.sleep(0.2)
+            yield advertised, own
+        finally:
+            broker.kill()
+
+
+@contextlib.asynccontextmanager
+async def wired(ports, door):
+    """The wires, and a function that starts a client."""
+    wires, started = Wires(), []
+    kind, address = socket.SOCK_STREAM | socket.SOCK_NONBLOCK, ("127.0.0.1", ports[1])
+    wire = Wire(9092, lambda _: ("kafka", socket.socket(type=kind), address))
+    listeners = (
+        socket.create_server(("127.0.0.1", ports[0])),
+        socket.create_server(str(door), family=socket.AF_UNIX),
+    )
+    wires.listen(listeners[0], wire, lambda _: "app")
+    wires.listen(listeners[1], wire, lambda _: "client")
+    wires.calls("begin", {"services": {"app": "app"}})
+
+    async def start(client, name, protocol="classic"):
+        command = *CLIENTS[client], f"127.0.0.1:{ports[0]}", name, protocol
+        started.append(await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE))
+        return started[-1]
+
+    try:
+        async with asyncio.timeout(120):
+            yield wires, start
+    finally:
+        for process in started:
+            with contextlib.suppress(ProcessLookupError):
+                process.kill()
+            await process.wait()
+        for listener in listeners:
+            wires.unlisten(listener)
+
+
+@pytest.mark.parametrize(
+    ("client", "protocol"),
+    [
+        ("java", "classic"),
+        ("java", "consumer"),
+        ("librdkafka", "classic"),
+        ("librdkafka", "consumer"),
+        ("go", "classic"),
+    ],
+)
+def test_calls_are_named_and_a_consumer_is_seen_to_join(ports, tmp_path, monkeypatch, client, protocol):
+    name, replies, joining, captured, decoders = f"{client}-{protocol}", [], [], [], {}
+
+    def feed(self, data, from_client, original=kafka.Kafka.feed):
+        captured.append([decoders.setdefault(self, len(decoders)), from_client, data.hex()])
+        return original(self, data, from_client)
+
+    async def watch():
+        async with wired(ports, tmp_path / "door") as (wires, start):
+            await start(client, name, protocol)
+            while "OffsetCommit" not in replies or joining[-1]:
+                await asyncio.sleep(0.1)
+                seen = wires.calls("look")
+                replies.extend(message.point.name for message in seen.messages if message.point.reply)
+                joining.append(seen.joining)
+            assert not any(end.streams.broken for end in wires.ends.values() if end.streams)
+
+    monkeypatch.setattr(kafka.Kafka, "feed", feed)
+    asyncio.run(watch())
+    assert [*dict.fromkeys(replies)] == [f"Produce {name}", "delivery", "OffsetCommit"]
+    assert any(joining)
+    if os.environ.get("CAPTURE"):
+        file = HERE.parent / f"runtimes/stored/kafka/{name}.json.gz"
+        file.write_bytes(gzip.compress(json.dumps(captured).encode(), mtime=0))
+
+
+def test_a_rewind_moves_a_group_past_what_was_left_and_transactions_leave_nothing_else(ports, tmp_path):
+    async def run():
+        async with wired(ports, tmp_path / "door") as (_, start):
+            consumer = await start("librdkafka", "left")
+            assert await consumer.stdout.readline() == b"0\n"
+            feed = Kafka("kafka", str(tmp_path / "door"), ("", ""))
+            feed.may_instrument = True
+            await feed.changes()
+            before = feed.mark()
+            for end in b"abort\n", b"commit\n":  # the offsets 1 and 3, each followed by a marker
+                consumer.stdin.write(end)
+                await consumer.stdout.readline()
+            await feed.drain()
+            assert [(row.database, row.table, row.key) for row in await feed.changes()] == [
+                ("left", "left", "0 3")
+            ]
+            with pytest.raises(NotRewound, match="still works on an earlier message"):
+                await feed.rewind(before)
+            consumer.kill()
+            await feed.changes()
+            await feed.rewind(before)
+            successor = await start("librdkafka", "left")
+            assert await successor.stdout.readline() == b"5\n"  # its own message
+            await feed.close()
+
+    asyncio.run(run())
+
+
+def test_the_successor_of_a_removed_member_does_not_wait_for_its_session(ports, tmp_path):
+    def remove(member):
+        with contextlib.closing(Broker(str(tmp_path / "door"))) as broker:
+            broker.remove(*member)
+
+    async def run():
+        async with wired(ports, tmp_path / "door") as (wires, start):
+            consumer = await start("librdkafka", "killed")
+            await consumer.stdout.readline()
+            (member,) = {member for connection in connections_of(wires) for member in connection.members}
+            consumer.kill()
+            await asyncio.to_thread(remove, member)
+            successor = await start("librdkafka", "killed")
+            assert await asyncio.wait_for(successor.stdout.readline(), 20) == b"1\n"  # the session lasts 45 s
+
+    asyncio.run(run())

@@ -1,0 +1,54 @@
+"""``polyarch break`` on a shop in Java and in Go, with Apache's broker."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from polyarch.diagnosis.record import Diagnosis
+
+pytestmark = pytest.mark.kafka
+SHOP = Path(__file__).with_name("shop")
+BUILT = Path(__file__).parents[2] / ".venv-kafka"
+PROGRAMS = {"java": "shop.jar", "go": "shop"}
+
+
+def broken(folder, language, bug, *options):
+    """The exit code, the record and the answer."""
+    project, record = folder / "shop", folder / "record.json"
+    shutil.copytree(SHOP / language, project)
+    for file in SHOP / "schema.sql", SHOP / "use.py", BUILT / PROGRAMS[language]:
+        shutil.copy(file, project)
+    command = [
+        Path(sys.executable).with_name("polyarch"),
+        "break",
+        "compose.yaml",
+        "--on",
+        "local",
+        "--workers",
+        "1",
+    ]
+    command += ["--tests", f"{sys.executable} use.py", "--json", record, *options]
+    done = subprocess.run(
+        command, cwd=project, env=os.environ | {"BUG": bug}, capture_output=True, text=True, timeout=900
+    )
+    print(done.stdout, done.stderr)
+    return done.returncode, msgspec.json.decode(record.read_bytes(), type=Diagnosis), done.stdout
+
+
+def lines_of(found, kind):
+    """The sources of all lines that the findings of this kind name."""
+    moments = (moment for finding in found.findings if finding.kind == kind for moment in finding.story)
+    return "\n".join(line.source for moment in moments for line in moment.locations)
+
+
+def test_one_call_shows_a_commit_without_its_event(tmp_path):
+    call = "POST /orders/spring-sale/cancel: web>db COMMIT of UPDATE orders"
+    code, found, answer = broken(tmp_path, "go", "no-event", "--call", call)
+    assert code == 1
+    assert "pgx.BeginFunc" in lines_of(found, "partial")
+    assert "a killed consumer is removed from its group" in answer
