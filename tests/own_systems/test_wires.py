@@ -13,6 +13,7 @@ import pytest
 import uvloop
 
 from polyarch.own_systems.sandbox.messages import Rule
+from polyarch.runtimes.links.call_faults import Orders, Point
 from polyarch.runtimes.links.ledger import Exchange, told
 from polyarch.runtimes.links.wires import Wire, Wires
 
@@ -167,3 +168,31 @@ def test_replicas_take_turns_at_the_requests_of_one_connection(status: int, expe
 
     assert uvloop.run(asyncio.wait_for(run(), 30)) == expected
     assert len(opened) < len(expected)
+
+
+def test_a_refusal_answers_every_attempt_with_503_until_it_ends() -> None:
+    served = list[bytes]()
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer):
+            if data := await reader.read(100):
+                served.append(data)
+                writer.write(b"HTTP/1.1 201 Created\r\n\r\n")
+
+    async def use(wires: Wires, connect: Callable[[], Coroutine[Any, Any, Streams]]) -> None:
+        async def post(path: bytes) -> bytes:
+            reader, writer = await connect()
+            with contextlib.closing(writer):
+                writer.write(b"POST %b HTTP/1.1\r\n\r\n" % path)
+                await asyncio.sleep(0.05)
+                writer.write(b"a body that follows")
+                return (await reader.read(100))[9:12]
+
+        fault = Point("client", "server", "POST /prints", False, 1), "refuse"
+        wires.calls("begin", Orders(services={"client": "client"}, faults=(fault,)))
+        assert [await post(b"/prints"), await post(b"/others")] == [b"503", b"503"]
+        assert not served
+        assert [message.is_refused for message in wires.calls("release").messages] == [True, True]
+        assert await post(b"/prints") == b"201"
+
+    wired(serve, use)

@@ -29,8 +29,9 @@ HTTP_WRITES, _MOST_TEXTS = ("POST /", "PATCH /", "PUT /", "DELETE /"), 4000
 _EMPTY = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """How Redis ends a blocking read, which may take longer than the idle system is watched."""
 
-Action = Literal["drop", "hold", "silence"]
-"""Reset the connection; keep the message back; or keep back all that its caller does from then on."""
+Action = Literal["drop", "hold", "silence", "refuse"]
+"""Reset the connection; keep the message back; keep back all that its caller does from then on; or refuse
+this request and all later ones on its link."""
 
 
 class Point(Record, frozen=True, array_like=True):
@@ -53,6 +54,7 @@ class Message(Record, frozen=True, array_like=True):
     request: a negative number, which is ``REQUEST`` unless it stands for the form of a statement."""
     answers: int
     """For a reply: the occurrence of its request, or 0 if that was not counted."""
+    is_refused: bool = False
 
 
 class Orders(Record, frozen=True, kw_only=True):
@@ -127,6 +129,8 @@ class Watch:
         self.refusals: dict[Point, str] = {}
         self.silenced: set[str] = set()
         """The processes that count as dead already, since a kill takes longer than their next call."""
+        self.refusing: set[tuple[str, str]] = set()
+        """The callers and callees between which every request is refused."""
 
     def passing(
         self, talk: Conversation, connection: int, ends: tuple[str, str], data: bytes, reply: bool, now: float
@@ -161,21 +165,26 @@ class Watch:
             return None
         size = len(data.translate(None, b"0123456789")) if reply else _form(talk)
         answers = talk.counted[1] if reply and talk.counted[0] is self and name != DELIVERY else 0
+        refusal: Action | None = "refuse" if not reply and kind[:2] in self.refusing else None
         if not answers and self._is_idle(kind, size, data, reply):
-            return None
+            return refusal
         self.counts[*kind, reply] += 1
         point = Point(*kind, reply, answers or self.counts[*kind, reply])
         if not reply:
             talk.counted = self, point.occurrence
             self._arm(point, size)
+        aimed = self.armed.pop(point, None)
+        if aimed is not None and self.faults[aimed] == "refuse":
+            self.refusing.add(kind[:2])
+            refusal = "refuse"
         if len(self.messages) < _MOST:
-            self.messages.append(Message(point, now, size, answers))
+            self.messages.append(Message(point, now, size, answers, bool(refusal)))
         if name.startswith(HTTP_WRITES) and len(self.texts) < _MOST_TEXTS:
             self.texts[point], talk.latest = data, (self, point)
-        if (aimed := self.armed.pop(point, None)) is None:
-            return None
+        if aimed is None:
+            return refusal
         action = self.faults.pop(aimed)
-        self.hits.append(Hit(aimed, ends[0], connection, action != "drop", point))
+        self.hits.append(Hit(aimed, ends[0], connection, action in ("hold", "silence"), point))
         if action == "silence":
             self.silenced.add(ends[0])
             return "hold" if reply else None

@@ -6,16 +6,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import errno
 import heapq
 import itertools
-import os
 import random
 import re
 import select
 import socket
-import struct
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
@@ -23,6 +20,8 @@ from typing import Any, Literal
 
 import msgspec
 
+from polyarch.runtimes.links import refusing
+from polyarch.runtimes.links.alarm import Alarm
 from polyarch.runtimes.links.call_faults import Conversation, Orders, Seen, Watch
 from polyarch.runtimes.links.call_names import SESSION, Namer
 from polyarch.runtimes.links.pairs import AGAIN, BUFFER, READ, WRITE, Pairs
@@ -50,8 +49,6 @@ _PARKED_SECONDS = 1.0
 _NEVER = float("inf")
 """Arrival time on a disconnected link: as in TCP, data is retransmitted until the link works again."""
 
-_libc = ctypes.CDLL(None, use_errno=True)
-
 
 class Wires(Pairs[Side]):
     """All wires of a system.  It runs in an asyncio loop, as a single reader."""
@@ -77,8 +74,8 @@ class Wires(Pairs[Side]):
         """Clients that wait for a disconnected link, or for a process that has not started yet."""
         self.agenda: list[tuple[float, int, Callable[[Side], None], Side]] = []
         self.numbers = itertools.count()
-        self.clock = _libc.timerfd_create(time.CLOCK_MONOTONIC, os.O_NONBLOCK | os.O_CLOEXEC)
-        self.epoll.register(self.clock, select.EPOLLIN)
+        self.alarm = Alarm()
+        self.epoll.register(self.alarm.fd, select.EPOLLIN)
         asyncio.get_running_loop().add_reader(self.epoll.fileno(), self.turn)
 
     # -- wires --------------------------------------------------------------------------------------------
@@ -219,7 +216,7 @@ class Wires(Pairs[Side]):
                         self.happened(end, event)
                 elif fd in self.listeners:
                     self.accept(*self.listeners[fd])
-                elif fd == self.clock:
+                elif fd == self.alarm.fd:
                     self.on_time()
             if now > until:
                 return
@@ -228,18 +225,11 @@ class Wires(Pairs[Side]):
         """Schedule an action."""
         heapq.heappush(self.agenda, (due, next(self.numbers), action, end))
         if self.agenda[0][0] == due:
-            self.set_clock(due)
-
-    def set_clock(self, due: float) -> None:
-        # The loop's own timers have a resolution of only a millisecond.
-        seconds, rest = divmod(max(1, int(due * 1e9)), 1_000_000_000)
-        _libc.timerfd_settime(self.clock, 1, struct.pack("=qqqq", 0, 0, seconds, rest), None)
+            self.alarm.set(due)
 
     def on_time(self) -> None:
         """Execute due actions."""
-        try:
-            os.read(self.clock, 8)
-        except BlockingIOError:
+        if not self.alarm.has_rung():
             return
         self.now = time.monotonic()
         while self.agenda and self.agenda[0][0] <= self.now:
@@ -247,7 +237,7 @@ class Wires(Pairs[Side]):
             if self.ends.get(end.fd) is end:
                 action(end)
         if self.agenda:
-            self.set_clock(self.agenda[0][0])
+            self.alarm.set(self.agenda[0][0])
 
     # -- connections --------------------------------------------------------------------------------------
 
@@ -394,6 +384,8 @@ class Wires(Pairs[Side]):
         if end.state != "open":
             if end.state == "sealed":
                 self.end_sealed(end)
+            elif end.state == "refused":
+                refusing.drain(self, end)
             elif end.state == "parked":  # its server hangs up
                 self.close(end)
             else:
@@ -563,6 +555,7 @@ class Wires(Pairs[Side]):
                     if end.late and end.link and {end.link.source, end.link.target} & watch.silenced:
                         self.reset(end)
                 watch.silenced.clear()
+                watch.refusing.clear()
                 self.disturb(self.rules)
         if do in ("begin", "end"):
             self.watching = Watch(msgspec.convert(orders, Orders)) if do == "begin" else None
@@ -580,7 +573,9 @@ class Wires(Pairs[Side]):
         else:
             actions = [watch.named(c.name, c.talk, end.number, ends, c.text, reply, now) for c in calls]
             action = next(filter(None, actions), None)
-        if action == "drop":
+        if action == "refuse" and _HTTP_REQUEST.match(data):
+            refusing.answer_unavailable(self, end)
+        elif action in ("drop", "refuse"):  # a client of gRPC reports a reset as UNAVAILABLE
             self.reset(end)
         elif action is not None:
             end.late.append((_NEVER, data))
