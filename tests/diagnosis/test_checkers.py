@@ -63,7 +63,8 @@ def usual(sample=lambda n: seen(order("paid", n), debit()), **context):
         (seen(order("pending"), told="error", calls=CALLS[:2]), "partial", ""),
         (seen(order("failed"), debit(), told="error"), "partial", ""),
         (seen(new("errors", id=1), debit(), told="error"), "partial", ""),
-        (seen(order("cancelled"), told="error"), "unclear", "partial"),
+        (seen(order("cancelled"), told="error"), "nothing", ""),
+        (seen(order("cancelled")), "unclear", "lost partial"),
         (seen(order("failed", 8), order("paid"), debit()), "unclear", "twice"),
         (seen(new("avoirs", id=1, amount=5), debit(), told="error"), "unclear", "lost partial twice"),
         (seen(order("new"), Change("db", "jobs", WAITING, after="{}")), "late", "lost partial twice"),
@@ -80,11 +81,27 @@ def test_a_double_debit_is_found_under_any_name(column):
 
 
 def test_the_printed_entry_of_ignore_settles_a_doubt_but_hides_no_debit():
-    observed = seen(order("cancelled"), told="error")
-    (doubt,) = judge(usual(), observed).doubts
+    observed = order_with_its_line("cancelled", told="error")
+    (doubt,) = judge(usual(lambda _: order_with_its_line("paid", debit())), observed).doubts
     settled = usual(ignored=(doubt.ignore,))
-    assert (doubt.ignore, judge(settled, observed).outcome) == ("orders.status=cancelled", "nothing")
+    assert doubt.ignore == "orders.status=cancelled"
+    assert judge(settled, seen(order("cancelled"), told="error")).doubts == ()
     assert judge(settled, seen(order("cancelled"), debit(), told="error")).outcome == "partial"
+
+
+def order_with_its_line(status, *more, told="accepted", begin="BEGIN"):
+    calls = [begin, "INSERT INTO orders", "INSERT INTO lines", "COMMIT", "UPDATE users", "UPDATE orders"]
+    return seen(order(status), new("lines", id=1, item="tea"), *more, told=told, calls=calls, struck=4)
+
+
+@pytest.mark.parametrize(
+    ("begin", "more", "outcome"),
+    [("BEGIN", (), "unclear"), ("BEGIN", (debit(),), "partial"), ("SELECT FROM users", (), "partial")],
+    ids=["its own lines", "a debit stays", "another transaction"],
+)
+def test_what_a_cancelled_order_may_keep(begin, more, outcome):
+    paid = usual(lambda _: order_with_its_line("paid", debit(), begin=begin))
+    assert judge(paid, order_with_its_line("cancelled", *more, told="error", begin=begin)).outcome == outcome
 
 
 def test_rows_are_compared_and_not_sums():

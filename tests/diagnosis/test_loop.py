@@ -45,7 +45,8 @@ def test_a_sound_write_is_cleared_and_its_undisturbed_runs_are_shared():
     assert system.plans.count(twice(system.journey.shown[0])) == 2  # a retry needs two samples
     assert kinds_sentences(system.record) == [
         "Experiments made: lost replies, retries, repeats, races. "
-        "Not made: lost requests, held replies, kills, old pages, swapped writes, outages."
+        "Not made: lost requests, held replies, kills, refusals, late calls, late jobs, old pages, "
+        "refused reads, swapped writes, outages."
     ]
 
 

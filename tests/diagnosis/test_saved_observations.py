@@ -83,7 +83,7 @@ def saved(name, kind=Saved):
 @pytest.mark.parametrize("bug", KINDS)
 def test_the_bug_is_found_and_its_twin_is_not_blamed(bug):
     assert KINDS[bug] in saved(bug).verdict()[0]
-    undecided = {"partial"} if bug in ("given_up", "late_key") else set()  # a new status; a key that expires
+    undecided = {"partial"} if bug == "late_key" else set()  # a key that expires
     assert saved(f"{bug}-twin").verdict() == (set(), undecided)
 
 

@@ -32,7 +32,7 @@ class Examination:
         str,
         Option(
             help=f"Fault kinds to inject: any of {', '.join(OF_PROGRAMS)}, "
-            "race, http-429 and http-503 (of outside hosts), "
+            "race, refused and late (of single calls), http-429 and http-503 (of outside hosts), "
             "and the events deploy, idle-restart, late-start and backlog.  "
             f"[default: {','.join(USUAL_FOR_APPLICATIONS)},race and the events]",
             show_default=False,

@@ -1,4 +1,4 @@
-"""The four faults at a call, and how a call is written in ``--call`` and in saved schedules."""
+"""The faults at a call, and how a call is written in ``--call`` and in saved schedules."""
 
 from __future__ import annotations
 
@@ -19,17 +19,26 @@ class Way(NamedTuple):
 
 
 LOST_REPLY, LOST_REQUEST, HELD, KILLED = "mute", "partition", "pause", "crash"
+REFUSED, LATE = "refused", "late"
+BETWEEN_SERVICES = REFUSED, KILLED, LATE
+"""The faults that a quick run makes only where a second program is involved."""
 RACE = "race"
 """In place of a fault: a request is held before a call, while another runs."""
+OF_THE_REQUEST = LOST_REQUEST, REFUSED, LATE, RACE
+"""These strike a call before it arrives.  The others strike its reply."""
 SQLITE = "SQLite"
 """The callee of a write transaction in a database that its caller has opened as a file."""
 AT_CALLS = "faults at calls"
 """The kind of experiment that makes the following faults."""
+LATE_JOBS = "late jobs"
+"""The kind of experiment that holds a job while the journey goes on."""
 AT_A_CALL = {
     LOST_REPLY: Way("drop", "reply lost", "the reply to {call} is lost", "lost replies"),
     LOST_REQUEST: Way("drop", "request lost", "{call} is lost", "lost requests"),
     HELD: Way("hold", "reply held", "the reply to {call} comes too late", "held replies"),
     KILLED: Way("silence", "caller killed", "{caller} is killed just after {call}", "kills"),
+    REFUSED: Way("refuse", "refused", "{call} is refused for a while", "refusals"),
+    LATE: Way("hold", "arrives late", "{call} arrives only after its caller has given up", "late calls"),
 }
 """By the names in the table of faults, in the order in which they are tried."""
 _WRITTEN = re.compile(r"(.{1,2000}?): ([\w.-]+)>([\w.-]+) (.{1,200}?)(?: #([1-9]\d{0,4}))?")

@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.aims import parse_call
+from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, REFUSED, parse_call
 from polyarch.diagnosis.call_records import UNJUDGED, Calls, Struck
 from polyarch.diagnosis.record import KINDS, RACE_ERROR, Diagnosis, Finding, Need, Wait
 from polyarch.diagnosis.request_names import is_called
@@ -28,6 +28,7 @@ _ACCOUNTED = ("user-retry", "no-answer", "outside-retry", "outside-work", "repea
 """Only a release that accounts for every write looks for these."""
 _OF_WIDER_RACES = ("race-error", "half-repeat", "crash-at-call")
 """Only a release that counts its experiments looks for these."""
+_OF_LATE_JOBS = ("late-job", "poisoned-queue")
 _STOPS = ("fails", "hangs")
 _MANY = 10
 """Fewer writes may be in a queue by chance when a store that is known to lose its data is killed."""
@@ -100,6 +101,15 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
 def knows_damage(baseline: Diagnosis) -> bool:
     """Records before 0.5.0 do not."""
     return any(old.damage for old in baseline.findings or ())
+
+
+def predates(baseline: Diagnosis, finding: Finding) -> bool:
+    """Whether the baseline is from a release that lacked the experiment of this finding."""
+    calls = baseline.calls or Calls()
+    if LATE_JOBS in (*calls.made, *calls.not_made) or not finding.call:
+        return False
+    is_a_quick_kill = finding.fault == KILLED and baseline.quick
+    return is_a_quick_kill or finding.fault in (REFUSED, LATE) or finding.cause in _OF_LATE_JOBS
 
 
 def _is_accepted(finding: Finding, baseline: Diagnosis) -> bool:

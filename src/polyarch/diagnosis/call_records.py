@@ -115,6 +115,18 @@ class Unguarded(Record, frozen=True):
     """The damage of a plain repeat, if they are the same request."""
 
 
+class Refusal(Record, frozen=True):
+    """What a request does while a service refuses all of its calls."""
+
+    request: str
+    service: str
+    effect: Literal["fails", "waits", "answers"]
+    """``waits``: it has kept trying until the service was back."""
+    attempts: int
+    """The refused calls of one name, from all callers along the chain."""
+    usual: int
+
+
 class Race(Record, frozen=True, kw_only=True):
     """Two requests that end differently if they overlap."""
 
@@ -172,6 +184,7 @@ class Calls(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The kinds of experiment that have judged some request."""
     not_made: tuple[str, ...] = ()
     unguarded: tuple[Unguarded, ...] = ()
+    refusals: tuple[Refusal, ...] = ()
     seconds_starting: float = 0.0
     """For an upgrade: the part of ``seconds`` in which programs were started or stopped, or migrated."""
 

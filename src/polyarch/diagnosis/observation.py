@@ -6,7 +6,7 @@ from typing import Literal
 
 from polyarch.core import Done
 from polyarch.core.records import Record
-from polyarch.diagnosis.aims import HELD, KILLED, LOST_REPLY, LOST_REQUEST, SQLITE, Aim, Call
+from polyarch.diagnosis.aims import HELD, KILLED, LATE, LOST_REPLY, LOST_REQUEST, REFUSED, SQLITE, Aim, Call
 from polyarch.diagnosis.outages import Observed
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.sandbox.operations import Connection
@@ -52,7 +52,7 @@ class Timed(Record, frozen=True, omit_defaults=True):
         """The faults that it can have."""
         if self.call.callee == SQLITE:  # it has no reply that could be lost
             return {KILLED, LOST_REQUEST} if may_write(self.call.name) else set()
-        return {KILLED, *[LOST_REQUEST] * self.asked, *[LOST_REPLY, HELD] * self.answered}
+        return {KILLED, *[LOST_REQUEST, REFUSED, LATE] * self.asked, *[LOST_REPLY, HELD] * self.answered}
 
 
 class Answer(Record, frozen=True, omit_defaults=True):

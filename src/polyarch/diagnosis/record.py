@@ -128,6 +128,17 @@ class Moment(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The project's own frames that made the call, the most telling first."""
 
 
+class Hop(Record, frozen=True, omit_defaults=True):
+    """An arrow in the sequence diagram of a finding.  The user has no name, and neither has a gap."""
+
+    source: str
+    target: str
+    name: str
+    fate: str = ""
+    """The fault that it meets."""
+    times: int = 1
+
+
 class ChangedRow(Record, frozen=True):
     """A row, a key or a file around an experiment, without its private values."""
 
@@ -183,6 +194,8 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     missing_words: tuple[str, ...] = ()
     surplus_words: tuple[str, ...] = ()
     """How the page of ``afterwards`` differs from an undisturbed one."""
+    sequence: tuple[Hop, ...] = ()
+    """The calls of its experiment, if several programs took part."""
 
     @property
     def is_about_a_write(self) -> bool:

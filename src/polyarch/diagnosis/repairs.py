@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.aims import LOST_REPLY, LOST_REQUEST, RACE
+from polyarch.diagnosis.aims import BETWEEN_SERVICES, LOST_REPLY, LOST_REQUEST, RACE
 from polyarch.diagnosis.baseline import unmeasured
 from polyarch.diagnosis.call_records import PROMISED, Calls
 from polyarch.diagnosis.checkers.findings import REPLACE
@@ -76,6 +76,8 @@ def is_gone(old: Finding, found: Diagnosis) -> bool:
 def _was_request_tested(old: Finding, found: Diagnosis) -> bool:
     tested = [one for one in (found.calls or Calls()).kinds_of_write if _is_about(old, one.request)]
     if old.kind not in OF_WRITES:
+        if old.fault == RACE:
+            return any(found.verdict(write.request, RACE) == "ok" for write in tested)
         return any(one.faults for one in tested)
     verdicts = {found.verdict(one.request, old.kind) for one in tested}
     own = {found.verdict(one.request, old.kind) for one in tested if is_called(one.request, old.request)}
@@ -120,7 +122,7 @@ def repaired(found: Diagnosis, scope: Scope) -> tuple[Finding, ...]:
         if scope.parts and one.part not in scope.parts:
             return False
         if one.call and scope.quick:
-            is_quick_fault = bool(scope.ways) and one.fault in (LOST_REPLY, LOST_REQUEST)
+            is_quick_fault = bool(scope.ways) and one.fault in (LOST_REPLY, LOST_REQUEST, *BETWEEN_SERVICES)
             return baseline.quick and (is_quick_fault or one.fault in ways)
         return one.fault in ways or one.fault == REPLACE
 

@@ -6,7 +6,7 @@ import dataclasses
 import math
 from collections.abc import Callable, Sequence
 
-from polyarch.diagnosis.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, parse_call
+from polyarch.diagnosis.aims import AT_A_CALL, BETWEEN_SERVICES, LOST_REPLY, LOST_REQUEST, parse_call
 from polyarch.diagnosis.checkers.findings import Repeat
 from polyarch.diagnosis.record import Diagnosis
 from polyarch.diagnosis.request_names import is_called
@@ -61,7 +61,9 @@ class Scope:
     def ways_at_calls(self) -> list[str]:
         """The faults that strike single calls."""
         if self.quick and self.ways:
-            return [LOST_REPLY, LOST_REQUEST]
+            return [LOST_REPLY, LOST_REQUEST, *(BETWEEN_SERVICES if self.rewinds else ())]
+        if self.rewinds and tuple(self.ways) == USUAL:
+            return [*AT_A_CALL]
         return [way for way in AT_A_CALL if way in self.ways]
 
     @property

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from polyarch.diagnosis.aims import LATE, REFUSED
 from polyarch.runtimes.faults.kinds import FAULTS, OF_PROGRAMS, USUAL_FOR_APPLICATIONS, Kind, Words
 
 POWER = "power"
@@ -22,11 +23,16 @@ REFUSALS = {
     for status in (429, 503)
 }
 """Only for the stand-ins of outside hosts.  A mail server answers 451 in both cases."""
+OF_SINGLE_CALLS = {
+    REFUSED: Words("refuses", "refusing at", "refuses", "refused"),
+    LATE: Words("called late", "delaying calls to", "is called late", "was called late"),
+}
+"""These never strike a whole part."""
 USUAL = (*USUAL_FOR_APPLICATIONS, *EVENTS)
 """Those that are tried unless the user names others, in their order."""
 WAYS = {name: FAULTS[name] for name in (*USUAL_FOR_APPLICATIONS, *OF_PROGRAMS)} | {
     name: Kind(name, name, places=("programs",), random=False, words=words)
-    for name, words in (EVENTS | REFUSALS).items()
+    for name, words in (EVENTS | REFUSALS | OF_SINGLE_CALLS).items()
 }
 """All that ``--fault-kinds`` takes."""
 

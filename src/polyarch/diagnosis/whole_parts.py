@@ -22,7 +22,7 @@ from polyarch.diagnosis.runner.steady import SteadyLoad
 from polyarch.diagnosis.runner.workers import needs_no_workers
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.series import Experiment
-from polyarch.diagnosis.ways import EVENTS, LATE_START, POWER, REFUSALS, WAYS
+from polyarch.diagnosis.ways import EVENTS, LATE_START, OF_SINGLE_CALLS, POWER, REFUSALS, WAYS
 
 _REPETITIONS = 2
 """Number of times that a finding must come again before it counts as new, unless it is about data."""
@@ -47,7 +47,7 @@ def planned_outages(load: SteadyLoad, outside: Outside, scope: Scope) -> list[tu
         for way in scope.ways
         for part in parts
         if (not scope.parts or part in scope.parts) and (not scope.only or (part, way) in scope.only)
-        and (WAYS[way].process or part in wired) and way not in REFUSALS
+        and (WAYS[way].process or part in wired) and way not in REFUSALS | OF_SINGLE_CALLS
         and (way in (scope.ways[0], LATE_START) or part in reached or part not in wired)
         and (way not in EVENTS or applies(load, part, way, scope.parts, named=named))
     ]  # fmt: skip

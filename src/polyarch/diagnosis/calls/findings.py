@@ -9,13 +9,24 @@ from typing import NamedTuple, cast
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.aims import AT_A_CALL, LOST_REPLY, LOST_REQUEST, RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.aims import (
+    AT_A_CALL,
+    LATE,
+    LOST_REPLY,
+    LOST_REQUEST,
+    RACE,
+    REFUSED,
+    SQLITE,
+    Aim,
+    Call,
+)
 from polyarch.diagnosis.call_records import Race, ignoring
 from polyarch.diagnosis.calls.aftermath import Aftermath
 from polyarch.diagnosis.calls.on_pages import is_on_a_page
 from polyarch.diagnosis.calls.pairs import Pair
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.rows import changed_rows
+from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.calls.stories import (
     afterwards,
     clauses,
@@ -28,7 +39,8 @@ from polyarch.diagnosis.calls.stories import (
 from polyarch.diagnosis.checkers.findings import NOT_TRIED, Repeat
 from polyarch.diagnosis.checkers.races import Overlap, accepted_in, errors_in
 from polyarch.diagnosis.checkers.repeats import HalfRepeat
-from polyarch.diagnosis.checkers.wording import name_of
+from polyarch.diagnosis.checkers.sequences import Edit
+from polyarch.diagnosis.checkers.wording import described, name_of
 from polyarch.diagnosis.checkers.work import Item, differences
 from polyarch.diagnosis.damage import BYPASSED, MIXED_UP, SERVER_ERROR, UNNOTICED, damage_of
 from polyarch.diagnosis.journeys.shown import Shown
@@ -63,6 +75,14 @@ _ADVICE = {
     ),
     "repeated-mail": "If a second mail does harm, let {caller} note that it was sent before it tries again.",
     "user-retry": "Store the key by which {caller} recognises a repeat in the same transaction as the work.",
+    "late-arrival": (
+        "A call that has timed out may still arrive. Let {callee} keep a record of each cancellation, and "
+        "refuse what comes after it."
+    ),
+    "ignored-refusal": (
+        "Let {caller} check the answer of {callee}, and keep the work until that has accepted it, or tell "
+        "the user."
+    ),
     "no-answer": "Let {caller} answer with an error when this call fails.",
 }
 _RACE = "Check and write in one step: with {}."
@@ -128,11 +148,11 @@ def finding_of(result: Result, repeat: Repeat) -> Finding:
     """The finding of a wrong outcome."""
     begun, cause, crashed = premise(result, repeat), _cause(result), result.seen.recovery.crashed
     service = crashed[0] if crashed and cause == "no-restart-policy" else begun.service
-    advice = _ADVICE[cause].format(caller=service)
+    advice = _ADVICE[cause].format(caller=service, callee=result.aims[0].call.callee)
     if cause == "retry" and _is_resent_statement(result):
         advice = _RESENT.format(caller=service)
     repair = " The user's retry completes it." if result.is_repaired else ""
-    if result.outcome != "stuck" and cause != "erased-at-start":
+    if result.outcome != "stuck" and cause not in ("erased-at-start", "ignored-refusal", "late-arrival"):
         advice += _silenced_by(
             result.request,
             result.judgement.wrong,
@@ -147,6 +167,7 @@ def finding_of(result: Result, repeat: Repeat) -> Finding:
         cause=cause, service=service, advice=advice + NOT_TRIED, title=fault_title(result),
         story=fault_story(result), afterwards=afterwards(result.seen), damage=_fault_damage(result, cause),
         rows=changed_rows(result.seen.changes, (*result.judgement.wrong, *result.judgement.right)),
+        sequence=sequence_of(result.request, result.seen),
     )  # fmt: skip
     return (result.aftermath or Aftermath()).applied(finding)
 
@@ -256,6 +277,20 @@ def order_finding(
     )  # fmt: skip
 
 
+def lost_edit(edit: Edit) -> Item:
+    """The words for a change that a later write has undone."""
+    old, new = (_described(edit, value) for value in (edit.old, edit.new))
+    is_private = "another value" in (old, new)
+    ending = "lacks its new value" if is_private else f"is {old} instead of {new}"
+    return Item("missing", edit.kind, f"{name_of(edit.kind)} {ending} in the end")
+
+
+def _described(edit: Edit, value: object) -> str:
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return described(edit.kind.column, float(value))
+    return described(edit.kind.column, None if value is None else str(value))
+
+
 def _silenced_by(request: Request, wrong: Sequence[Item], done: Sequence[Item] = ()) -> str:
     """Half-done work is silenced by either half.  What a page shows must be exact."""
     halves = [wrong, [*done, *(one for one in wrong if one.state != "missing")]] if done else [wrong]
@@ -282,6 +317,11 @@ def _cause(result: Result) -> str:
         return "user-retry"
     if result.outcome == "twice":
         return "outside-retry" if all(one.kind.unit == "call" for one in wrong) else "retry"
+    aim = result.aims[0]
+    if aim.way == LATE and not result.confirmed:
+        return "late-arrival"
+    if aim.way == REFUSED and result.confirmed and not all(item.kind.unit == "message" for item in wrong):
+        return "ignored-refusal"
     if any(half and all(one.kind.unit == "call" for one in half) for half in (wrong, result.judgement.right)):
         return "outside-work"
     if all(one.kind.unit == "message" for one in wrong):
@@ -386,6 +426,7 @@ def race_finding(pair: Pair, seen: Observation, found: Overlap, repeat: Repeat) 
         damage=race_damage(seen, found),
         afterwards=afterwards(seen),
         rows=changed_rows(seen.changes, found.wrong),
+        sequence=sequence_of(pair.first, seen) if pair.holds_worker or not pair.second else (),
         repeat=_expecting(begun.repeat, RACE),
         other=pair.second.request.name if pair.second else "",
         advice=advice + _silenced_by(pair.first, found.wrong) + NOT_TRIED,

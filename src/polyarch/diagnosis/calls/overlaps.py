@@ -173,7 +173,9 @@ def _judge(notes: Notes, pair: Pair, plan: Plan, orders: Sequence[Usual], seen: 
         found = judge_race(orders, (yield from alone(pair, seen, samples)), seen)
     if found.outcome != "race":
         if why := _doubt(pair, found):
-            yield Doubt(undecided(notes, pair, why, [item.ignore for item in found.wrong]))
+            yield Doubt(
+                undecided(notes, pair, why, [item.ignore for item in found.wrong if item.state != "queued"])
+            )
         return False
     if _is_known(notes, pair, race_damage(seen, found)):
         return False

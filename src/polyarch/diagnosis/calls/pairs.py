@@ -227,6 +227,13 @@ def route_of(name: str) -> str:
     return re.sub(r"(?<=[/=])\d+", "*", name.partition(" (")[0])
 
 
+def standing_for(step: Request, writes: Sequence[Request]) -> Request | None:
+    """The write that stands for a request in the answer."""
+    if step in writes:
+        return step
+    return next((write for write in writes if route_of(write.name) == route_of(step.name)), None)
+
+
 def _words(request: Request) -> set[str]:
     return {*re.findall(r"[\w-]+", request.text)}
 

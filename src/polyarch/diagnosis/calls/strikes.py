@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from polyarch.diagnosis.aims import Aim
+from polyarch.diagnosis.aims import LATE, REFUSED, Aim
 from polyarch.diagnosis.call_records import PROMISED, WRONG
 from polyarch.diagnosis.calls.aftermath import Aftermath, aftermath, message_after_a_redirect, steps_after
 from polyarch.diagnosis.calls.findings import finding_of, premise
@@ -25,6 +25,7 @@ from polyarch.diagnosis.loop.steps import (
 )
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Finding
+from polyarch.diagnosis.runner.lasting_faults import REFUSING
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.runner.plans import Patience, Plan, plan_of
 from polyarch.diagnosis.runner.recovery import link_of, recovery_seconds
@@ -169,6 +170,8 @@ class _Strike:
         return Aftermath()
 
     def _may_be_harmless(self, result: Result) -> bool:
+        if self.plan.aims[0].way == LATE:
+            return False  # its caller has called this work off, so it is no mere history
         wrong = [item.kind for item in result.first_sight.wrong if not item.doubtful]
         return result.confirmed and is_mere_surplus([self.request], self.request.usual, result.seen, wrong)
 
@@ -201,6 +204,9 @@ class _Strike:
         usual, found = self.request.usual, first.first_sight
         alike = [result.judgement for result in self.earlier if result.outcome == found.outcome]
         is_known = any(judgement.wrong == found.wrong for judgement in alike)
+        is_refused = first.aims[0].way == REFUSED and not usual.is_awaited(first.aims[0].call)
+        if is_refused and not is_known and sum(timed.struck for timed in first.seen.calls) > 1:
+            return 2 * REFUSING  # its backoff may have doubled since the last attempt
         if self.notes.is_prompt and (is_known or not first.confirmed):
             return _AT_ONCE if alike else _BRIEF
         can_catch_up = usual.later or usual.context.idle

@@ -8,6 +8,7 @@ from polyarch.core.redaction import redacted_field
 from polyarch.diagnosis.key_names import queue_name
 from polyarch.diagnosis.usual.facts import TIME, Cells, Kind, Value
 from polyarch.own_systems.feeds.feed import LIFETIME
+from polyarch.runtimes.links.call_names import MAIL
 
 _WORD = re.compile(r"[^\W\d](?:[^\W\d]|[ -]){0,23}")
 _CODE = re.compile(r"(?i)(?:^|[._])(?:status|state|stage|type|kind|role|mode|priority|id)$")
@@ -68,6 +69,8 @@ def told(kind: Kind, cells: Cells, usual: float, observed: float) -> str:
     often = f" {observed:g} times{instead}" if observed > 1 else ""
     if kind.unit == "message":
         return f"{store} {'gets' if observed else 'never gets'} the message ({name}){often}"
+    if kind.place.table == MAIL and not observed:
+        return f"{store} never gets the mail"
     if kind.unit == "call":
         return f"{store} accepts {name}{often}" if observed else f"{store} never accepts {name}"
     if kind.verb in ("insert", "delete"):

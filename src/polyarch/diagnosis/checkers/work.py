@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 from msgspec.structs import replace
 
 from polyarch.diagnosis import hints
-from polyarch.diagnosis.aims import HELD, KILLED
+from polyarch.diagnosis.aims import BETWEEN_SERVICES, HELD, KILLED, REFUSED, Call
 from polyarch.diagnosis.call_records import PROMISED, WRONG, Difference, Outcome
 from polyarch.diagnosis.checkers.wording import described, figure, ignore_entry, name_of, shown, signed, told
 from polyarch.diagnosis.observation import Observation, Timed
@@ -17,6 +17,7 @@ from polyarch.diagnosis.usual.effects import Comparison, Pattern
 from polyarch.diagnosis.usual.facts import KEY, MARK, TIME, Fact, Kind, Place, clocks_of, facts_of
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.diagnosis.usual.sent import is_write, recognises_repeats, verb_of
+from polyarch.diagnosis.usual.statements import transactions_of
 from polyarch.runtimes.links.call_names import MAIL, may_write
 
 _SLOW = 3.0
@@ -36,6 +37,8 @@ class Item(NamedTuple):
     doubtful: bool = False
     entry: str = ""
     """The entry of ``ignore`` that leaves it out, if that names more than its kind."""
+    word: str = ""
+    """For ``replaced``: the new value, if that is a plain word such as a status."""
 
     @property
     def ignore(self) -> str:
@@ -64,6 +67,8 @@ def judge(usual: Usual, seen: Observation) -> Judgement:
     found, recovery = _of_the_data(usual, seen), seen.recovery
     if found.outcome in ("lost", "partial") and _has_gone_on(usual, seen):
         return Judgement("late", unknown=frozenset(PROMISED), note="its work went on much later")
+    if recovery.cure == "restart" and any(aim.way == REFUSED for aim in seen.aims):
+        recovery = replace(recovery, cure="")  # a circuit breaker may rightly stay open for a minute
     if recovery.cure and found.outcome not in ("lost", "twice"):
         unknown = found.unknown | {found.outcome} & {*PROMISED}
         return found._replace(outcome="stuck", unknown=unknown)
@@ -74,7 +79,7 @@ def judge(usual: Usual, seen: Observation) -> Judgement:
 
 def is_unanswered(usual: Usual, seen: Observation) -> bool:
     """Whether the user waits in vain, although the caller has seen its connection break."""
-    was_reset = not any(aim.way in (HELD, KILLED) for aim in seen.aims)
+    was_reset = not any(aim.way in (HELD, *BETWEEN_SERVICES) for aim in seen.aims)
     return was_reset and seen.answers[0].outcome == "none" and usual.seconds < _SLOW
 
 
@@ -116,6 +121,14 @@ def _of_the_data(usual: Usual, seen: Observation) -> Judgement:
         )
     if not answer.accepted and _has_left_only_a_token(usual, items):
         return Judgement("nothing")
+    marked = [item for item in items if item.state == "replaced" and item.word]
+    remains = [item for item in items if item.state != "missing" and item not in marked]
+    # A cancelled row is how a saga ends rightly, unless the user was promised more than an attempt.
+    if marked and not remains and (not answer.accepted or answer.status == "202"):
+        return Judgement("nothing", note=f"it was called off: {marked[0].clause}")
+    if marked and remains and all(_is_a_part_of(usual, item, marked) for item in remains):
+        note = "the system may have compensated for it"
+        return Judgement("unclear", odd, done, frozenset(PROMISED) - {"twice"}, note, marked)
     unknown = _possible(items, accepted=answer.accepted)
     if repeated := having("repeated"):
         return Judgement("twice", repeated, done, unknown - {"twice", "partial"}, doubts=doubts)
@@ -136,6 +149,18 @@ def _of_the_data(usual: Usual, seen: Observation) -> Judgement:
         return Judgement("unclear", odd, done, unknown, doubts=doubts)
     has_work = having("done", firm=False) or (answer.accepted and not items)
     return Judgement("once" if has_work else "nothing", right=done, note=_stale(usual, compared, done))
+
+
+def _is_a_part_of(usual: Usual, item: Item, marked: Sequence[Item]) -> bool:
+    """Whether it is a new row from the transaction that made a marked one, as the lines of an order are."""
+    transactions = transactions_of(usual.calls)
+
+    def making(kind: Kind) -> set[Call]:
+        inserts = (call for call in transactions if verb_of(call) == "INSERT")
+        return {transactions[call] for call in inserts if kind.place.is_named_by(call)}
+
+    is_new_row = item.state == "done" and (item.kind.verb, item.kind.unit) == ("insert", "row")
+    return is_new_row and any(making(item.kind) & making(whole.kind) for whole in marked)
 
 
 def _stale(usual: Usual, compared: Comparison, done: Sequence[Item]) -> str:
@@ -302,6 +327,9 @@ def _of_work(usual: Usual, seen: Observation, work: Pattern, amount: float, time
         if not work.is_exact and not work.is_id and (is_resent or amount >= 2 * work.most):
             yield Item("repeated", kind, f"{name_of(kind)} is written again, with a value that varies", True)
     else:
+        if kind.place.table == MAIL and seen.answers[-1].accepted:
+            # After one failure a later attempt may bring it, but a refusal has outlasted them all.
+            doubtful = not any(aim.way == REFUSED and aim.call.name == MAIL for aim in seen.aims)
         doubtful = doubtful or usual.is_of_the_next_page(kind, only=not times)
         yield Item("left" if times else "missing", kind, clause, doubtful)
 
@@ -352,8 +380,9 @@ def _variant(usual: Usual, seen: Observation, work: Pattern, fact: Fact, rows: f
         counts_attempts = all(hints.COUNTS_ATTEMPTS.search(name_of(kind, c)) for c in multiples)
         yield Item("repeated", kind, clause, counts_attempts and old == 1, name)
     elif is_recorded:
-        word = shown(column, new) if isinstance(new, str) and not seen.answers[-1].accepted else ""
-        yield Item("replaced", kind, clause, doubtful, f"{name}={word}" if word else name)
+        word = shown(column, new) if isinstance(new, str) else ""
+        entry = f"{name}={word}" if word and not seen.answers[-1].accepted else name
+        yield Item("replaced", kind, clause, doubtful, entry, word)
     else:
         yield Item("left", kind, clause, doubtful, name)
         if doubtful and not usual.is_doubtful(fact):  # the row itself is there

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from polyarch.diagnosis.aims import AT_CALLS, RACE
-from polyarch.diagnosis.baseline import is_new, knows_damage, was_examined, weaker_than
+from polyarch.diagnosis.baseline import is_new, knows_damage, predates, was_examined, weaker_than
 from polyarch.diagnosis.call_records import Calls, Gap, Tested, Writes
 from polyarch.diagnosis.calls.coverage import unmatched_once
 from polyarch.diagnosis.calls.on_pages import without_offers_for_pages
@@ -209,7 +209,10 @@ class Results:
 def _with_faults(calls: Calls, second: Calls) -> Calls:
     """Both copies have accounted for the same writes, but only the second has broken their calls."""
     struck = {write.request: write for write in second.requests}
-    counts = Calls(hit=second.hit, judged=second.judged, experiments=second.experiments, made=second.made)
+    counts = Calls(
+        hit=second.hit, judged=second.judged, experiments=second.experiments, made=second.made,
+        refusals=second.refusals,
+    )  # fmt: skip
     calls = replace(
         counts.plus(calls),
         requests=tuple(struck.get(write.request, write) for write in calls.requests),
@@ -232,7 +235,7 @@ def _distinct(findings: Sequence[Finding]) -> tuple[Finding, ...]:
 
 def _compared(finding: Finding, baseline: Diagnosis | None) -> Finding:
     """A baseline without a journey has examined only the requests of its visits."""
-    if baseline is None or baseline.calls is None:
+    if baseline is None or baseline.calls is None or predates(baseline, finding):
         return finding
     calls, known = baseline.calls, baseline.findings or ()
     if finding.cause in OF_A_SERVICE and calls.tested and not knows_damage(baseline):

@@ -17,6 +17,7 @@ from polyarch.diagnosis.journeys.visible import page_of
 from polyarch.diagnosis.journeys.watching import Watcher
 from polyarch.diagnosis.observation import Answer, Observation
 from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.runner.lasting_faults import RETRY
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.runner.origins import Origin
 from polyarch.diagnosis.runner.plans import Patience, Plan, Sent, Sequel
@@ -53,6 +54,7 @@ class Rewound(Origin):
         """For the page after a redirect: the cookies that came with it, which may hold a message."""
         self._prepared: dict[tuple[int, tuple[Sent, ...]], State] = {}
         """The states after the requests that plans send first."""
+        self._has_left_a_job = False
 
     async def _performed(
         self, x: Experimenter, plan: Plan, patience: Patience, sequel: Sequel
@@ -101,12 +103,20 @@ class Rewound(Origin):
     async def _attempted(self, x: Experimenter, plan: Plan, patience: Patience) -> Observation:
         self._notices.clear()
         await self._prepare(x, plan)
+        if self._has_left_a_job:  # a worker that kept failing at it may succeed in this state
+            await self.visitor.watch(x)
+            await self.visitor.silence(x, RETRY)
+            await self._prepare(x, plan)
         self._answered.clear()
         requests = sorted((self._shown(sent.request) for sent in plan.sent), key=lambda shown: shown.at)
         marks = tuple(dict.fromkeys(shown.mark for shown in requests if shown.mark))
         steps, probes = ([*map(self._step, sent)] for sent in (plan.sent, plan.probes))
         seen = Observation(aims=plan.aims, marks=marks, rewound=True)
-        return await self.stage.observe(x, plan, seen, steps, probes, patience)
+        seen = await self.stage.observe(x, plan, seen, steps, probes, patience)
+        self._has_left_a_job = bool(plan.aims) and any(
+            request.usual.workers and request.usual.has_queued(seen) for request in requests
+        )
+        return seen
 
     def _step(self, sent: Sent) -> tuple[Request, Operation]:
         shown = self._shown(sent.request)

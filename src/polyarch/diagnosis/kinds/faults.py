@@ -7,8 +7,18 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.aims import AT_CALLS, LOST_REPLY, LOST_REQUEST, Aim, Call
+from polyarch.diagnosis.aims import (
+    AT_CALLS,
+    BETWEEN_SERVICES,
+    LATE,
+    LOST_REPLY,
+    LOST_REQUEST,
+    REFUSED,
+    Aim,
+    Call,
+)
 from polyarch.diagnosis.call_records import PROMISED, WRONG
+from polyarch.diagnosis.calls.between_services import calls_for
 from polyarch.diagnosis.calls.findings import crash_risk, finding_of, mail_risk
 from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.strikes import strike
@@ -58,6 +68,10 @@ def _is_wanted(notes: Notes, request: Request, aim: Aim) -> bool:
     twins = {aim.part, *(service_of(process) for process, name in notes.services.items() if name == aim.part)}
     if aim.way not in possible or (scope.parts and not twins & {*scope.parts}):
         return False
+    is_selective = aim.way in (REFUSED, LATE) or (scope.quick and aim.way in BETWEEN_SERVICES)
+    if is_selective and not scope.call:
+        is_chosen = not scope.only or (aim.part, aim.way) in scope.only
+        return is_chosen and call in calls_for(aim.way, usual)
     if scope.quick and (not usual.may_write(call) or (aim.way == LOST_REQUEST and LOST_REPLY in possible)):
         return False
     if scope.call:
@@ -102,6 +116,9 @@ def _break_call(notes: Notes, request: Request, aim: Aim) -> Steps[Ending]:
         yield Note(Result(request, Observation(aims=(aim,), hit=False, gap=why)))
         return Ending.JUDGED
     earlier = [result for result in results if result.request is request and result.aims[0].way == LOST_REPLY]
+    has_failed = any(result.aims[0].call == aim.call and result.outcome in WRONG for result in earlier)
+    if notes.scope.quick and aim.way == LATE and has_failed:
+        return Ending.NEEDLESS  # its caller mishandles a failure there anyway, and a timeout takes long
     result = yield from strike(notes, request, [aim])
     if notes.scope.quick and aim.way == LOST_REPLY and _may_differ_if_lost(result, earlier):
         yield from strike(notes, request, [Aim(aim.call, LOST_REQUEST)])

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
-from polyarch.diagnosis.aims import HELD
+from polyarch.diagnosis.aims import HELD, LATE
 from polyarch.diagnosis.call_records import PROMISED, WRONG, Calls
 from polyarch.diagnosis.calls.pairs import twice
 from polyarch.diagnosis.calls.results import Result
@@ -63,7 +63,7 @@ def _failures_with_leftovers(notes: Notes, request: Request) -> list[Result]:
     for result in notes.of(Result):
         if result.request is not request or not result.seen.hit or result.confirmed:
             continue
-        was_delivered = result.aims[0].way == HELD and result.seen.note
+        was_delivered = result.aims[0].way in (HELD, LATE) and result.seen.note
         left = frozenset(fact.kind for fact in request.usual.facts(result.seen))
         if result.is_harmless:  # its retry has been judged already
             continue

@@ -9,14 +9,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from polyarch.diagnosis.aims import RACE, Call
-from polyarch.diagnosis.calls.findings import Cause, order_finding
+from polyarch.diagnosis.calls.findings import Cause, lost_edit, order_finding
 from polyarch.diagnosis.calls.overlaps import undecided
-from polyarch.diagnosis.calls.pairs import Pair, route_of
+from polyarch.diagnosis.calls.pairs import Pair, route_of, standing_for
 from polyarch.diagnosis.calls.rows import changed_rows
 from polyarch.diagnosis.checkers.promises import is_event
 from polyarch.diagnosis.checkers.sequences import Edit, Row, edits_of, is_applied, is_dropped, row_of, shows
-from polyarch.diagnosis.checkers.wording import described, name_of
-from polyarch.diagnosis.checkers.work import Item
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.loop.kind import Ending, ExperimentKind, Inquiry
 from polyarch.diagnosis.loop.notes import Notes
@@ -69,7 +67,7 @@ def inquiries(notes: Notes) -> Iterator[Inquiry]:
     own: dict[Shown, dict[object, _Succession]] = {}
     for succession in _successions(writes[0].journey.shown) if writes else ():
         first, second, edit = succession
-        if write := _standing_for(first, writes):
+        if isinstance(write := standing_for(first, writes), Shown):
             own.setdefault(write, {})[route_of(second.name), edit.kind, str(edit.new)] = succession
     for write, successions in own.items():
         possible = [(pair, occasion) for pair in successions.values() if (occasion := _occasion(*pair))]
@@ -89,13 +87,6 @@ def _successions(journey: Sequence[Shown]) -> Iterator[_Succession]:
                 if edit.row in latest:
                     yield _Succession(latest[edit.row], step, edit)
             latest |= {row_of(change): step for change in step.seen.changes}
-
-
-def _standing_for(step: Shown, writes: Sequence[Shown]) -> Shown | None:
-    """The write that stands for a request in the answer."""
-    if step in writes:
-        return step
-    return next((write for write in writes if route_of(write.name) == route_of(step.name)), None)
 
 
 def _occasion(first: Shown, second: Shown, edit: Edit) -> _Occasion | None:
@@ -149,9 +140,9 @@ def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[E
             if cause is _FORM or not is_event(second.form):
                 return None  # a user's request that needs the first has done nothing
             cause = _EARLY
-        lost = _lost(edit)
+        lost = lost_edit(edit)
         evidence = f"{occasion.premise}, both succeed, but {lost.clause}."
-        order = [_standing_for(step, _writes(notes)) for step in (second, first)]
+        order = [standing_for(step, _writes(notes)) for step in (second, first)]
         finding = order_finding(cause, evidence, order, lost, notes.scope.repeat)
         if any((known.request, known.cause) == (finding.request, cause.name) for known in notes.confirmed):
             return None
@@ -163,19 +154,6 @@ def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[E
     if is_dropped(edit, seen) and is_applied(edit, (yield from Observe(pair.plan(pair.sent), patience))):
         yield Confirm(swapped, judge, (), patience, [pair.plan(pair.sent)])
     return Ending.JUDGED
-
-
-def _lost(edit: Edit) -> Item:
-    old, new = (_described(edit, value) for value in (edit.old, edit.new))
-    is_private = "another value" in (old, new)
-    ending = "lacks its new value" if is_private else f"is {old} instead of {new}"
-    return Item("missing", edit.kind, f"{name_of(edit.kind)} {ending} in the end")
-
-
-def _described(edit: Edit, value: object) -> str:
-    if isinstance(value, int | float) and not isinstance(value, bool):
-        return described(edit.kind.column, float(value))
-    return described(edit.kind.column, None if value is None else str(value))
 
 
 KIND = ExperimentKind(

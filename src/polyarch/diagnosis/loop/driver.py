@@ -25,6 +25,7 @@ from polyarch.diagnosis.loop.sequels import nearby_pages, rest_of_the_journey
 from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.runner.lasting_faults import HOLD
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.runner.perform import VisitRunner
 from polyarch.diagnosis.runner.plans import Patience, Plan, Sequel
@@ -77,6 +78,8 @@ class Loop(Series):
             self.invariants.written.clear()
         notes.requests = [*filter(self.scope.takes, runner.learner.requests)]
         notes.writes = runner.learner.distinct_writes(self.scope.takes)
+        if self.scope.quick:
+            runner.origin.stage.faults.longest_delay = HOLD
         notes.readers, notes.services = runner.learner.readers, runner.visitor.services
         notes.is_prompt, notes.in_vain = runner.origin.stage.is_prompt, runner.origin.recoverer.in_vain
 

@@ -234,6 +234,18 @@ class Changes:
         await self._follow_the_ignored()
         return changes
 
+    async def hasten(self) -> None:
+        """Let the brokers hand out at once the jobs for which they would wait."""
+
+        async def each() -> None:
+            for feed in self.feeds.values():
+                try:
+                    await feed.hasten()
+                except Exception:  # each library has its own, and ``read`` reports one that lasts
+                    await feed.close()
+
+        await self._alone(each())
+
     async def inventory(self) -> Inventory:
         """The columns and the files, as they are now."""
         await self.read_ahead()

@@ -49,6 +49,9 @@ class Plan(NamedTuple):
     """In a journey: the request to whose state the stores are put back, if not the first that is sent."""
     head_start: float = 0.0
     """In a race whose first request cannot be held: the seconds by which the second follows it."""
+    is_overtaken: bool = False
+    """Whether the second request waits for the answer to the first, whose job is held meanwhile.  Any further
+    requests follow when that job has been released."""
 
     @property
     def begins_as_shown(self) -> bool:

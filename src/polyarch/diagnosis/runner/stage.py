@@ -12,24 +12,20 @@ from msgspec.structs import replace
 
 from polyarch.core import Done, Operation, Task, Timeout
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.aims import AT_A_CALL, HELD, KILLED, LOST_REQUEST, RACE, Call
+from polyarch.diagnosis.aims import AT_A_CALL, HELD, KILLED, LATE, OF_THE_REQUEST, RACE, REFUSED, Call
 from polyarch.diagnosis.observation import Answer, Observation
+from polyarch.diagnosis.runner.lasting_faults import HOLD, RETRY, LastingFaults
 from polyarch.diagnosis.runner.learning import IDLE, Request
 from polyarch.diagnosis.runner.plans import Patience, Plan
-from polyarch.diagnosis.runner.recovery import KNOWN
 from polyarch.diagnosis.runner.visits import LOOK, QUIET, Visitor, answer_of, mark_of
 from polyarch.diagnosis.runner.wire_log import digest
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.statements import numbered_like, statement_of
 from polyarch.own_systems.workload.statuses import NO_VERDICT
-from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Hit
-from polyarch.runtimes.links.call_names import may_write
 
-_RETRY, _NEXT_FAULT = 1.2, 16.0
-"""Seconds of silence in which a worker may try a call again, and seconds in which a fault must strike."""
-_HOLD, _HOLD_WRITE = 10.5, 31.0
-"""Seconds for which a reply is held at most; the second value: for a write between the user's programs."""
+_NEXT_FAULT = 16.0
+"""Seconds in which a fault must strike."""
 _BLOCKED = 0.4
 """Seconds of silence, beyond the usual, after which the second request of a race waits for the first."""
 _AFTER_A_FAULT = 0.03
@@ -59,8 +55,7 @@ class Stage:
         self.onlooker: Onlooker | None = None
         self.unsteady: set[tuple[Call, Request | None]] = set()
         """The calls that have another statement than usual, each with the start of its plan."""
-        self._patient: set[str] = set()
-        """The calls and links whose caller has not given up on a held reply."""
+        self.faults = LastingFaults(visitor)
         self._note, self._was_locked_out = "", False
 
     @property
@@ -85,8 +80,9 @@ class Stage:
         quiet = self.quiet
         if any(aim.way != RACE for aim in seen.aims):
             quiet = max(quiet, _AFTER_A_FAULT)
-        if (self._note and seen.aims) or not all(request.usual.is_awaited(aim.call) for aim in seen.aims):
-            quiet = _RETRY
+        arrives_late = bool(self._note and seen.aims) or any(aim.way == LATE for aim in seen.aims)
+        if arrives_late or not all(request.usual.is_awaited(aim.call) for aim in seen.aims):
+            quiet = RETRY
         quiet += max(_pause(one) for one, _ in steps)
         answered = [call for call, timed in request.calls.items() if timed.answered]
         if self.is_prompt:
@@ -111,7 +107,7 @@ class Stage:
         visitor, (request, operation), aims, overlapped = self.visitor, steps[0], {}, 0
         for aim in seen.aims:
             one_way = aim.call in request.calls and not request.calls[aim.call].answered
-            aims[aim.call.point(reply=aim.way not in (LOST_REQUEST, RACE) and not one_way)] = aim
+            aims[aim.call.point(reply=aim.way not in OF_THE_REQUEST and not one_way)] = aim
         statements = {point: self.statement(plan, aim.call) for point, aim in aims.items()}
         await visitor.watch(
             x, mark_of(operation),
@@ -119,29 +115,38 @@ class Stage:
             usual=request.calls, statements=[(point, *found) for point, found in statements.items() if found],
         )  # fmt: skip
         answers, handled, until = [x.spawn(self._send(x, request, operation))], 0, x.now + _NEXT_FAULT
+        is_in_order = True
         while handled < len(aims):
             await _until_the_next_look(x, answers)
             await visitor.look(x)
             if visitor.hits[handled:]:
                 hit, handled = visitor.hits[handled], handled + 1
+                call, way = aims[hit.point]
                 if self.onlooker:
                     await self.onlooker.during(x, hit)
                 elif plan.head_start:
                     await visitor.look(x, "release")
                     await x.sleep(plan.head_start)
                     answers += [x.spawn(self._send(x, *other)) for other in steps[1:]]
-                elif aims[hit.point].way == KILLED:
-                    await self._kill(x, hit)
-                elif aims[hit.point].way == HELD:
-                    await self._hold(x, request, aims[hit.point].call, handled - 1, answers[0])
-                elif aims[hit.point].way == RACE:
+                elif way == KILLED:
+                    await self.faults.kill(x, hit)
+                elif way in (HELD, LATE):
+                    keep_back = self.faults.hold if way == HELD else self.faults.delay
+                    self._note = await keep_back(x, request, call, handled - 1, answers[0]) or self._note
+                elif way == REFUSED:
+                    await self.faults.refuse(x, request, call, answers[0])
+                elif plan.is_overtaken:
+                    is_in_order = await self._is_answered(x, request, answers)
+                    answers.append(x.spawn(self._send(x, *steps[1])))
+                    overlapped = await self._let_run(x, steps[1][0], answers[1:], 0.0)
+                elif way == RACE:
                     answers += [x.spawn(self._send(x, *other)) for other in steps[1:]]
                     is_replica = not answers[1:] and hit.point.caller in request.usual.workers
                     overlapped = await self._let_run(
                         x, steps[-1][0], answers[1:], IDLE if is_replica else 0.0
                     )
                 until = x.now + _NEXT_FAULT
-            elif answers[0].done and x.now > min(until, visitor.active + 2 * request.usual.gap + _RETRY):
+            elif answers[0].done and x.now > min(until, visitor.active + 2 * request.usual.gap + RETRY):
                 break
         made: list[Done] = [await answer for answer in answers]
         await visitor.look(x, "release")
@@ -149,7 +154,7 @@ class Stage:
             await visitor.silence(x, QUIET + _pause(request) if request.usual.later else 0.0)
             made.append(await self._send(x, *following))
         self.latest = made[0]
-        has_struck = handled == len(aims) and not visitor.sqlite.has_missed
+        has_struck = handled == len(aims) and is_in_order and not visitor.sqlite.has_missed
         received = [answer_of(step[0].name, done) for step, done in zip(steps, made)]
         if made[1:] and not any(step[0].usual.later for step in steps):
             seen = replace(seen, span=round(made[-1].end - made[0].start, 4))
@@ -161,12 +166,19 @@ class Stage:
             overlapped=overlapped, note=self._note, was_locked_out=self._was_locked_out,
         )  # fmt: skip
 
+    async def _is_answered(self, x: Experimenter, request: Request, answers: Sequence[Task]) -> bool:
+        """Wait for the first answer.  A request that waits for its own job gives none while that is held."""
+        until = x.now + _BLOCKED + 2 * request.usual.seconds
+        while not answers[0].done and x.now < until:
+            await _until_the_next_look(x, answers)
+        return answers[0].done
+
     async def _let_run(self, x: Experimenter, other: Request, answers: Sequence[Task], poll: float) -> int:
         """Release the held request when the other has ended or waits for it.  Returns its calls so far.
         ``poll``: the seconds that the other may take to begin."""
         visitor, begin = self.visitor, x.now
         while x.now < min(
-            visitor.active + _BLOCKED + 2 * other.usual.seconds + max(poll, _pause(other)), begin + _HOLD / 2
+            visitor.active + _BLOCKED + 2 * other.usual.seconds + max(poll, _pause(other)), begin + HOLD / 2
         ):
             await _until_the_next_look(x, answers)
             await visitor.look(x)
@@ -181,35 +193,6 @@ class Stage:
         since = [one.struck for one in reversed(visitor.calls(""))]
         await visitor.look(x, "release")
         return since.index(True) if True in since else 0
-
-    async def _kill(self, x: Experimenter, hit: Hit) -> None:
-        await x.control.crash(hit.process)
-        await self.visitor.look(x, "release")
-        with contextlib.suppress(ComponentError):  # the next visit shows it
-            await x.control.restart(hit.process)
-        self.visitor.active = x.now
-
-    async def _hold(self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task) -> None:
-        """Keep a reply back until its caller hangs up, asks again, or answers the user."""
-        visitor, services, begin = self.visitor, self.subject.services, x.now
-        own = not any(name in services and services[name].what for name in (call.caller, call.callee))
-        # Clients of stores have one timeout for all commands, but programs set one for each call.
-        limit, key = (
-            (_HOLD_WRITE, str(call)) if own and may_write(call.name) else (_HOLD, call.caller + call.callee)
-        )
-        again = replace(call, occurrence=call.occurrence + 1)
-        while visitor.hits[hit].waiting:
-            if again not in request.calls and any(one.call == again for one in visitor.calls(call.request)):
-                break
-            if answer.done and request.usual.is_awaited(call) and x.now < begin + _HOLD - KNOWN:
-                break
-            if x.now > begin + (_RETRY if key in self._patient else limit):
-                self._patient.add(key)
-                self._note = f"{call.caller} did not give up on {call.callee} within {int(limit)} s"
-                break
-            await x.sleep(2 * LOOK)
-            await visitor.look(x)
-        await visitor.look(x, "release")
 
     async def _probe(self, x: Experimenter, request: Request, read: Operation, seen: Observation) -> Answer:
         done, marks = await self._send(x, request, read), seen.marks

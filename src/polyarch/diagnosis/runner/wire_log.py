@@ -37,8 +37,10 @@ def calls_in(
             call not in found
         ):  # the blocking read that follows a job has the name of the one that brought it
             found[call] = Timed(
-                call, at, at, asked=not point.reply, answered=point.reply, struck=point in struck,
-                arrived=point.reply or struck.get(point) != "drop", redirected=message.time >= redirected,
+                call, at, at, asked=not point.reply, answered=point.reply, 
+                struck=point in struck or message.is_refused,
+                arrived=point.reply or not (message.is_refused or struck.get(point) == "drop"),
+                redirected=message.time >= redirected,
                 http=_http(texts[point], texts.get(call.point(reply=True), b"")) if point in texts else None,
                 form=message.size if message.size < ANY_REPLY and point.name != "EXECUTE" else 0,
             )  # fmt: skip
