@@ -21,6 +21,7 @@ from polyarch.report.own_system.closing import INTERRUPTED, REASONS, closing
 from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid
 from polyarch.report.own_system.findings import findings_lines, indented, surprises_first
 from polyarch.report.own_system.service_map import service_map
+from polyarch.report.own_system.services import service_sentences
 from polyarch.report.own_system.two_screens import LINES, height, shortened
 from polyarch.report.own_system.writes import (
     gap_lines,
@@ -197,6 +198,7 @@ def diagnosis_lines(found: Diagnosis, width: int, *, full: bool) -> Iterator[Ren
     document = dataclasses.replace(diagnosis_document(found), title="")
     findings, gaps = findings_lines(found, width, full=full)[:-1], gap_lines(found, width, full=full)
     gaps += (Text(indented(sentence, width, "! ")) for sentence in repeat_sentences(found))
+    gaps += (Text(indented(sentence, width, "! ")) for sentence in service_sentences(found, full=full))
     if not full:
         document = shortened(document, width, LINES - height([*findings, *gaps, ""], width))
     yield from findings

@@ -10,6 +10,9 @@ from polyarch.report.document import Cell, Grid
 from polyarch.report.own_system.diagnosis import diagnosis_document
 from polyarch.report.own_system.findings import also_seen, by_cause, is_mild, label_of, subject_of, title_of
 from polyarch.report.own_system.moves import limit_sentences, moves_grid
+from polyarch.report.own_system.sequence_diagram import sequence_diagram
+from polyarch.report.own_system.service_map import map_of_calls
+from polyarch.report.own_system.services import service_sentences
 from polyarch.report.own_system.writes import (
     gap_sentences,
     kinds_sentences,
@@ -31,6 +34,7 @@ def diagnosis_elements(found: Diagnosis) -> str:
     drawing, gaps = "", _paragraphs(gap_sentences(found))
     if document.opening and not found.only_writes:
         drawing = f'<section class="opening">{picture_element(document.opening)}</section>'
+    observed = map_of_calls(found, groups) if found.only_writes else None
     parts = [
         f"<header><h1>{escape(document.title)}</h1></header>",
         table_element(moves_grid(found)) if found.moves else "",
@@ -39,7 +43,15 @@ def diagnosis_elements(found: Diagnosis) -> str:
         f'<p class="answer">{escape(" ".join(document.answer))}</p>',
         _paragraphs([found.fallback], "bad"),
         _paragraphs(repair_sentences(found), "good"),
-        _paragraphs([*repeat_sentences(found), *kinds_sentences(found), *limit_sentences(found)]),
+        _paragraphs(
+            [
+                *repeat_sentences(found),
+                *service_sentences(found, full=True),
+                *kinds_sentences(found),
+                *limit_sentences(found),
+            ]
+        ),
+        picture_element(observed) if observed else "",
         *(_finding(number, group) for number, group in enumerate(groups, 1)),
         "<h2>Details</h2>",
         folded("What was not tested, and why", f'<div id="untested">{gaps}</div>' if gaps else ""),
@@ -109,6 +121,8 @@ def _explanation(finding: Finding) -> Iterator[str]:
     yield _paragraphs([finding.evidence])
     if finding.story:
         yield _timeline(finding)
+    if finding.sequence:
+        yield picture_element(sequence_diagram(finding.sequence))
     if finding.rows:
         rows = (
             f'<td>{escape(one.table)}</td><td data-name="before">{escape(one.before)}</td>'

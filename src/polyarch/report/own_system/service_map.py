@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.call_records import Calls
 from polyarch.diagnosis.record import Diagnosis, Finding, Part
 from polyarch.diagnosis.ways import WAYS
 from polyarch.experiment.results.limits import Capacity
@@ -24,7 +25,7 @@ _COLOURS = {
     "lost": "var(--bad, #b3261e)", "twice": "var(--bad, #b3261e)", "stuck": "var(--bad, #b3261e)",
     "down": "var(--warn, #c25e00)", "slow": "var(--mild, #8f7a00)", "risk": "var(--mild, #8f7a00)",
     "partial": "var(--bad, #b3261e)", "fine": "var(--good, #157a4f)", "unknown": "var(--quiet, #5d6778)",
-    "race": "var(--bad, #b3261e)",
+    "race": "var(--bad, #b3261e)", "plain": "var(--quiet, #5d6778)",
 }  # fmt: skip
 _EFFECTS = {
     "lost": "data lost", "twice": "done twice", "stuck": "stuck", "down": "errors", "slow": "slow",
@@ -48,6 +49,8 @@ class State(NamedTuple):
     evidence: str = ""
 
 
+Numbers = Mapping[tuple[str, str], Sequence[int]]
+"""By caller and callee, those of the findings."""
 Judge = Callable[[BlastRadius, Diagnosis], Cell]
 """The cell of an experiment in the report's table."""
 
@@ -108,6 +111,48 @@ def service_map(found: Diagnosis, judge: Judge) -> Picture | None:
     )
 
 
+def map_of_calls(found: Diagnosis, groups: Sequence[Sequence[Finding]]) -> Picture | None:
+    """The system as its writes have shown it, with the numbers of the findings on their arrows.  None for a
+    single program."""
+    made = [result.call for request in (found.calls or Calls()).requests for result in request.calls]
+    names = dict.fromkeys([found.front, *(name for call in made for name in (call.caller, call.callee))])
+    known = {part.name: part for part in found.parts}
+    parts = [known.get(name) or Part(name=name, processes=1, ports=(), start_s=0.0) for name in names]
+    if sum(name in known and not known[name].what for name in names) < 2:
+        return None
+    wires: wiring.Wiring = {_USERS: {found.front: None}, **{name: {} for name in names}}
+    for call in (call for call in made if call.caller != call.callee):
+        wires[call.caller][call.callee] = None
+    numbers: dict[tuple[str, str], list[int]] = {}
+    for number, (finding, *_) in enumerate(groups, 1):
+        if struck := next((call for call in made if str(call) == finding.call), None):
+            numbers.setdefault((struck.caller, struck.callee), []).append(number)
+    states = {part.name: State("plain", part.what) for part in parts}
+    key = "Arrows are the calls of the writes. A red number leads to the finding at that call."
+    return Picture("", key, _drawn("Services and their calls", wires, parts, states, numbers), wide=True)
+
+
+def _badges(
+    wires: wiring.Wiring, at: Mapping[wiring.Place, tuple[float, float]], numbers: Numbers
+) -> Iterator[str]:
+    """Each lies on the first stretch of its arrow."""
+    chains = wiring.layers_of(wires)[1]
+    for (caller, callee), own in numbers.items():
+        x, y = at[caller]
+        to, end = at[callee]
+        if to > x:
+            to, end = at[chains[caller, callee][1]]
+            x, y = (x + wiring.BOX + to) / 2, (y + end) / 2
+        else:  # it runs backwards, below both
+            x, y = (x + to + wiring.BOX) / 2, (y + end) / 2 + _HEIGHT - 6
+        for row, number in enumerate(own):
+            middle = y + 20 * (row - (len(own) - 1) / 2)
+            yield f'<a href="#finding-{number}" style="color: #fff">'
+            yield f'<circle cx="{x}" cy="{middle}" r="9" style="fill: {_COLOURS["lost"]}"/>'
+            yield text(x, middle + 4, str(number), "middle", 'font-weight="600"')
+            yield "</a>"
+
+
 def limit_map(capacity: Capacity, processes: Mapping[str, int]) -> Picture:
     """The services that requests reach, with their limits."""
     wires: wiring.Wiring = {_USERS: {}, **{callee: {} for _, callee in capacity.calls}}
@@ -127,7 +172,13 @@ def limit_map(capacity: Capacity, processes: Mapping[str, int]) -> Picture:
     return Picture("", key, _drawn("Services and their limits", wires, parts, states), wide=True)
 
 
-def _drawn(title: str, wires: wiring.Wiring, parts: Sequence[Part], states: Mapping[str, State]) -> str:
+def _drawn(
+    title: str,
+    wires: wiring.Wiring,
+    parts: Sequence[Part],
+    states: Mapping[str, State],
+    numbers: Numbers | None = None,
+) -> str:
     called = {target for targets in wires.values() for target in targets}
     alone = [name for name, targets in wires.items() if not targets and name not in called]
     at, marks, width, height = wiring.laid_out({n: t for n, t in wires.items() if n not in alone}, _HEIGHT)
@@ -141,6 +192,7 @@ def _drawn(title: str, wires: wiring.Wiring, parts: Sequence[Part], states: Mapp
     margin = min(x + wiring.BOX - 56, *(left - 6 for name, (left, _) in at.items() if name != _USERS))
     for part in parts:
         marks += _box(part, states[part.name], *at[part.name])
+    marks += _badges(wires, at, numbers) if numbers else ()
     said = "; ".join(f"{name}: {state.words}" for name, state in states.items())
     marks = [f'<g transform="translate({-margin:g})">', *marks, "</g>"]
     return drawing(title, said, width - margin, height, marks)

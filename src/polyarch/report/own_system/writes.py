@@ -16,6 +16,7 @@ from polyarch.report.own_system.calls import call_grids, coverage_sentences
 from polyarch.report.own_system.closing import closing
 from polyarch.report.own_system.findings import findings_lines, indented, subject_of, title_of
 from polyarch.report.own_system.moves import moves_lines
+from polyarch.report.own_system.services import service_sentences
 from polyarch.report.own_system.two_screens import cut
 from polyarch.report.table import Command, grid_lines
 
@@ -153,6 +154,7 @@ def writes_lines(found: Diagnosis, width: int, *, full: bool) -> Iterator[Render
         yield ""
     notes = gap_lines(found, width, full=full)
     notes += (Text(indented(one, width, "! ")) for one in repeat_sentences(found))
+    notes += (Text(indented(sentence, width, "! ")) for sentence in service_sentences(found, full=full))
     notes += (Text(sentence, style="dim") for sentence in kinds_sentences(found))
     if full:
         limits = limits_beside_gaps(found)

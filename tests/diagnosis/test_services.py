@@ -1,0 +1,154 @@
+"""Which calls between services get which fault, and how a late job is judged, without any process."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUSED, Aim, Call
+from polyarch.diagnosis.baseline import predates
+from polyarch.diagnosis.call_records import Calls, Refusal
+from polyarch.diagnosis.calls.between_services import calls_for
+from polyarch.diagnosis.calls.sequence import sequence_of
+from polyarch.diagnosis.checkers import overtaking
+from polyarch.diagnosis.checkers.work import judge
+from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Recovery, Timed
+from polyarch.diagnosis.record import Diagnosis, Finding, Hop
+from polyarch.diagnosis.usual.requests import Usual
+from polyarch.own_systems.feeds.feed import Change
+from polyarch.report.own_system.sequence_diagram import sequence_diagram
+from polyarch.report.own_system.services import service_sentences
+
+PRODUCTS = {"nginx": "nginx", "db": "PostgreSQL", "redis": "Redis"}
+PRODUCTS |= dict.fromkeys(("web", "depot", "worker", "post"), "")
+CONTEXT = Context(products=PRODUCTS, feeds=("db", "redis"))
+JOB = "web redis XADD jobs", "worker redis <XREADGROUP", "worker db UPDATE labels", "worker redis XACK jobs"
+
+
+def seen(*lines, changes=(), answers=1, status="200"):
+    """A name that begins with < is a delivery.  Each call lasts until the last has ended."""
+    calls = []
+    for at, line in enumerate(lines):
+        caller, callee, name = line.split(" ", 2)
+        http = Http("digest", status=200) if name.startswith(("PUT /", "POST /")) else None
+        call = Call("POST /", caller, callee, name.lstrip("<"))
+        calls.append(Timed(call, at / 100, 0.5, asked=name[0] != "<", http=http))
+    answer = Answer("POST /", "accepted" if status < "400" else "error", status, 1.0)
+    return Observation(calls=tuple(calls), changes=changes, answers=(answer,) * answers, rewound=True)
+
+
+def usual(*lines, **more):
+    return Usual(CONTEXT, [seen(*lines, **more)] * 2)
+
+
+def chosen(way, *lines):
+    return [f"{call.caller} {call.name}" for call in calls_for(way, usual(*lines))]
+
+
+@pytest.mark.parametrize("way", [REFUSED, LATE, KILLED])
+def test_a_single_program_behind_a_web_server_gets_none_of_these_faults(way):
+    assert not chosen(way, "nginx web POST /", "web redis SET session:*", "web db INSERT INTO orders")
+
+
+def test_a_back_service_is_refused_late_and_killed():
+    calls = "web depot GET /bikes", "web depot PUT /holds/*", "depot db INSERT INTO holds", "web db UPDATE a"
+    assert chosen(REFUSED, *calls) == ["web GET /bikes", "web PUT /holds/*"]
+    assert chosen(LATE, *calls) == ["web PUT /holds/*"]
+    assert chosen(KILLED, *calls) == ["depot INSERT INTO holds"]
+
+
+def test_behind_a_shared_connection_the_service_itself_is_made_slow():
+    calls = "web depot shop.Depot/Hold", "depot db INSERT INTO holds"
+    assert chosen(LATE, *calls) == ["depot INSERT INTO holds"]
+
+
+def test_a_broker_refuses_its_sender_and_a_worker_is_killed_at_each_step():
+    assert chosen(REFUSED, *JOB) == ["web XADD jobs"]
+    assert chosen(KILLED, *JOB) == ["worker XREADGROUP", "worker UPDATE labels", "worker XACK jobs"]
+    assert not chosen(REFUSED, "web db INSERT INTO jobs", "worker db <SELECT FROM jobs")
+
+
+@pytest.mark.parametrize(
+    ("way", "status", "outcome"),
+    [(REFUSED, "200", "lost"), (REFUSED, "503", "nothing"), (LOST_REQUEST, "200", "unclear")],
+)
+def test_a_success_needs_its_mail_after_a_refusal(way, status, outcome):
+    mailing, observed = usual("web post send mail"), seen("web post send mail", status=status)
+    refused = replace(observed.calls[0], struck=True, arrived=False)
+    assert (
+        judge(mailing, replace(observed, aims=(Aim(refused.call, way),), calls=(refused,))).outcome == outcome
+    )
+
+
+@pytest.mark.parametrize(("way", "outcome"), [(REFUSED, "nothing"), (LOST_REQUEST, "stuck")])
+def test_a_circuit_breaker_may_stay_open_after_a_refusal(way, outcome):
+    hold, failed = "web depot PUT /holds/*", seen(status="503")
+    aims = (Aim(seen(hold).calls[0].call, way),)
+    assert judge(usual(hold), replace(failed, aims=aims, recovery=Recovery("restart"))).outcome == outcome
+
+
+def label(colour, key="1", before="white"):
+    old, new = (value and json.dumps({"colour": value}) for value in (before, colour))
+    return (Change("db", "labels", "row", key, old, new),)
+
+
+@pytest.mark.parametrize(
+    ("ending", "status", "is_undone"),
+    [("red", "200", True), ("blue", "200", False), ("green", "200", False), ("red", "409", False)],
+    ids=["as after the first", "as in order", "the second did something else", "the second was refused"],
+)
+def test_only_a_confirmed_change_can_be_undone(ending, status, is_undone):
+    contested = overtaking.contests(usual(*JOB, changes=label("red")), usual(*JOB, changes=label("blue")))
+    observed = seen(*JOB, changes=label(ending), answers=2, status=status)
+    assert bool(overtaking.undone(contested, observed)) == is_undone
+
+
+def test_a_late_job_may_not_bring_a_deleted_row_back():
+    made = label("red", before=None)
+    contested = overtaking.contests(usual(*JOB, changes=made), usual(*JOB))
+    assert [edit.new for edit in overtaking.undone(contested, seen(*JOB, changes=made))] == [False]
+    assert not overtaking.undone(contested, seen(*JOB))
+
+
+def test_a_queue_is_blocked_only_if_the_next_job_changes_nothing():
+    without, with_it = seen(*JOB), seen(*JOB, changes=label("red", "2"))
+    places = overtaking.places_of_the_next_job(without, Usual(CONTEXT, [with_it]))
+    assert overtaking.lacks_the_next_job(places, without, without)
+    assert not overtaking.lacks_the_next_job(places, without, with_it)
+    assert not overtaking.lacks_the_next_job(places, without, seen(*JOB, status="404"))
+
+
+def record(**calls):
+    return Diagnosis(system="", front="", requests=(), parts=(), run=None, calls=Calls(**calls), quick=True)
+
+
+def test_the_answer_says_what_stops_and_how_far_retries_multiply():
+    refusals = Refusal("GET /a", "prices", "fails", 9, 1), Refusal("GET /b", "prices", "answers", 3, 1)
+    assert [*service_sentences(record(refusals=refusals), full=False)] == [
+        "While prices refuses, GET /a fails; GET /b still answers. "
+        "With retries, one GET /a calls it 9 times instead of 1."
+    ]
+
+
+def test_an_older_baseline_has_not_looked_for_these_findings():
+    finding = Finding(kind="lost", part="", fault=KILLED, call="any", evidence="", repeat="", advice="")
+    assert predates(record(), finding)
+    assert not predates(record(not_made=(LATE_JOBS,)), finding)
+    assert not predates(record(), replace(finding, fault=LOST_REQUEST))
+
+
+def test_a_sequence_has_the_writes_of_several_programs_as_text():
+    lines = "web depot PUT /<b>", "depot db SELECT FROM holds", "depot db INSERT INTO holds"
+    observed = seen(*lines, status="503")
+    calls = replace(observed.calls[0], struck=True), *observed.calls[1:]
+    observed = replace(observed, aims=(Aim(calls[0].call, LATE),), calls=calls)
+    hops = sequence_of(SimpleNamespace(usual=usual(*lines)), observed)
+    assert hops == (
+        Hop("", "web", "POST /"),
+        Hop("web", "depot", "PUT /<b>", "arrives late"),
+        Hop("depot", "db", "INSERT INTO holds"),
+        Hop("web", "", "503"),
+    )
+    assert "PUT /&lt;b&gt;: arrives late" in sequence_diagram(hops).svg
+    assert not sequence_of(SimpleNamespace(usual=usual(*lines)), seen("web db INSERT INTO holds"))
