@@ -1,0 +1,36 @@
+"""Calls that come late or are refused, and jobs that are overtaken or keep failing."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+import polyarch as pa
+
+HERE = Path(__file__).parent
+pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces", "without_lines")]
+
+
+def causes(found):
+    return {(finding.request, finding.fault, finding.cause) for finding in found.findings}
+
+
+def test_the_example_has_a_late_call_and_an_ignored_refusal(tmp_path):
+    project = shutil.copytree(HERE.parents[1] / "examples/orders", tmp_path / "orders")
+    found = pa.break_(project, on="local", fault_kinds="refused,late")
+    assert causes(found) == {
+        ("POST /orders/ada", "late", "late-arrival"),
+        ("POST /orders/ada", "refused", "ignored-refusal"),
+    }, found.text()
+    assert all(finding.sequence and finding.severity == "error" for finding in found.findings)
+    assert "While products refuses, GET /products/kettle and POST /orders/ada fail." in found.text()
+
+
+def test_a_late_job_is_overtaken_or_blocks_its_queue(tmp_path):
+    project = shutil.copytree(HERE / "projects/jobs", tmp_path / "jobs")
+    shutil.copy(HERE / "projects/effects/clients.py", project)
+    found = pa.break_(project, on="local", fault_kinds="late")
+    assert causes(found) == {
+        ("POST /dials/3", "race", "late-job"),
+        ("POST /covers/1", "race", "poisoned-queue"),
+    }, found.text()
