@@ -1,5 +1,5 @@
-"""Jobs in lists of Redis.  Those of dials can overtake each other, and the cover of a deleted album blocks its
-list."""
+"""Jobs in lists of Redis.  Those of dials can overtake each other, and the cover of a deleted album blocks
+its list."""
 
 import sys
 import threading
