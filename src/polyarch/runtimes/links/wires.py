@@ -412,8 +412,8 @@ class Wires(Pairs[Side]):
                 head = data if len(data) <= HEAD else data[:HEAD]
                 if exchange is None:
                     end.talk = Conversation(Namer(head))
-                elif head.startswith(b"P\0"):
-                    end.talk.namer.prepare(head)
+                elif head[:2] in (b"P\0", b"B\0", b"C\0") and b"P\0\0" in data:  # as JDBC prepares
+                    end.talk.namer.prepare(data)
                 end.exchange = [
                     link.source,
                     link.target,
