@@ -10,6 +10,8 @@ import pytest
 import polyarch as pa
 from polyarch.diagnosis.journeys import second_copy
 from polyarch.diagnosis.journeys.examination import WriteExamination
+from polyarch.diagnosis.journeys.results import Results
+from polyarch.own_systems.stand_ins.records import OutsideHost
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
 
@@ -60,8 +62,14 @@ def test_the_first_copy_does_the_work_of_a_second_that_dies(monkeypatch):
 
 def test_what_the_second_copy_leaves_undone_is_not_cleared(monkeypatch):
     instead_of_its_faults(monkeypatch, lambda: None)
+    outcome, host = Results.outcome, OutsideHost(name="bank.example", process="web-0", stopped=1)
+    monkeypatch.setattr(
+        Results, "outcome", lambda self: outcome(self)._replace(hosts=[host], undecided=["why"])
+    )
     found = pa.break_(**TESTS)
     assert found.copies == 2
+    assert "why" in found.undecided
+    assert "What web sends to bank.example was not seen." in [gap.reason for gap in found.calls.gaps]
     assert {found.verdict(write.request, "partial") for write in found.calls.tested} == {"open"}
 
 
