@@ -20,6 +20,7 @@ from polyarch.cli.lesson import COURSE, lessons
 from polyarch.cli.output import show_document
 from polyarch.core import Architecture
 from polyarch.evidence.laws.engine import laws
+from polyarch.evidence.own_questions import own_question
 from polyarch.experiment import catalogue
 from polyarch.report import wiring
 
@@ -94,6 +95,7 @@ def architecture(kind: type[Architecture]) -> Iterator[str]:
     yield f"# {name}\n\n{_markdown(about['description'])}\n"
     yield f"![How {name} is wired]({name}.svg)\n\n## {question_of(kind)}\n"
     yield answer.read_text()  # if it is missing: make answers
+    yield own_question(name) + "\n"
     yield "## Run it\n"
     yield "\n".join(f"    polyarch run {name} {job}" for job in about["jobs"]) + "\n"
     if about["parameters"]:

@@ -80,3 +80,17 @@ def test_only_the_catalogue_has_stored_answers(polyarch, store):
     assert "has no stored answer" in polyarch.complaint("answer", namesake, "--stored")
     assert "has no stored answer" in polyarch.complaint("answer", "live_migration", "--stored")
     assert "cannot be used with --json" in polyarch.complaint("answer", "raft", "--stored", "--json", "-")
+
+
+@pytest.mark.parametrize(
+    ("topic", "move"),
+    [
+        ("replication", "read-replica"),
+        ("stateless servers", "replicas"),
+        ("edge servers", "cdn"),
+        ("functions", "functions"),
+    ],
+)
+def test_an_answer_ends_with_the_command_for_the_readers_application(polyarch, topic, move):
+    _, out, _ = polyarch("answer", topic, "--stored")
+    assert out.rstrip().endswith(f"polyarch break . --browse --as {move}")

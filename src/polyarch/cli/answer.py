@@ -23,6 +23,7 @@ from polyarch.core.records import Record
 from polyarch.evidence.answers import QUESTIONS, answers_of
 from polyarch.evidence.answers.spec import Shown
 from polyarch.evidence.headings import word_for
+from polyarch.evidence.own_questions import own_question
 from polyarch.evidence.sentences import filled, table_of
 from polyarch.evidence.subjects import SUBJECTS, Subject
 from polyarch.evidence.tables import answer_grid
@@ -126,6 +127,7 @@ def answer_(
     if text and not quiet:
         print_stored(text, out)
         if stored:
+            _print_own_question(name, out)
             return 0
         out.print(MEASURED_NOW)
     seen, codes = [], []
@@ -139,9 +141,15 @@ def answer_(
     sentences = tuple(sentence for one in seen[: subject.in_short] for sentence in one.sentences[:1])
     if not quiet:
         out.print(f"[bold]In short[/]  {escape(' '.join(sentences))}")
+        _print_own_question(name, out)
     if json:
         save(Answer(architecture=name, question=question, sentences=sentences, seen=tuple(seen)), json)
     return worst(codes)
+
+
+def _print_own_question(name: str, out: Console) -> None:
+    if question := own_question(name):
+        out.print(f"\n{escape(question)}")
 
 
 def _architecture(name: str) -> type[Architecture]:
