@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import shutil
 import signal
@@ -19,7 +20,7 @@ from polyarch.experiment.recording.format import Recording, load_recording
 from polyarch.report.checking import checks
 from polyarch.report.view.page import write_recording
 
-DOCS = Path(__file__).parent
+DOCS = Path(__file__).absolute().parent
 GONE = DOCS.parent / "tests/catalogue/architectures" / "schedules" / "primary_backup-sync_before_answer.json"
 RUNS: dict[str, dict[str, Any]] = {
     "leader-dies": {
@@ -58,7 +59,17 @@ def main() -> None:
         page.screenshot(
             path=DOCS / "images/view-choice.png", clip={"x": 0, "y": 0, "width": 1180, "height": 630}
         )
+        finding(page, Path(folder))
         browser.close()
+
+
+def finding(page: Any, folder: Path) -> None:
+    """The race of the example ``checkout``."""
+    shutil.copytree(DOCS.parent / "examples/checkout", folder / "checkout")
+    with contextlib.chdir(folder):  # the page has the path of the saved finding
+        report = pa.break_("checkout", on="local").report(folder / "findings")
+    page.goto(report.as_uri())
+    page.locator("details.finding", has_text="A double click").screenshot(path=DOCS / "images/finding.png")
 
 
 def recorded(page: Any, recording: Recording, name: str) -> None:

@@ -34,6 +34,7 @@ LEFT_OUT = {
 """Commands that tests/cli/test_readme_commands.py only parses."""
 PROGRAMS = {
     "compose.yaml": ("redis-server", "nginx"),
+    "gallery --as all": ("pgbouncer",),
     "--broker redis": ("redis-server",),
     "service_or": ("node",),
 }
