@@ -40,13 +40,19 @@ def polyarch(
 ) -> Iterator[Polyarch]:
     monkeypatch.chdir(tmp_path)  # where schedules that fail are saved
     handlers = {s: signal.getsignal(s) for s in (signal.SIGINT, signal.SIGTERM)}
-    modules = set(sys.modules)
     yield Polyarch(capsys)
     for signum, handler in handlers.items():
         signal.signal(signum, handler)
-    for name in set(sys.modules) - modules:  # users' files
+
+
+@pytest.fixture(autouse=True)
+def _without_users_modules(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """A file gets a longer name while a module of an earlier test has its own."""
+    modules, folders = set(sys.modules), (str(tmp_path_factory.getbasetemp()), str(Path(__file__).parent))
+    yield
+    for name in set(sys.modules) - modules:
         file = str(getattr(sys.modules[name], "__file__", ""))
-        if not name.startswith("polyarch") and ("pytest-of" in file or str(Path(__file__).parent) in file):
+        if not name.startswith("polyarch") and file.startswith(folders):
             del sys.modules[name]
 
 
