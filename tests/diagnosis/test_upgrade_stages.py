@@ -4,13 +4,17 @@ import itertools
 from types import SimpleNamespace
 
 import pytest
-from paper_versions import Version, upgrade
+from paper_versions import Copy, Version, upgrade
 
-from polyarch.core import Request
+from polyarch.core import Request, Response
+from polyarch.diagnosis.moves.steps import Restore
+from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.versions.forms import without_fields
 from polyarch.diagnosis.versions.references import value_of
+from polyarch.diagnosis.versions.stage import VersionStage
 from polyarch.diagnosis.versions.verdicts import Stages
 from polyarch.own_systems.versions.migration import Task
+from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 from polyarch.report.own_system.moves import upgrade_sentence
 
 ADD, SHOW, EDIT = 'POST /mill {"city": "Leeds"}', "GET /mill", 'PUT /mill {"city": "Hull"}'
@@ -441,3 +445,44 @@ def test_a_task_that_may_do_both_is_asked_about(old, new, evidence):
     assert f'as in "migration: {new[0].__name__}"' in found.rows[0].because
     named = [Task(new[0].__name__)]
     assert verdicts(upgrade(suppliers(tasks=old), suppliers(tasks=new), ADD, SHOW, named=named)) == YES
+
+
+def test_a_page_that_counts_its_views_is_not_counted_twice():
+    def handle(request):
+        request.calls.append("SELECT FROM topics")
+        topic = request.rows.setdefault("topics first", {"views": 0})
+        if request.line == "GET /topic":
+            topic["views"] += 1
+            return {"title": "Herons"}
+        return topic
+
+    assert verdicts(upgrade(Version(handle), Version(handle), "GET /topic", "GET /forum")) == YES
+
+
+def test_a_task_that_creates_its_tables_again_is_asked_about(monkeypatch):
+    def recreate(rows):
+        rows["schema"] = (*rows.get("schema", ()), "city")
+
+    def perform(copy, step, usual=Copy.perform):
+        if isinstance(step, Restore) and copy.states[step.state.stores][0]["schema"] != copy.rows["schema"]:
+            raise Unreadable("db could not be rewound")
+        return usual(copy, step)
+
+    monkeypatch.setattr(Copy, "perform", perform)
+    found = upgrade(suppliers(tasks=[recreate, nothing]), suppliers(tasks=[recreate, nothing]), ADD, SHOW)
+    assert verdicts(found) == UNKNOWN
+    assert found.rows[0].because.startswith("the service recreate may migrate or seed. Name what")
+
+
+@pytest.mark.parametrize(
+    ("cookies", "sent"),
+    [(["sid=bbbbbbbb; Path=/"], "sid=bbbbbbbb"), (["sid=bbbbbbbb", "other=cccccccc"], "forum=aaaaaaaa")],
+    ids=["renamed", "ambiguous"],
+)
+def test_the_old_version_gets_its_own_cookie_back(cookies, sent):
+    stage = SimpleNamespace(
+        subject=SimpleNamespace(description=SimpleNamespace(old_tree="old")), tokens=set()
+    )
+    shown, answer = (Response(200, cookies=tuple(own)) for own in (["forum=aaaaaaaa; Path=/"], cookies))
+    request = Request("GET", "/", headers={"cookie": "forum=aaaaaaaa"})
+    assert with_substitutes(request, VersionStage.substitutes(stage, shown, answer)).headers["cookie"] == sent

@@ -150,3 +150,16 @@ def test_a_mistyped_migration_is_not_a_failed_upgrade(ledger, command):
         settings.write(f"migration: {{service: web, command: {command}}}\n")
     with pytest.raises(ValueError, match=f"even without an upgrade, the command {command} ends with"):
         upgrade(ledger)
+
+
+def test_a_changed_pin_is_named_before_the_journey(ledger, capsys):
+    class Left(Exception):
+        pass
+
+    def browse(*_):
+        raise Left
+
+    (ledger / "requirements.txt").write_text("paper==2\n")
+    with pytest.raises(Left):
+        pa.break_(ledger, on="local", since="HEAD", browse=browse)
+    assert "cannot clear the change: ledger/requirements.txt has changed" in capsys.readouterr().err

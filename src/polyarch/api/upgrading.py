@@ -12,9 +12,12 @@ from polyarch.core.printable import printable
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.spares import programs_in
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.versions.migration import migration_in
 from polyarch.own_systems.versions.older import Older, older_version
+from polyarch.own_systems.versions.sameness import doubts
+from polyarch.runtimes.hints import say
 
 
 @contextlib.contextmanager
@@ -35,4 +38,8 @@ def old_version_of(question: Question, since: str | Path | None) -> Iterator[Old
             )
         except ValueError as error:
             raise BadUse(f"--since {printable(str(since))[:80]}: {error}") from None
+        if older.description:
+            programs = programs_in(system.description, system.front_service)
+            for doubt in doubts(older, system.description, programs)[:1]:
+                say(f"this run cannot clear the change: {older.in_words(doubt)}")
         yield older

@@ -30,7 +30,7 @@ def follow(wanted: Steps[T], perform: Perform) -> T:
         while True:
             try:
                 result = perform(step)
-            except steps.NoStart as error:
+            except OBSTACLES as error:
                 step = wanted.throw(error)
             else:
                 step = wanted.send(result)

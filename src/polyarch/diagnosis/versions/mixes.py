@@ -93,7 +93,7 @@ def _handed_over(known: Versions, writer: int) -> Iterator[Turn]:
         elif step.is_read:
             yield Turn(step, reader)
             if known.may_fill_a_cache(step):
-                yield Turn(step, writer, is_aside=True, is_echo=True)
+                yield Turn(step, writer, is_aside=True, is_undone=True, is_echo=True)
         else:
             yield Turn(step, reader, is_aside=True, is_undone=True)
             yield Turn(step, writer)

@@ -62,7 +62,9 @@ class VersionStage(MoveStage):
         found = substitutes(shown, response)
         if not self.subject.description.old_tree:
             self.tokens.update(found)
-        return {old: new for old, new in found.items() if old in self.tokens or _are_tokens(old, new)}
+            return found
+        tokens = {old: new for old, new in found.items() if old in self.tokens or _are_tokens(old, new)}
+        return tokens | _renamed_cookie(shown, response)
 
     async def deploy(self, x: Experimenter, order: steps.Deploy) -> None:
         instances = self.instances
@@ -186,6 +188,17 @@ class VersionStage(MoveStage):
             self._stacks = await Asking(self.visitor).stacks(self._asked) or []
         await self.visitor.look(x, "release")
         return False
+
+
+def _renamed_cookie(shown: Response, response: Response) -> dict[str, str]:
+    """A browser sends back the cookie that it has got, whatever the other version calls it."""
+    before, after = (
+        {line.partition("=")[0]: line.partition(";")[0] for line in answer.cookies}
+        for answer in (shown, response)
+    )
+    gone = [cookie for name, cookie in before.items() if name not in after]
+    added = [cookie for name, cookie in after.items() if name not in before]
+    return {gone[0]: added[0]} if len(gone) == len(added) == 1 else {}
 
 
 def _are_tokens(old: str, new: str) -> bool:

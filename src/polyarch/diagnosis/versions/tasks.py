@@ -38,9 +38,14 @@ def choose_the_migration(known: Versions, installation: Installation) -> Steps[N
             known.errors_when_installed[task] = (yield from RunTask(task, FIRST)).error
         return
     migration, seeding = [], []
+    yield Restore(known.full)
     for task in installation.tasks:
-        yield Restore(known.full)
-        if _is_without_effect(known, (yield from RunTask(task, FIRST))):
+        ran = yield from RunTask(task, FIRST)
+        try:
+            yield Restore(known.full)
+        except Unreadable:  # it has changed tables, as an installer does that begins by dropping them
+            raise Unreadable(question_about([task])) from None
+        if _is_without_effect(known, ran):
             migration.append(task)
         else:
             seeding.append(task)
