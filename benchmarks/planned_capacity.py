@@ -169,7 +169,16 @@ def main() -> int:
         ]
         for row in results
     ]  # fmt: skip
-    columns = ["", "setup", "description", "live", "error", "on one core", "clients' cores", "other programs"]
+    columns = [
+        "",
+        "setup",
+        "description",
+        "live",
+        "error",
+        "in one process",
+        "clients' cores",
+        "other programs",
+    ]
     emit(options, {"environment": environment(), "capacities": results}, "Requests a second", columns, rows)
     return 0
 

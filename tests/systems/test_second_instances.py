@@ -40,7 +40,12 @@ def test_each_cause_is_found_behind_a_front_that_keeps_its_connections(tmp_path)
 
 def test_choose_says_what_must_change_first(tmp_path):
     project = shutil.copytree(Path(__file__).parents[2] / "examples/gallery", tmp_path / "gallery")
-    choice = pa.choose(project, "replicated", on="local", rate=50, survive="any")
+    choice = pa.choose(project, "replicated", on="local", rate=50, survive="any", expect="p99<1s")
+    replays = [remark for remark in choice.remarks if "polyarch replay" in remark]
+    assert replays
+    assert not any("--rate" in remark for remark in replays)
+    (again,) = (remark for remark in choice.remarks if "polyarch choose" in remark)
+    assert again.endswith(".polyarch/application.yaml --survive any --expect 'p99<1s'")
     assert choice.obstacles == ("logins live in one process; files lie in /app/media",)
     assert choice.exit_code == 1
     assert "get-photos-heron" in (project / ".polyarch/application.yaml").read_text()

@@ -20,17 +20,20 @@ from polyarch.api.writes import WriteTests
 from polyarch.choosing.applications.drafts import draft
 from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
+from polyarch.core.suggestions import remembering_options, suggested
 from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.moves.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.moves.findings import some
 from polyarch.diagnosis.moves.measuring import Measurement, measure, mix_of, observed
 from polyarch.diagnosis.moves.verdicts import OBSTACLES
+from polyarch.diagnosis.record import Diagnosis
 from polyarch.diagnosis.scope import Scope
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.formats.har_and_logs import arrivals
 from polyarch.own_systems.workload.job import Requests
@@ -46,6 +49,11 @@ Chooser = Callable[[Path, Any, Mapping[str, Any]], Choice]
 _REWRITES = {"shards": 1, "outbox": 0}
 """The values that keep parts out for which code would have to change."""
 _OF_THE_SYSTEM = *OwnSystem.parameters, *Requests.parameters
+_OF_THE_CHOICE = (
+    "expect", "survive", "most_cores", "seed", "duration", "latency", "bandwidth", "handler_cost",
+    "disk_sync", "profile",
+)  # fmt: skip
+"""The options that the description does not hold, and without which it gets another answer."""
 _STAND_IN = (
     "application: yours\nrate: 1\nrequests: {any: {steps: [web 1ms, write db 1ms, later worker 1ms]}}\n"
 )
@@ -123,13 +131,15 @@ def plan(
 
         def planned(tell: Progress | None) -> Choice:
             with shown_copy(reporting([question], tell)[0], source, Scope(moves=[ALL], quick=True)) as copy:
-                file, remarks, effort = _describe(copy, rate, logged)
+                file, doubts, effort = _describe(copy, rate, logged)
                 styles, fixed = _without_a_rewrite(file, architectures)
                 choice = chooser(file, styles, {**fixed, **others})
                 wanted = demands_of(choice.best) if choice.best else {}
                 copy.verdicts = [verdict for verdict in copy.verdicts if verdict.move.name in wanted]
                 copy.try_each()
-                found = WriteTests(showing).saved(copy.record(), question)
+                found = _saved(copy.record(), question, showing, resend=use.resend)
+            again = suggested("choose", file, only=(*_OF_THE_CHOICE, *others))
+            remarks = [f"{_ASSUMED[0]} Edit the description, and run: {again}", *doubts]
             return with_obstacles(choice, found, [*remarks, *filter(None, [FALLBACK.get()])], effort)
 
         with showing.kept_if_interrupted() if showing else contextlib.nullcontext():
@@ -138,8 +148,16 @@ def plan(
     return in_a_sandbox(target, {"on": use.on, **own}, work)
 
 
+@remembering_options
+def _saved(
+    found: Diagnosis, question: Question, showing: Showing | None, *, resend: bool = False
+) -> Diagnosis:
+    """``replay`` gets only the options of this call, since those of ``choose`` concern the simulation."""
+    return WriteTests(showing).saved(found, question)
+
+
 def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple[Path, list[str], Effort]:
-    """The new file, the remarks for the answer, and the cost of an average request."""
+    """The new file, the doubts for the answer, and the cost of an average request."""
     try:
         measured = measure(copy) if copy.learn() else None
     except OBSTACLES as why:
@@ -162,7 +180,7 @@ def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple
         f"Measured by polyarch choose. The mix is that of the {'log' if logged else 'journey'}.",
         *_ASSUMED,
         *(
-            f"{name} computed on only one core, so it needs a process for each."
+            f"{name} computed its costliest read on only one core, so it needs a process for each."
             for name in measured.on_one_core
         ),
         *doubts,
@@ -176,8 +194,8 @@ def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple
         / mix.total()
         for service in measured.memory_mb
     }
-    effort = Effort(sum(seconds.values()), {name: seconds[name] for name in measured.on_one_core})
-    return file, [f"{_ASSUMED[0]} Edit {file}, and give it to choose.", *doubts], effort
+    alone = {name: measured.in_one_process(name, mix) for name in measured.on_one_core}
+    return file, doubts, Effort(sum(seconds.values()), alone)
 
 
 def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy: float) -> Iterator[str]:

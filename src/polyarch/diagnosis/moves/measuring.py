@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import re
 import statistics
+import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -41,6 +42,8 @@ _CLIENTS, _BURST = 4, 1.0
 """Clients that read at once, as many as a small pool allows; and for how many seconds."""
 _ALONE = 0.75
 """A thread with more of its program's time has only helpers beside it, such as a compiler."""
+_COSTLIER, _MOST_BURSTS = 2, 3
+"""A request with twice the time of any read does another kind of work.  Each burst replays the journey."""
 
 Spent = Mapping[str, float]
 """Core seconds by service."""
@@ -69,8 +72,15 @@ class Measurement(NamedTuple):
     memory_mb: Mapping[str, float]
     cold: Sequence[str] = ()
     """The kinds that have worked only in the first round after a start."""
-    on_one_core: Sequence[str] = ()
-    """The programs that have used only one core for concurrent requests."""
+    on_one_core: Mapping[str, Mapping[str, float]] = {}
+    """The programs that have used only one core for concurrent reads, each with the cores that it has used
+    for costlier kinds."""
+
+    def in_one_process(self, program: str, mix: Counter[str]) -> float:
+        """The seconds for which an average request occupies such a program."""
+        cores = self.on_one_core[program]
+        spent = (n * self.costs[kind].mean(program) / cores.get(kind, 1.0) for kind, n in mix.items())
+        return sum(spent) / mix.total()
 
 
 def measure(examination: MoveExamination) -> Measurement:
@@ -140,14 +150,14 @@ class _Rounds:
         for step in journey:
             if step not in measured:
                 await self.send(step)
-                await x.sleep(self._late(step))
+                await x.sleep(self.late(step))
                 continue
             must_write = not step.is_read and self.usual[step].seen.changes
             if must_write:
                 await awaited(changes.read())
             before = await awaited(sandbox.used())
             is_accepted = await self.send(step)
-            await x.sleep(_ENDING + self._late(step))
+            await x.sleep(_ENDING + self.late(step))
             spent = defaultdict[str, float](float)
             for process, usage in (await awaited(sandbox.used())).items():
                 spent[service_of(process)] += max(0.0, usage.cpu_s - before.get(process, usage).cpu_s)
@@ -165,49 +175,76 @@ class _Rounds:
             self.origin.substitutes |= self.examination.stage.substitutes(step.response, response)
         return step.accepts(response)
 
-    def _late(self, step: Shown) -> float:
+    def late(self, step: Shown) -> float:
         """The seconds for which its calls go on after its answer.  A timer's call is not in every run."""
         runs = (outcome.seen for outcome in self.known.samples(step))
         delays = (max([0.0, *(timed.end - seen.answers[0].seconds for timed in seen.calls)]) for seen in runs)
         return min(delays, default=0.0)
 
 
-def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> list[str]:
-    """Send the costliest read concurrently, and see whether one thread does all its program's work."""
-    trial, subject = rounds.examination.trial, rounds.examination.subject
+class _Burst(NamedTuple):
+    """What a program has used for concurrent requests of one kind."""
+
+    cores: float
+    is_one_thread: bool
+    """All threads of an interpreter with a global lock count as one."""
+
+
+def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> dict[str, dict[str, float]]:
+    """Send the costliest read concurrently, and see whether one thread does all its program's work.  That
+    says nothing of costlier requests: a library that hashes a password does not hold the interpreter."""
+    subject = rounds.examination.subject
     programs = [name for name in subject.parts if not subject.services[name].what]
     reads = [cost for cost in costs.values() if cost.outcome.step.is_read and not cost.outcome.seen.changes]
     if not (programs and reads):
-        return []
+        return {}
     read = max(reads, key=lambda cost: max(map(cost.mean, programs)))
-    step, busiest = read.outcome.step, max(programs, key=read.mean)
+    busiest = max(programs, key=read.mean)
+    burst = _burst(rounds, read.outcome.step, busiest)
+    if not (burst and burst.is_one_thread):
+        return {}
+    costlier = [
+        kind
+        for kind, cost in costs.items()
+        if cost.mean(busiest) > _COSTLIER * read.mean(busiest) and not rounds.late(cost.outcome.step)
+    ]
+    costlier.sort(key=lambda kind: -costs[kind].mean(busiest))
+    bursts = {kind: _burst(rounds, costs[kind].outcome.step, busiest) for kind in costlier[:_MOST_BURSTS]}
+    return {busiest: {kind: burst.cores for kind, burst in bursts.items() if burst and burst.cores > 1}}
+
+
+def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
+    """None unless each request gets the answer that was shown, as a second sign-up does not."""
+    trial, subject = rounds.examination.trial, rounds.examination.subject
 
     async def client(x: Experimenter) -> bool:
         end, request = x.now + _BURST, with_substitutes(step.sent, rounds.origin.substitutes)
         try:
-            while step.accepts(await rounds.origin.exchange(step, request)):
+            while (await rounds.origin.exchange(step, request)).status == step.response.status:
                 if x.now > end:
                     return True
         except Failure:
             pass
         return False
 
-    async def burst(x: Experimenter) -> bool:
+    async def clients(x: Experimenter) -> bool:
         return all([await task for task in [x.spawn(client(x)) for _ in range(_CLIENTS)]])
 
     def counters() -> tuple[float, dict[int, float]]:
-        process = f"{busiest}-{steps.FIRST}"
+        process = f"{program}-{steps.FIRST}"
         usage = subject.wait(subject.sandbox.used).get(process)
         return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
 
     trial.perform(lambda x: rounds.play(x, (s for s in rounds.known.steps if s.at < step.at), (), {}))
+    began = time.monotonic()
     before, threads_before = counters()
-    has_worked = trial.perform(burst)
+    if not trial.perform(clients):
+        return None
     after, threads = counters()
     most = max(
         (seconds - threads_before.get(thread, 0.0) for thread, seconds in threads.items()), default=0.0
     )
-    return [busiest] if has_worked and most > _ALONE * (after - before) > 0 else []
+    return _Burst((after - before) / (time.monotonic() - began), most > _ALONE * (after - before) > 0)
 
 
 def mix_of(logged: Mapping[str, int], kinds: Iterable[str]) -> Counter[str]:

@@ -24,7 +24,7 @@ _YEAR = 365.25 * 86_400
 _PARTS = {
     "objects": "the object store",
     "edge_requests": "requests to edge servers",
-    "gateway": "their gateway",
+    "gateway": "the functions' gateway",
 }
 _LARGE_PAYLOAD = 1e6
 """From this size on, a transfer takes longer than most requests: 80 ms at 100 Mbit/s."""

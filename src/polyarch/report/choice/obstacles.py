@@ -23,7 +23,7 @@ class Effort(NamedTuple):
 
     total: float
     on_one_core: Mapping[str, float] = {}
-    """Those in each program that uses only one core."""
+    """The seconds for which it occupies each program that reads on only one core."""
 
 
 def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], effort: Effort) -> Choice:
@@ -56,7 +56,7 @@ def _processes(choice: Choice) -> Iterator[str]:
         if choice.best and choice.rate_per_s > _QUEUEING * per_s:
             unchecked = "" if "replicas" in choice.checked else " They must keep no state in memory."
             yield (
-                f"Run a process of {name} for each core: it used only one, which handles about "
+                f"Run a process of {name} for each core: a single one handles about "
                 f"{_rough(per_s)}.{unchecked}"
             )
 
@@ -71,7 +71,7 @@ def _verdict(choice: Choice, core_seconds: float) -> str:
         today = "As it is, it can run on one server"
         most = cores / core_seconds if core_seconds else math.inf
         if (single := min(choice.one_process_per_s.values(), default=math.inf)) < most:
-            today += f", for about {_rough(single)} on one core"
+            today += f", for about {_rough(single)} in one process"
         elif core_seconds:
             today += f" with {counted(cores, 'core')}, for up to {_rough(most)}"
         return f"First this must change: {'; '.join(choice.obstacles)}. {today}."
