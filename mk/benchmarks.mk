@@ -31,4 +31,13 @@ bench-reports: install ## Publicly reported bugs and their twins; HALF=unseen or
 	mkdir -p out/benchmarks
 	PATH="$$PATH:/usr/sbin" $(BIN)/python benchmarks/reports.py --half $(HALF) --json out/benchmarks/reports.json
 
-.PHONY: bench bench-reports bench-test languages
+# Needs PostgreSQL, Redis, RabbitMQ and Node.js.
+JOBS := $(VENV)/jobs
+bench-jobs: install ## Correct and faulty applications on Celery, RQ, BullMQ and RabbitMQ; 20 minutes
+	$(BIN)/python -m venv $(JOBS)
+	$(JOBS)/bin/pip install --quiet celery==5.7.0 packaging redis==8.2.1 rq==3.1.0 pika==1.5.2 'psycopg[binary]==3.3.11'
+	npm install --prefix $(JOBS) --silent --ignore-scripts --no-audit --no-fund bullmq@6.9.0 ioredis@6.2.0 pg@8.23.1
+	mkdir -p out/benchmarks
+	PATH="$(abspath $(JOBS))/bin:$$PATH:/usr/sbin" $(BIN)/python benchmarks/job_libraries.py --node-modules $(JOBS)/node_modules --json out/benchmarks/jobs.json
+
+.PHONY: bench bench-jobs bench-reports bench-test languages

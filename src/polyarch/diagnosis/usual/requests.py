@@ -17,10 +17,11 @@ from polyarch.diagnosis.observation import Context, Observation, Timed
 from polyarch.diagnosis.usual.effects import Comparison, Effect, Pattern
 from polyarch.diagnosis.usual.facts import Fact, Kind, Place, clocks_of, facts_of, place_of
 from polyarch.diagnosis.usual.ids import renumbered
+from polyarch.diagnosis.usual.job_results import result_tables, without_results
 from polyarch.diagnosis.usual.recent import Recent
 from polyarch.diagnosis.usual.sent import APPENDS, PUBLISHES, as_changes, is_write, verb_of
-from polyarch.own_systems.feeds.feed import LIFETIME, WAITING
-from polyarch.runtimes.links.call_names import MAIL, may_write
+from polyarch.own_systems.feeds.feed import FAILED, LIFETIME, RESULT, WAITING
+from polyarch.runtimes.links.call_names import DELIVERY, ENQUEUE, FINISH, MAIL, may_write
 
 SAMPLES = 3
 _OF_TRANSACTIONS = ("BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "MULTI", "EXEC")
@@ -60,6 +61,11 @@ class Usual:
         self.cached = {Place(*place) for place in context.cached}
         self.refilled |= self.cached
         self.logs = {place_of(one) for one in (*context.of_reads, *context.background) if one.unit == "line"}
+        every = [change for seen in samples for change in seen.changes]
+        self.of_jobs = {place_of(change) for change in every if change.unit in (WAITING, RESULT, FAILED)}
+        """Where its jobs wait or end."""
+        self.result_tables = result_tables(every)
+        self.is_for_results = self._is_for_results()
         background = facts_of(context.background, (), context.ignored)
         stored = [self._stored(one) for one in samples]
         self.stored = _effect(stored, background, ())
@@ -71,6 +77,26 @@ class Usual:
         )
         if self.is_rewound and self._only_reads_later():
             self.later = []
+
+    def _is_for_results(self) -> bool:
+        """Whether its jobs do nothing but return values.  Only then is their library's record their work."""
+        writes = (call for call in self.writes if call.caller in self.workers and verb_of(call) != ENQUEUE)
+        units = {change.unit for seen in self.samples for change in seen.changes}
+        return RESULT in units and "file" not in units and not any(writes)
+
+    def is_bookkeeping(self, call: Call) -> bool:
+        """Whether a job library notes in Redis that a job is taken or done.  The application has no say in
+        what happens if that fails."""
+        if call.name != DELIVERY:
+            return verb_of(call) == FINISH
+        verbs = {verb_of(other) for other in self.calls if other.callee == call.callee}
+        return self.context.products.get(call.callee) == "Redis" and bool(verbs & {ENQUEUE, FINISH})
+
+    def about_failed_jobs(self, seen: Observation) -> str:
+        """A sentence, if a job that usually succeeds has ended in its library's list of failed jobs."""
+        kinds = {fact.kind for fact in self.compare(seen).strays}
+        places = sorted(kind.place for kind in kinds if (kind.unit, kind.verb) == (FAILED, "insert"))
+        return f"{places[0].store} lists the job as failed, and nothing tries it again." if places else ""
 
     def _only_reads_later(self) -> bool:
         """Whether nothing after its answer is worth waiting for, as when a search index is refreshed."""
@@ -150,10 +176,12 @@ class Usual:
     def shows_work(self, service: str) -> bool:
         """Whether a service does lasting work that can be seen, or writes to more than its broker."""
         brokers = self.brokers
+        if self.is_for_results and service in self.workers:
+            return True
         return any(service == place.store for place in self.stored.places) or any(
             call.callee not in brokers or any(self.may_touch(call, place) for place in self.stored.places)
             for call in self.writes
-            if call.caller == service
+            if call.caller == service and not any(place.is_named_by(call) for place in self.result_tables)
         )
 
     @property
@@ -163,6 +191,8 @@ class Usual:
 
     def may_touch(self, call: Call, place: Place) -> bool:
         """Whether a call names this place, or goes to its store without naming any."""
+        if verb_of(call) == ENQUEUE:
+            return place in self.of_jobs
         if call.callee == SQLITE and place.is_reached_by(call):
             tables = self.calls[call].tables if call in self.calls else ()
             is_unnamed = _is_vague(call) and may_write(call.name) and "/" not in place.table
@@ -180,13 +210,15 @@ class Usual:
     def _may_hide_a_write(self, call: Call) -> bool:
         """Whether it looks like a read, although its store has a change that no write explains.  A query may
         call a function.  Beside a write, a trigger or a cascade is likelier than a query of a table."""
-        if not self.calls[call].asked or verb_of(call) in _OF_TRANSACTIONS:
+        if not self.calls[call].asked or verb_of(call) in (*_OF_TRANSACTIONS, FINISH):
             return False
         has_changed = any(place.store == call.callee for place in self.stored.places)
         return has_changed and not any(one.callee == call.callee for one in self.writes)
 
     def may_write(self, call: Call) -> bool:
         """Whether its name or its rows say so.  A commit counts, unless its transaction has only read."""
+        if self.is_bookkeeping(call):
+            return False
         if call.name == "COMMIT" and call.callee != SQLITE:  # any other is named after its write
             return any(one.callee == call.callee and not may_write(one.name) for one in self.writes)
         return may_write(call.name) or call in self.writes
@@ -207,6 +239,8 @@ class Usual:
 
     def _stored(self, seen: Observation) -> list[Fact]:
         facts = facts_of(seen.changes, seen.marks, self.context.ignored)
+        if self.of_jobs or self.result_tables or self.workers:
+            facts = without_results(facts, seen.changes, keeps_one=self.is_for_results)
         return [fact for fact in facts if fact.kind.place not in self.logs] if self.logs else facts
 
     def facts(self, seen: Observation) -> list[Fact]:
@@ -253,10 +287,11 @@ class Usual:
         return is_accepted and bool(late) and not late & made
 
     def is_optional(self, work: Pattern | Fact) -> bool:
-        """Whether it is a key that reads bring back, or a counter that hands out ids."""
+        """Whether it is a key that reads bring back, a counter that hands out ids, or the record of a failed
+        job, whose missing work counts instead."""
         kind = work.kind
         if kind.unit != "key":
-            return False
+            return kind.unit == FAILED
         if kind.place in self.cached and self._has_other_work:
             return True
         if kind.verb == "insert":
@@ -276,6 +311,8 @@ class Usual:
     def is_doubtful(self, work: Pattern | Fact) -> bool:
         """Whether it may be something other than work, so that a difference in it is never a finding."""
         kind = work.kind
+        if kind.unit == FAILED:
+            return True
         if kind.unit == "call":
             is_outside = kind.place.store not in self.context.products
             own = [one.http for one in self.calls.values() if kind.place.is_named_by(one.call)]
@@ -313,7 +350,7 @@ class Usual:
 
     def _is_a_queue(self, kind: Kind) -> bool:
         idle = [Call("", *call) for call in self.context.idle]
-        if kind.unit == WAITING or kind.unit in ("call", "message"):
+        if kind.unit == WAITING or kind.unit in ("call", "message", FAILED, RESULT):
             return kind.unit == WAITING
         if kind.place in self.effect.places:  # as an outbox, whose rows stay
             polls = [*idle, *(call for call, timed in self.calls.items() if not timed.asked)]

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from polyarch.diagnosis.aims import Call
 from polyarch.diagnosis.observation import Http, Timed
 from polyarch.own_systems.feeds.feed import Change
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.call_names import ENQUEUE, may_write
 
-PUBLISHES = ("basic.publish", "PUBLISH", "SPUBLISH", "PUB", "HPUB", "Produce")
+PUBLISHES = ("basic.publish", "PUBLISH", "SPUBLISH", "PUB", "HPUB", "Produce", ENQUEUE)
 APPENDS = ("LPUSH", "RPUSH", "XADD")
 """These send a message only if somebody waits for it."""
 

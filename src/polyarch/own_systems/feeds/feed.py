@@ -19,6 +19,8 @@ from polyarch.own_systems.feeds.history import History, NotRewound
 MOST_ROWS = 200_000
 """The rows of a table, or the keys of a store, of which a feed keeps a copy."""
 WAITING = "waiting message"
+FAILED, RESULT = "failed job", "job result"
+"""What a job library keeps of a job that has ended."""
 LIFETIME = "(lifetime)"
 """The key and the only field of a change that moves the time at which something expires."""
 
@@ -57,7 +59,7 @@ class Change(Record, frozen=True, omit_defaults=True, gc=False):
     table: str
     """The name of its table, collection, key or file."""
     unit: str
-    """``row``, ``document``, ``key``, ``entry``, ``file``, ``line``, ``call`` or ``WAITING``."""
+    """``row``, ``document``, ``key``, ``entry``, ``file``, ``line``, ``call``, or the state of a job."""
     key: str = ""
     before: str | None = None
     after: str | None = None
@@ -144,7 +146,8 @@ class Feed:
         return False
 
     async def hasten(self) -> None:
-        """Shorten the wait until the jobs that a dead worker held are delivered again."""
+        """Shorten the wait until the jobs that a dead worker held are delivered again.  Job libraries look
+        for such jobs when a worker starts, so this must come before."""
 
     def describe(self, place: Place, row: Any) -> Change:
         """A row as an insertion."""

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import functools
 import hashlib
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -25,6 +26,8 @@ from polyarch.own_systems.feeds.feed import (
     Position,
     as_json,
 )
+from polyarch.own_systems.feeds.job_libraries.library import Key
+from polyarch.own_systems.feeds.job_libraries.records import JobRecords
 from polyarch.own_systems.products.product import PATIENCE
 
 _COMMANDS: dict[bytes, tuple[Any, ...]] = {
@@ -67,6 +70,10 @@ class Redis(Feed):
         self.versions: dict[Place, _Version] = {}
         self.time = self.lag = 0
         """The feed's clock at the latest look, and how far rewinds have set it behind the server's."""
+        self.libraries = defaultdict[str, JobRecords](JobRecords)
+        """By database."""
+        self.of_libraries: dict[Place, Key] = {}
+        """The keys that are their records."""
 
     def _server(self, number: str) -> Any:
         import redis.backoff
@@ -87,6 +94,15 @@ class Redis(Feed):
     async def delete(self, key: Change) -> None:
         """Remove a key."""
         await asyncio.to_thread(self._server(key.database).delete, key.table.encode("latin-1"))
+
+    async def hasten(self) -> None:
+        if self.may_instrument and any(records.in_use for records in self.libraries.values()):
+            await self.look()
+            await asyncio.to_thread(self._age)
+
+    def _age(self) -> None:
+        for (number, _), key in self.of_libraries.items():
+            self.libraries[number].age(self._server(number), key)
 
     def _touched(self) -> set[bytes] | None:
         """The keys that have changed in any database; None if that is unknown."""
@@ -130,10 +146,18 @@ class Redis(Feed):
             _ask_value(batch, key, kind)
             batch.dump(key).pttl(key).time()
         answers = batch.execute(raise_on_error=False)
+        present = {
+            key: self._key((number, key.decode("latin-1")), kind, value)
+            for key, kind, value, dump in zip(keys, kinds, answers[::4], answers[1::4])
+            if kind != b"none" and dump and value not in (None, {}) and not isinstance(value, Exception)
+        }
+        self.libraries[number].notice(present.values())
         for at, (key, kind) in enumerate(zip(keys, kinds)):
             value, dump, left, clock = answers[4 * at : 4 * at + 4]
             place, rows, version = (number, key.decode("latin-1")), [], None
-            if kind != b"none" and dump and value not in (None, {}) and not isinstance(value, Exception):
+            if key not in present:
+                self.of_libraries.pop(place, None)
+            else:
                 rows = self._changes(place, kind, value, expires=left >= 0)
                 expiry = _milliseconds(clock) + left - self.lag if left >= 0 else None
                 version = _Version(kind, self._digest(place, kind, value), expiry, dump)
@@ -150,11 +174,23 @@ class Redis(Feed):
         """A key that gains or loses its expiry is reported with its value instead."""
         if not (old and new and old.expiry and new.expiry) or old.expiry <= self.time:
             return
-        if abs(new.expiry - old.expiry) >= _RENEWAL:
+        if abs(new.expiry - old.expiry) >= _RENEWAL and place not in self.of_libraries:
             before, after = (as_json({LIFETIME: expiry / 1000}) for expiry in (old.expiry, new.expiry))
             self.unread.append(Change(self.store, place[1], "key", LIFETIME, before, after, True, place[0]))
 
+    def _key(self, place: Place, kind: bytes, value: Any) -> Key:
+        if kind == b"stream":
+            value = functools.partial(self._server(place[0]).xrange, place[1].encode("latin-1"))
+        return Key(place[1], kind.decode(), value)
+
     def _changes(self, place: Place, kind: bytes, value: Any, *, expires: bool) -> list[Change]:
+        records = self.libraries[place[0]]
+        if records.in_use and (jobs := records.jobs_in(key := self._key(place, kind, value))) is not None:
+            if place not in self.of_libraries:  # it may be older than the proof that it is a library's
+                self.copies.pop(place, None)
+            self.of_libraries[place] = key
+            return [Change(self.store, job.name, job.state, "", None, "{}", False, place[0]) for job in jobs]
+        self.of_libraries.pop(place, None)
         return [
             Change(self.store, place[1], unit, name, None, as_json(data), expires, place[0])
             for unit, name, data in self._rows(place[0], place[1].encode("latin-1"), kind, value)
@@ -217,6 +253,7 @@ class Redis(Feed):
     def _take_restored(self, place: Place, version: _Version | None, value: Any) -> None:
         self._set_version(place, version)
         self.copies.pop(place, None)
+        self.of_libraries.pop(place, None)
         if version:
             rows = self._changes(place, version.kind, value, expires=version.expiry is not None)
             self.copies[place] = Counter(rows)

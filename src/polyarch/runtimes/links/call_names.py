@@ -6,6 +6,9 @@ Bytes that continue a message have no name.
 from __future__ import annotations
 
 from polyarch.runtimes.links.protocols.known import decoder_for
+from polyarch.runtimes.links.protocols.names import DELIVERY as DELIVERY
+from polyarch.runtimes.links.protocols.names import ENQUEUE as ENQUEUE
+from polyarch.runtimes.links.protocols.names import FINISH as FINISH
 from polyarch.runtimes.links.protocols.names import MAIL as MAIL
 from polyarch.runtimes.links.protocols.names import OPAQUE as OPAQUE
 from polyarch.runtimes.links.protocols.names import SESSION as SESSION

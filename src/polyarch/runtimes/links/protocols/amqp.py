@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 
 from polyarch.runtimes.links.protocols.decoder import Framed
+from polyarch.runtimes.links.protocols.job_calls import enqueue
 from polyarch.runtimes.links.protocols.names import (
     SESSION,
 )
@@ -16,6 +18,13 @@ _CALLS = {
 _OPEN, _CLOSE_CHANNEL = (10, 40), (20, 40)
 _CONSUME, _CONSUME_OK, _DELIVER, _GET, _GET_OK = (60, 20), (60, 21), (60, 60), (60, 70), (60, 71)
 _ACK, _REJECT, _RECOVER, _NACK = (60, 80), (60, 90), (60, 110), (60, 120)
+_PUBLISH = 60, 40
+_TASK = re.compile(rb"\x04langS.*?\x04taskS\0\0\0(.)", re.DOTALL)
+"""Among the headers of a message of Celery."""
+_CELERYS_OWN = re.compile(
+    rb'\x08celeryev|\.pidbox|\{"task_id": "[^"]+", "status": "\w+", "result": .*"traceback": ', re.DOTALL
+)
+"""An event, remote control, or a result."""
 
 
 class _Channel:
@@ -43,13 +52,18 @@ class Amqp(Framed):
         return data.startswith(b"AMQP")
 
     def request(self, data: bytes, new_turn: bool) -> str | None:
-        return _CALLS.get(method, SESSION) if (method := _method(data)) else ""
+        if (method := _method(data)) == _PUBLISH:
+            if task := _TASK.search(data):
+                return enqueue(data[task.end() : task.end() + ord(task[1])])
+            if _CELERYS_OWN.search(data):
+                return SESSION
+        return _CALLS.get(method, SESSION) if method else ""
 
     def is_delivery(self, data: bytes) -> bool:
-        return _method(data) == _DELIVER
+        return _method(data) == _DELIVER and bool(_TASK.search(data) or not _CELERYS_OWN.search(data))
 
     def is_reply(self, data: bytes) -> bool:
-        return not data.startswith(b"\x08\0\0\0\0\0\0\xce")
+        return not data.startswith(b"\x08\0\0\0\0\0\0\xce") and _method(data) != _DELIVER
 
     def frame(self, data: bytes, from_client: bool) -> None:
         if data[-1] != 0xCE:

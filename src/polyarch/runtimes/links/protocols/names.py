@@ -13,6 +13,8 @@ OPAQUE = ("TLS message", "HTTP/2 request", "message")
 DELIVERY = "delivery"
 """The name of a message that a broker sends to a subscriber."""
 MAIL = "send mail"
+ENQUEUE, FINISH = "enqueue", "finish"
+"""What a job library does with a job, whose name follows."""
 
 _VALUE = re.compile(
     r"[\w.+-]+@[\w.-]+|[0-9a-f]{8}-[0-9a-f-]{27}|(?<![^\W_])(?!v\d\b)[^\W_]*\d[^\W_]*|[^\W_]{20,}"
@@ -27,7 +29,7 @@ _WITHOUT_KEY = ("EVAL", "EVALSHA", "XREAD", "XREADGROUP", "SCRIPT")
 _READ = re.compile(
     r"(\w?GET\w*|HEAD|OPTIONS|SELECT FROM|BEGIN|START|ROLLBACK|SAVEPOINT|RELEASE|PREPARE|MULTI|(UN)?WATCH"
     r"|H?EXISTS|P?TTL|TYPE|KEYS|\w?SCAN|\wLEN|\wCARD|(?!ZREM|SET|ZRANGESTORE)\w+RANGE\w*|LINDEX|S\w*MEMBERS?|ZSCORE|HMGET"
-    r"|P?(UN)?SUBSCRIBE|(UN)?SUB|find|aggregate|count|distinct)( |$)(?<!GETSET )(?<!GETDEL )"
+    r"|P?(UN)?SUBSCRIBE|(UN)?SUB|find|aggregate|count|distinct|finish)( |$)(?<!GETSET )(?<!GETDEL )"
 )
 _LONGEST = 60
 _WORD = re.compile(r"[A-Z]?[a-z]{2,}|[A-Z][a-z]|[A-Z]{2,3}(?![a-z])")

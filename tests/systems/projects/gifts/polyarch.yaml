@@ -1,0 +1,2 @@
+journey:
+  - 'POST /gifts {"gift": "birthday", "amount": 5}'
