@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from polyarch.own_systems import is_system_file
-from polyarch.own_systems.description import Health, Volume
+from polyarch.own_systems.description import Health, Volume, front_of
 
 SHOP = """
 services:
@@ -372,3 +372,17 @@ def test_what_polyarch_has_exported_runs_with_the_python_that_runs_polyarch(proj
     assert service.environment["PATH"].startswith(os.path.dirname(sys.executable) + os.pathsep)
     other = project.service("command: python3 -m polyarch_of_mine")
     assert not other.environment["PATH"].startswith(os.path.dirname(sys.executable) + os.pathsep)
+
+
+@pytest.mark.parametrize(("tag", "used"), [("image: mine", "mine:latest"), ("restart: always", "shop-web")])
+def test_a_worker_with_the_image_of_a_sibling_keeps_its_folder_and_is_no_front(project, tag, used) -> None:
+    project.file("web/Dockerfile", DOCKERFILE)
+    project.file("web/main.py")
+    description = project.read(f"""
+services:
+  worker: {{image: "{used}", command: python3 main.py, ports: ["8001:8000"], depends_on: [web]}}
+  web: {{build: ./web, {tag}, ports: ["8000:8000"]}}
+""")
+    worker = description.services[0]
+    assert (worker.folder, worker.environment["MODE"]) == ("/code", "production")
+    assert front_of(description) == "web"

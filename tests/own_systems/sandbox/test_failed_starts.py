@@ -98,3 +98,14 @@ def test_a_front_that_waits_and_then_ends_is_reported_with_its_cause(here: Here,
     with pytest.raises(ComponentError, match=r"compose.yaml:3: web ended with status 1 \(KeyError: URL\)"):
         here.run(lab.door("web"))
     here.run(lab.close())
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("namespaces")
+def test_a_connected_worker_need_not_open_its_published_port(here: Here) -> None:
+    waits = "import socket, time\nlink = socket.create_connection(('broker', 80))\ntime.sleep(99)"
+    worker = script("worker", waits, needs={"broker": "healthy"}, start_seconds=4, **at(5, ports=True))
+    lab = here.open("unused", service("broker", 80), replace(worker, ports=(81,), published=(81,)))
+    assert here.run(start_all(lab))["worker"].ports == ()
+    assert "compose.yaml:6: worker does not listen on port 81" in lab.limits
+    here.run(lab.close())

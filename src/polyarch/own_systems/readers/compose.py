@@ -98,6 +98,7 @@ class _Project:
         if len(services) > _MOST_SERVICES:
             raise ValueError(f"{services.place}: too many services: the limit is {_MOST_SERVICES}")
         self.active = self._active(services)
+        self._share_builds(services)
         self.completing = [
             name
             for service in self.active.values()
@@ -184,6 +185,20 @@ class _Project:
         if not active:
             raise ValueError(f"{services.place}: no service has any replicas")
         return {name: active[name] for name in services if name in active}
+
+    def _share_builds(self, services: Map) -> None:
+        """A service whose image another one builds gets that build."""
+        project, builders = self.sources.variables["COMPOSE_PROJECT_NAME"], dict[str, Map]()
+        for name, service in services.items():
+            if "build" in service:
+                given = as_text(service.get("image"))
+                tags = [given] if given else [f"{project}-{name}", f"{project}_{name}"]
+                tags += as_texts(service.map("build").get("tags"))
+                builders |= {tag.removesuffix(":latest"): service for tag in tags}
+        for service in self.active.values():
+            builder = builders.get(as_text(service.get("image")).removesuffix(":latest"))
+            if builder is not None and "build" not in service:
+                service["build"], service.places["build"] = builder["build"], service.at("image")
 
     def _service(self, name: str, told: Map, place: Place) -> Service:
         before = len(self.wrong)

@@ -42,6 +42,9 @@ MORE_PORTS = 0.5
 QUIET, ALONE = 2.0, 12.0
 """Seconds of inactivity after which a process without a port is considered a waiting worker: with a
 connection to another service, and without."""
+UNUSED_PORT = 10.0
+"""The same, for one with such a connection that has not opened its declared port.  Workers often inherit
+``ports`` from a web service, and a server that is starting hardly rests so long."""
 CRASHES = 5
 """Ends in a row after which a service that was never ready is given up, although it is restarted."""
 _STOP_SIGNALS = {"PostgreSQL": "SIGINT", "nginx": "SIGQUIT"}
@@ -264,7 +267,14 @@ class Instance:
             waits = not self.ports and now - quiet_since > (QUIET if self._seems_a_worker() else ALONE)
             if not self.ports and not waits and now - began > (QUIET if self.is_worker else ALONE):
                 waits = self.network.is_connected()  # it is already working
-            waits = waits and not self.must_listen and self.is_prepared and self.running
+            if self.must_listen:
+                has_rested = (
+                    now - quiet_since > UNUSED_PORT or now - began > self.service.start_seconds - QUIET
+                )
+                is_known = self.is_worker and now - began > QUIET
+                waits = not self.ports and not self.service.what and (has_rested or is_known)
+                waits = waits and self.network.is_connected()
+            waits = waits and self.is_prepared and self.running
             if not completes and (listens or waits) and await self.healthy():
                 self.ready, self.ready_at, self.is_worker = True, now, not self.ports
                 return

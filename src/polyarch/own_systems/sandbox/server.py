@@ -516,7 +516,7 @@ class Laboratory(Routing, Data):
             f"{i.service.place('ports')}: {i.service.name} does not listen on port {', '.join(closed[:5])}"
             for i in self.instances.values()
             if i.must_listen
-            and i.opened
+            and (i.opened or i.is_worker)
             and (closed := [str(p) for p in i.service.ports if p not in i.opened])
         ]
         return [*self.limits, *dict.fromkeys(notes)]

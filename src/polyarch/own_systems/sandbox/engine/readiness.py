@@ -20,6 +20,8 @@ _MORE_PORTS = 0.5
 _QUIET_CONNECTED, _QUIET, _ALONE = 0.5, 2.0, 12.0
 """Seconds without computing after which a service that listens on no port counts as a waiting worker: with a
 connection, without one, and if its image announces a port."""
+_UNUSED_PORT = 10.0
+"""The same, for one with a connection that has not opened its declared port, which it may have inherited."""
 _BUSY_WORKER = 25.0
 """Seconds after which it counts as a worker although it computes."""
 _IDLE = 0.03
@@ -95,13 +97,15 @@ class Readiness:
                 return True
             return waited > _MORE_PORTS and not self.service.awaits_its_port(seen.ports, waited)
         self.listening_since = now
-        if self.expected and self.container.member.network:
-            return False
         if now - self.measured > 0.25:
             computed = await self.container.computed()
             if abs(computed - self.computed) > _IDLE * (now - self.measured):
                 self.quiet_since = now
             self.computed, self.measured = computed, now
+        if self.expected and self.container.member.network:
+            return (
+                seen.connected and not self.service.what and self.measured - self.quiet_since > _UNUSED_PORT
+            )
         announced = found["Config"].get("ExposedPorts") and not seen.datagrams
         quiet = _QUIET_CONNECTED if seen.connected else _ALONE if announced else _QUIET
         return self.again or self.measured - self.quiet_since > quiet or now - self.began > _BUSY_WORKER
