@@ -29,7 +29,7 @@ RECORDS = {
 }
 
 NEWEST = {
-    stored.FINDING: ("marked/finding-1.json", read_finding),
+    stored.FINDING: ("marked/finding-2.json", read_finding),
     stored.RECORD: ("marked/record-2.json", lambda file: run.load(file, pa.RunRecord)),
     stored.PROFILE: ("marked/profile-1.json", profile.read),
     stored.RECORDING: ("recording.json.gz", load_recording),

@@ -150,7 +150,7 @@ class Examination(DiagnosisOptions):
             asked = with_hooks(loaded) if may_write else dataclasses.replace(loaded)
             return in_words(
                 lambda: diagnose(asked, early=early, scope=rest),
-                lambda one: with_saved_findings(one, loaded),
+                lambda one: with_saved_findings(one, loaded, writes.steps if job.follows_the_journey else ()),
             )
 
         def measure() -> Diagnosis:
@@ -208,6 +208,7 @@ class Examination(DiagnosisOptions):
             logs = str(Path(system.logs, "fix")) if system.logs else ""
             fixed = system.with_values(overrides=f"{system.overrides}\n{override}".strip(), logs=logs)
             again = dataclasses.replace(question, architecture=fixed, job=Requests(**question.job.values))
+            cast("Requests", again.job).repeat_under_load(cast("Requests", question.job).for_a_load)
             try:
                 after = diagnose(again, scope=dataclasses.replace(scope, only=only))
                 fix = Fix(

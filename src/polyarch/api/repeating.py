@@ -78,6 +78,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
         is_hand_written = job.ask or scope.traffic or not (journey or job.is_guessed)
         if not resends and (saved.sealed or not is_hand_written):
             question = sealed(question)
+        job.repeat_under_load(None if scope.traffic else journey)
         return diagnose(question if saved.parts else with_hooks(question), scope=scope)
 
     def rounds(tell: Progress | None) -> Diagnosis:

@@ -22,6 +22,7 @@ from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.messages.known import PROTOCOLS
 from polyarch.own_systems.workload.secrets import private_folder
 
 _NEVER_SAVED = ("allow", "overrides", "resend", "traffic", "since")
@@ -88,9 +89,14 @@ class _Saver:
             self.written[file] = saved
             write_file(file, _encoded(saved))
 
+    def _format(self) -> str:
+        """An older release would send a message as HTTP.  It can read any other finding."""
+        has_messages = any(str(step["ask"]).split()[0] in PROTOCOLS for step in self.journey)
+        return (FINDING if has_messages else FINDING._replace(migrations=())).mark
+
     def _described(self, one: Finding) -> SavedFinding:
         return SavedFinding(
-            polyarch=FINDING.mark, system="" if self.program else Path(self.system.file).name,
+            polyarch=self._format(), system="" if self.program else Path(self.system.file).name,
             on=cast("Any", self.question.runtime), kind=one.kind, fault=one.fault, cause=one.cause,
             service=one.service, part=one.part, request=redacted(one.request), other=redacted(one.other),
             parts=() if one.call or one.move else parts_of(one), move=one.move,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
 import select
 import shlex
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from polyarch.core.limits import COMPOSE
+from polyarch.diagnosis.journeys.published import published_ports
 from polyarch.diagnosis.journeys.safety import RESEND, unseen_way_out
 from polyarch.diagnosis.journeys.selection import is_lasting_write, work_of
 from polyarch.diagnosis.journeys.shown import Shown
@@ -23,12 +25,14 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.invariants import port_variable
 from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.settings import FILE
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.journey import WrittenJourney
+from polyarch.own_systems.workload.recording.ports import Port, Ports
 from polyarch.own_systems.workload.recording.privacy import Privacy
 from polyarch.own_systems.workload.recording.relay import MOST, Relay
 from polyarch.own_systems.workload.recording.slots import slots_of
@@ -80,6 +84,23 @@ def _with_effects(
     return found[:MOST]
 
 
+async def _open_ports(watcher: Watcher, ports: Ports) -> dict[str, str]:
+    """The variables by which tests find the published ports."""
+    subject, variables = watcher.visitor.subject, {}
+    for name in subject.parts:
+        service = "" if name == watcher.front else name
+        for at, number in enumerate(published_ports(subject, name)):
+            door = functools.partial(subject.sandbox.door, name, number)
+            is_relayed = service in ports.relay.doors and str(ports.relay.doors[service].place).endswith(
+                f".{number}"
+            )
+            relayed = int(ports.relay.addresses[service].rpartition(":")[2]) if is_relayed else 0
+            opened = str(await ports.open(Port(service, number if at else 0, door, relayed)))
+            variables[f"{port_variable(name)}_{number}"] = opened
+            variables.setdefault(port_variable(name), opened)
+    return variables
+
+
 class Showing:
     """One use of a system."""
 
@@ -94,6 +115,8 @@ class Showing:
         self.has_failed = False
         """Whether the command has ended with an error."""
         self.watcher: Watcher | None = None
+        self.steps: list[dict[str, Any]] = []
+        """Those that ``keep`` has saved."""
 
     async def __call__(self, watcher: Watcher) -> None:
         subject, front, self.watcher = watcher.visitor.subject, watcher.front, watcher
@@ -109,37 +132,50 @@ class Showing:
         await watcher.until_ready()
         relay, before = Relay(doors, watcher.relayed), await logs_of(subject)
         self.exchanges, relay.wants = relay.exchanges, watcher.wants
+        ports = Ports(relay, watcher.between_steps)
         try:
             await relay.open()
             if isinstance(self.shown, str):
                 self.question.progress(f"{self.question.called}: recording", 0.0, None)
-                await self._run(subject, self.shown, relay.addresses)
+                await self._run(subject, self.shown, relay.addresses, await _open_ports(watcher, ports))
+                await ports.close()
             else:
                 self.question.progress("", 0.0, None)
                 await self.shown({name or front: address for name, address in relay.addresses.items()})
         finally:
+            await ports.close(at_once=True)
             await relay.close()
         Privacy({one: slots_of(one) for one in watcher.recorded}).remember()
         if not relay.exchanges:
             for end in await subject.sandbox.ended():
                 if end.status:
                     self.notes.insert(0, f"{end.process} has ended with status {end.status} ({end.cause})")
-            where = "$POLYARCH_URL" if isinstance(self.shown, str) else relay.addresses[""]
+            where = "$POLYARCH_URL" if isinstance(self.shown, str) else relay.addresses.get("", front)
             raise BadUse("; ".join([f"no request came to {where}, so nothing was written", *self.notes]))
         if relay.is_full:
             self.notes.append(f"Only the first {MOST:,} requests were saved")
+        if names := sorted(name or front for name in ports.unrecorded):
+            self.notes.append(
+                f"What your tests wrote straight to {' and '.join(names)} is in no saved journey"
+            )
+        if ports.unanswered:
+            self.notes.append(
+                f"These got a stream or no answer, and are not tested: {', '.join(ports.unanswered)}"
+            )
         if relay.has_sockets:
             self.notes.append("Messages on WebSockets were not recorded")
         if any(one.response.status >= 500 for one in relay.exchanges):
             self.error = await error_since(subject, before)
 
-    async def _run(self, subject: Subject, command: str, addresses: Mapping[str, str]) -> None:
-        """Run the user's command once."""
+    async def _run(
+        self, subject: Subject, command: str, addresses: Mapping[str, str], ports: Mapping[str, str]
+    ) -> None:
+        """Run the user's command once.  ``ports``: further variables."""
         log = Path(subject.sandbox.description.logs, "traffic.txt")
         variables = {
             f"POLYARCH_URL_{name}".upper().replace("-", "_").rstrip("_"): url
             for name, url in addresses.items()
-        }
+        } | dict(ports)
         janitor = subject.session.home.janitor
         process = await janitor.spawn(("/bin/sh", "-c", command), log=log, env=variables, cwd=Path.cwd())
         if status := await process.wait():
@@ -175,6 +211,7 @@ class Showing:
                 typed[_LISTED:] = [f"and {len(typed) - _LISTED:,} more in {os.path.relpath(folder / FILE)}"]
             self.question.progress("", 0.0, None)
             say(f"check these typed values before you share the saved files: {', '.join(typed)}")
+        self.steps = steps
         return steps
 
     def offer(self) -> str:

@@ -25,7 +25,8 @@ from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.versions.examination import examine_versions
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.visits import SETUP
+from polyarch.own_systems.workload.secrets import private_folder
+from polyarch.own_systems.workload.visits import SETUP, Script
 from polyarch.runtimes.base import SessionError
 
 _FAILED_TESTS = "your tests failed, so they may not have shown every write"
@@ -40,6 +41,11 @@ class WriteTests:
     only: bool = False
     """Whether no part is broken as a whole."""
     is_gate: bool = False
+
+    @property
+    def steps(self) -> list[dict[str, Any]]:
+        """The saved journey, if people have shown one."""
+        return self.showing.steps if self.showing else []
 
     def for_a_load(self, question: Question, scope: Scope, *, resends: bool) -> Question:
         """Beside a journey, the load is sealed too, since ``init`` drafts visits from the same recording."""
@@ -60,6 +66,7 @@ class WriteTests:
             return self._rewound(question, source, scope)
         is_wanted = scope.races or {*scope.ways} & {*AT_A_CALL}
         if scope.traffic or question.runtime == "cluster" or not is_wanted:
+            job.repeat_under_load(None if scope.traffic else source.journey)
             return under_load(scope)
         began = time.monotonic()
 
@@ -68,6 +75,7 @@ class WriteTests:
 
         if source.people or source.journey:
             writes = self._rewound(question, source, scope)
+            job.repeat_under_load(self._shown_journey(job) if self.showing else source.journey)
             others = rest(has_journey=True, takes=lambda one: not _is_covered(one, writes))
             try:
                 return in_words(lambda: under_load(others), lambda whole: joined(whole, writes))
@@ -85,6 +93,14 @@ class WriteTests:
         source = dataclasses.replace(source, visits=visits)
         left = rest(takes=lambda one: one.name in once or one.person == SETUP)
         return in_words(lambda: self._rewound(question, source, left), lambda writes: joined(whole, writes))
+
+    def _shown_journey(self, job: Requests) -> Script | None:
+        """It is saved, because the findings of the load need it in order to be repeated."""
+        assert self.showing is not None
+        if not job.is_guessed:
+            return None
+        steps = self.showing.steps or self.showing.keep()
+        return job.journey_of(steps, private_folder(self.showing.project))
 
     def _rewound(self, question: Question, source: Source, scope: Scope) -> Diagnosis:
         examine = examination_for(scope)

@@ -21,6 +21,7 @@ __all__ = [
     "Volume",
     "chosen_front",
     "front_of",
+    "has_only_consumers",
     "is_dashboard",
     "members_with",
     "possible_fronts",
@@ -298,7 +299,7 @@ _GATEWAY = re.compile(r"^((api|app|web|http|nginx)[-_]?)?(gateway|gw|ingress|edg
 _PAGES = re.compile(r"front|client|static|(^|[-_])(ui|spa)$")
 _FOR_OPERATORS = re.compile(
     r"dashboard|admin|monitor|metrics|exporter|prometheus|jaeger|zipkin|swagger|mail(hog|pit|dev|catcher)"
-    r"|eureka|consul|keycloak|minio|^(docs|status)$"
+    r"|eureka|consul|keycloak|minio|^(docs|status)$|(^|[-_])(worker|consumer|celery|sidekiq)s?($|[-_\d])"
 )
 """The names of gateways, of services that only deliver pages, and of those that users do not come for."""
 
@@ -345,6 +346,13 @@ def chosen_front(description: Description) -> tuple[str, str]:
         "it is the first": lambda s: True,
     }
     return next(((s.name, why) for why, test in tests.items() for s in services if test(s)), ("", ""))
+
+
+def has_only_consumers(description: Description) -> bool:
+    """Whether it publishes a broker, and none of the user's programs declares a port."""
+    services = description.services
+    has_ports = any(s.ports or s.published for s in services if s.what in ("", *WEB_SERVERS))
+    return not has_ports and any(s.published for s in services if s.what in ("Redis", "RabbitMQ"))
 
 
 def _has_url_of(service: Service, other: Service) -> bool:

@@ -28,6 +28,7 @@ from polyarch.own_systems.description import (
     Inspection,
     Service,
     front_of,
+    has_only_consumers,
     members_with,
 )
 from polyarch.own_systems.fingerprints import fingerprints
@@ -64,6 +65,8 @@ class OwnSystem(Architecture):
     stack_hooks = False
     sealed = False
     skips_syncs = False
+    may_lack_a_front = False
+    """Whether messages to a broker may be all that it gets."""
     gets_a_standby = False
     doubled = tuple[str, ...]()
     """The programs that have a second instance.  It is a spare, unless there is a ``start_delay``."""
@@ -136,6 +139,9 @@ class OwnSystem(Architecture):
         programs = {}
         for service in description.services:
             program = Program(description, service, front=service.name == front)
+            program.may_not_listen = (
+                self.may_lack_a_front and not self.front and has_only_consumers(description)
+            )
             programs[service.name] = system.component(service.name, program, count=service.replicas)
         if front not in programs:
             raise ValueError(f"unknown front {front!r}; there are {', '.join(programs)}")
@@ -267,6 +273,7 @@ class Program(Component):
         self.description = description
         self.service = service
         self.front = front
+        self.may_not_listen = False
 
     def simulated(self) -> Node:
         return Absent()
@@ -350,6 +357,8 @@ class RunningProgram(LiveComponent):
         await self._open_doors()
 
     async def _open_doors(self) -> None:
+        if self.declared.may_not_listen and not self.started.ports:
+            return
         if self.declared.front and not isinstance(self.port, str):
             tcp = self.port if self.public else None
             self.port = await self.wires.door(self.declared.service.name, tcp=tcp)

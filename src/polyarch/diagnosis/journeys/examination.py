@@ -138,6 +138,7 @@ def fresh_copy(question: Question, source: Source, scope: Scope) -> Iterator[Wri
     job.leaves_the_setup = True
     system = copy.copy(cast("OwnSystem", question.architecture))
     system.skips_syncs = True
+    system.may_lack_a_front = bool(source.people or source.journey)
     with contextlib.closing(Trial(dataclasses.replace(question, job=job, architecture=system))) as trial:
         examination = WriteExamination(trial, source, dataclasses.replace(scope, rewinds=True))
         try:

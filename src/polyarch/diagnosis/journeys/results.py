@@ -33,7 +33,10 @@ from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.stores import counted
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.trial.trial import Trial, record_of
+from polyarch.own_systems.description import is_dashboard
 from polyarch.own_systems.stand_ins.records import sentences
+from polyarch.own_systems.workload.messages.known import PROTOCOLS
+from polyarch.own_systems.workload.messages.redis import only_stores
 
 NO_WRITE = "no write could be tested"
 _NAMED = 6
@@ -89,6 +92,7 @@ class Results:
                 *self.remarks,
                 *self.playing.watcher.visitor.changes.remarks,
                 *self._about_other_requests(calls),
+                *self._about_unreached(),
             ),
             notes=(*notes, *subject.sandbox.limits),
             runtime=question.runtime,
@@ -189,6 +193,29 @@ class Results:
                 if not any(loop.ledger.has_judged(kind, name) for loop in self.loops):
                     yield not_fully_tested(name, kind.decides, "it makes no call that can be broken or held")
 
+    def _about_unreached(self) -> Iterator[str]:
+        """The user's programs that took no part in any step, such as a consumer that got no message."""
+        subject, visitor = self.subject, self.playing.watcher.visitor
+        steps = *self.playing.shown, *self.tested_requests()
+        calls = [timed.call for step in steps for seen in step.samples for timed in seen.calls]
+        reached = {name for call in calls for name in (call.caller, call.callee)}
+        reached |= {visitor.services.get(f"{step.service}-0", "") for step in self.playing.shown}
+        reached |= {
+            name
+            for step in self.playing.shown
+            for change in step.seen.changes
+            for name in change.store.split("+")
+        }
+        own = (
+            name
+            for name in subject.parts
+            if not subject.services[name].what and not is_dashboard(subject.services[name])
+        )
+        unreached = [name for name in own if not {name, visitor.services[f"{name}-0"]} & reached]
+        if unreached and not self.scope.pair:
+            verb, pronoun = ("are", "them") if unreached[1:] else ("is", "it")
+            yield f"{', '.join(unreached)} {verb} untested: no request or message reached {pronoun}"
+
     def _about_other_requests(self, calls: Calls) -> Iterator[str]:
         """Those whose methods suggest a write, and that are none."""
         if not self.scope.pair:
@@ -198,6 +225,8 @@ class Results:
         known = {*(route_of(one.name) for one in self.writes), *(one.request for one in calls.tested)}
         others = [one for one in self.playing.shown if not one.is_read and route_of(one.name) not in known]
         others = [one for one in others if one.name not in (*known, *self.ignored) and self.scope.takes(one)]
+        others = [step for step in others if not only_stores(step.sent)]
+        others = [step for step in others if step.response.status or step.sent.method not in PROTOCOLS]
         idle = dict.fromkeys(one.name for one in others if one.seen.answers[0].accepted)
         refused = {f"{one.name} ({one.response.status})": None for one in others if one.name not in idle}
         for names, what in (idle, "changed no data that can be read"), (refused, "never succeeded"):

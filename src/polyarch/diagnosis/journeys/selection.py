@@ -10,6 +10,7 @@ from polyarch.diagnosis.journeys.operations import label_of, operation_of
 from polyarch.diagnosis.journeys.shown import Journey, Shown
 from polyarch.diagnosis.usual.effects import Pattern
 from polyarch.diagnosis.usual.sent import verb_of
+from polyarch.own_systems.workload.messages.redis import only_stores
 
 MOST_KINDS = 200
 """At a few seconds for each, more would not fit the time limit."""
@@ -66,7 +67,7 @@ def _name_apart(writes: Sequence[Shown]) -> None:
 
 def _is_write(shown: Shown) -> bool:
     usual = shown.usual
-    if shown.name in usual.context.ignored or not shown.seen.answers[0].accepted:
+    if shown.name in usual.context.ignored or not shown.seen.answers[0].accepted or only_stores(shown.sent):
         return False
     if shown.is_read:
         return bool(work_of(shown))

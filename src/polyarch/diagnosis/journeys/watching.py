@@ -15,16 +15,20 @@ from msgspec.structs import replace
 from polyarch.core import Failure, Request, Response
 from polyarch.core.control import Experimenter
 from polyarch.core.errors import Unreachable
+from polyarch.diagnosis.journeys.published import published_ports
 from polyarch.diagnosis.journeys.shown import Journey, Shown, State
 from polyarch.diagnosis.observation import Answer, Observation
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.runner.visits import Visitor
 from polyarch.diagnosis.usual.facts import place_of
 from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
+from polyarch.own_systems.workload.messages.protocol import TO_PORT
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.relay import SOCKET
 from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.own_systems.workload.setup import STARTING
+from polyarch.own_systems.workload.statuses import NOT_HTTP
 from polyarch.own_systems.workload.templates import TIMEOUT
 from polyarch.own_systems.workload.visits import Manner
 
@@ -67,16 +71,35 @@ class Watcher:
 
     async def exchange(self, service: str, request: Request) -> Response:
         """Send a request without watching it."""
+        if request.method in PROTOCOLS:
+            return await send_message(await self._door_for(service, request), request)
         if service not in self.doors:
             raise Unreachable(f"{service} has no port for users")
         return await self.doors[service].exchange(request)
 
+    async def _door_for(self, service: str, message: Request) -> str | int:
+        subject = self.visitor.subject
+        ports = published_ports(subject, service) if service in subject.parts else []
+        wanted = [port for port in ports if message.headers.get(TO_PORT) in (None, str(port))]
+        if not wanted:
+            raise Unreachable(f"{service} does not publish the port for this message")
+        return await subject.sandbox.door(service, wanted[0])
+
+    async def between_steps(self) -> None:
+        """End the latest step, because somebody is about to write past the application."""
+        async with self._turn:
+            if self._latest is not None:
+                await self.finish()
+
     async def until_ready(self) -> bool:
         """Wait for a front that listens before the program behind it does.  Returns whether it answers."""
         until = time.monotonic() + STARTING
-        while time.monotonic() < until and not self.visitor.stopped.stranded:
-            with contextlib.suppress(Failure):
+        while self.front in self.doors and time.monotonic() < until and not self.visitor.stopped.stranded:
+            try:
                 if (await self.exchange(self.front, Request("OPTIONS", "/"))).status not in (502, 503):
+                    return True
+            except Failure as failure:
+                if failure.code == NOT_HTTP:
                     return True
             await asyncio.sleep(0.2)
         return False
@@ -214,7 +237,7 @@ class Watcher:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_BEHIND_A_READ if shown.is_read else _BEHIND_A_WRITE):
                 await self._is_answered.wait()
-        if shown.sent.method == SOCKET:  # no answer says that its work has begun
+        if shown.sent.method in (SOCKET, *PROTOCOLS):  # no answer says that its work has begun
             await asyncio.sleep(_QUIET)
         until = time.monotonic() + _RESTLESS
         while not shown.is_read and await self.visitor.fetch() and time.monotonic() < until:

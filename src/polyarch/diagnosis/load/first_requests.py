@@ -9,7 +9,9 @@ from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted
+from polyarch.diagnosis.journeys.safety import why_kept_back
 from polyarch.diagnosis.load.first_aid import MIGRATE, SHOW
+from polyarch.diagnosis.load.from_a_journey import adopt_the_journey
 from polyarch.diagnosis.load.guessing import Guesser, way_out
 from polyarch.diagnosis.load.users import Scripted, Users
 from polyarch.diagnosis.record import Diagnosis
@@ -96,6 +98,15 @@ class FirstRequests:
         trial, subject = self.trial, self.subject
         trial.phase("first requests")
         is_accepted = trial.perform(lambda x: self._warm_up(x, users))
+        journey, is_kept_back = (
+            subject.job.for_a_load,
+            subject.system.sealed and why_kept_back(subject.sandbox),
+        )
+        if journey and subject.job.is_guessed and not is_kept_back and not self.ended:
+            trial.phase("repeating the journey")
+            self.remarks += trial.perform(lambda x: adopt_the_journey(x, subject, users, journey))
+            if subject.job.follows_the_journey:
+                is_accepted = trial.perform(lambda x: self._warm_up(x, users))
         speaks_http = any(done.outcome == "ok" or done.code.startswith("http-") for done in users.history)
         if subject.job.is_guessed and speaks_http and not self.ended:
             trial.phase("finding requests")

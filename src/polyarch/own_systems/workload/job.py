@@ -156,6 +156,10 @@ class Requests(Job):
     """Whether somebody else performs the setup, in order to watch it."""
     guessed_writes = False
     """Whether users send writes that nobody has asked for."""
+    for_a_load: Script | None = None
+    """A journey whose steps a load repeats, if nobody has written any visits."""
+    follows_the_journey = False
+    """Whether the scripts are made of those steps by now."""
     usual_answers: UsualAnswers | None = None
     """Those of the unchanged system, by which another setup is judged."""
 
@@ -238,7 +242,16 @@ class Requests(Job):
     @property
     def is_guessed(self) -> bool:
         """Whether nobody has said what users do."""
-        return not (self.ask or self._written[1] or (self._description and self._description.ask))
+        is_written = self.ask or self._written[1] or (self._description and self._description.ask)
+        return not (is_written or self.follows_the_journey)
+
+    def repeat_under_load(self, journey: Script | None) -> None:
+        """Let a load take its requests from a journey, in place of guessed ones."""
+        if journey and self.is_guessed:
+            self.for_a_load = journey
+            self.secrets |= secrets_for(
+                [repr(journey)], Path(self._description.root if self._description else ".")
+            )
 
     @functools.cached_property
     def scripts(self) -> list[Script]:

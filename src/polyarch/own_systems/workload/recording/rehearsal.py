@@ -24,8 +24,8 @@ from polyarch.own_systems.workload.setup import STARTING
 from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.statuses import words_of
 
-_LOGOUT = re.compile(r"(log|sign)[_-]?(out|off)", re.IGNORECASE)
-_REMOVAL = re.compile(r"/(delete|remove|destroy)\b", re.IGNORECASE)
+LOGOUT = re.compile(r"(log|sign)[_-]?(out|off)", re.IGNORECASE)
+REMOVAL = re.compile(r"/(delete|remove|destroy)\b", re.IGNORECASE)
 _PROSE = re.compile(
     r"title|name$|slug|text$|body|content$|comment$|message$|subject|descr|note$|e_?mail$", re.I
 )
@@ -382,11 +382,11 @@ def displacing(exchanges: Sequence[Exchange]) -> set[str]:
 
 
 def _logs_out(one: Exchange) -> bool:
-    return bool(_LOGOUT.search(one.target) or (one.method == "DELETE" and LOGIN.search(one.path)))
+    return bool(LOGOUT.search(one.target) or (one.method == "DELETE" and LOGIN.search(one.path)))
 
 
 def _removes(write: Exchange) -> bool:
-    return (write.method == "DELETE" or bool(_REMOVAL.search(write.path))) and not _logs_out(write)
+    return (write.method == "DELETE" or bool(REMOVAL.search(write.path))) and not _logs_out(write)
 
 
 def _is_key(slot: Slot) -> bool:

@@ -97,6 +97,11 @@ class Relay:
         for door in self.doors.values():
             await door.close()
 
+    def keep(self, asked: Exchange) -> None:
+        """Add a step to the recording."""
+        self.is_full = len(self.exchanges) == MOST
+        self.exchanges += [] if self.is_full else [asked]
+
     async def _pass_on(self, service: str, request: web.Request) -> web.StreamResponse:
         if request.host.partition(":")[0] not in ("localhost", "127.0.0.1"):
             return web.Response(status=421, text=f"Use {self.addresses[service]}\n")
@@ -148,8 +153,7 @@ class Relay:
         if cookies or "cookie" in asked.headers or not asked.is_asset:  # an image may renew one, or write
             asked.sender = self._people.sender(asked.target, asked.headers, asked.response).name
         if not asked.is_asset:
-            self.is_full = len(self.exchanges) == MOST
-            self.exchanges += [] if self.is_full else [asked]
+            self.keep(asked)
         body = _moved(body, self._outward) if _TEXT.search(answer.content_type) else body
         return web.Response(status=answer.status, headers=shown, body=body)
 

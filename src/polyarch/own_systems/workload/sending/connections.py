@@ -18,6 +18,7 @@ from yarl import URL
 
 from polyarch.core import BadArguments, Failure, Request, Response, Timeout, Unreachable
 from polyarch.core.errors import Broken, failure_from_wire
+from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
 from polyarch.own_systems.workload.sending.connectors import ANY_CERTIFICATE, Attempt, connector_to
 from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
@@ -122,6 +123,8 @@ class Door:
 
     async def exchange(self, request: Request, until: Until) -> Response:
         """The answer to a request.  A server that cannot read it without TLS gets it with TLS."""
+        if request.method in PROTOCOLS:
+            return await send_message(self.place, request)
         if self.tls is not None or request.method == TCP:
             return await self._attempt(request, until)
         try:
