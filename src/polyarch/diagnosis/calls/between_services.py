@@ -53,7 +53,7 @@ def _fatal(usual: Usual) -> list[Call]:
 
 
 def _changes_something(usual: Usual, call: Call) -> bool:
-    if not usual.calls[call].asked:
+    if not usual.calls[call].asked or usual.is_bookkeeping(call):
         return True
     is_passing = call in usual.early_in_a_transaction or usual.only_caches(call)
     return usual.may_write(call) and not is_passing

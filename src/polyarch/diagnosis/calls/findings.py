@@ -152,6 +152,8 @@ def finding_of(result: Result, repeat: Repeat) -> Finding:
     if cause == "retry" and _is_resent_statement(result):
         advice = _RESENT.format(caller=service)
     repair = " The user's retry completes it." if result.is_repaired else ""
+    if failed := result.request.usual.about_failed_jobs(result.seen):
+        repair += f" {failed}"
     if result.outcome != "stuck" and cause not in ("erased-at-start", "ignored-refusal", "late-arrival"):
         advice += _silenced_by(
             result.request,

@@ -96,7 +96,7 @@ class Usual:
         """A sentence, if a job that usually succeeds has ended in its library's list of failed jobs."""
         kinds = {fact.kind for fact in self.compare(seen).strays}
         places = sorted(kind.place for kind in kinds if (kind.unit, kind.verb) == (FAILED, "insert"))
-        return f"{places[0].store} lists the job as failed, and nothing tries it again." if places else ""
+        return f"The job is listed as failed in {places[0].store}." if places else ""
 
     def _only_reads_later(self) -> bool:
         """Whether nothing after its answer is worth waiting for, as when a search index is refreshed."""
