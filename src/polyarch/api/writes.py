@@ -15,7 +15,7 @@ from polyarch.api.saving import with_saved_findings
 from polyarch.api.showing import Showing
 from polyarch.api.wording import in_words
 from polyarch.diagnosis.aims import AT_A_CALL
-from polyarch.diagnosis.journeys.examination import Source, examine_writes
+from polyarch.diagnosis.journeys.examination import Source, examine_writes, fresh_copy
 from polyarch.diagnosis.journeys.results import joined
 from polyarch.diagnosis.journeys.safety import RESEND, sealed
 from polyarch.diagnosis.moves.examination import examine_moves
@@ -26,8 +26,9 @@ from polyarch.diagnosis.versions.examination import examine_versions
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.secrets import private_folder
-from polyarch.own_systems.workload.visits import SETUP, Script
+from polyarch.own_systems.workload.visits import SETUP
 from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.hints import say
 
 _FAILED_TESTS = "your tests failed, so they may not have shown every write"
 
@@ -66,7 +67,11 @@ class WriteTests:
             return self._rewound(question, source, scope)
         is_wanted = scope.races or {*scope.ways} & {*AT_A_CALL}
         if scope.traffic or question.runtime == "cluster" or not is_wanted:
-            job.repeat_under_load(None if scope.traffic else source.journey)
+            if self.showing and job.is_guessed:  # no write is tested, but the load needs the steps
+                with fresh_copy(question, source, scope) as copy:
+                    copy.show()
+            if not scope.traffic:
+                self._give_the_journey(job, source)
             return under_load(scope)
         began = time.monotonic()
 
@@ -75,7 +80,7 @@ class WriteTests:
 
         if source.people or source.journey:
             writes = self._rewound(question, source, scope)
-            job.repeat_under_load(self._shown_journey(job) if self.showing else source.journey)
+            self._give_the_journey(job, source)
             others = rest(has_journey=True, takes=lambda one: not _is_covered(one, writes))
             try:
                 return in_words(lambda: under_load(others), lambda whole: joined(whole, writes))
@@ -94,13 +99,16 @@ class WriteTests:
         left = rest(takes=lambda one: one.name in once or one.person == SETUP)
         return in_words(lambda: self._rewound(question, source, left), lambda writes: joined(whole, writes))
 
-    def _shown_journey(self, job: Requests) -> Script | None:
-        """It is saved, because the findings of the load need it in order to be repeated."""
-        assert self.showing is not None
-        if not job.is_guessed:
-            return None
-        steps = self.showing.steps or self.showing.keep()
-        return job.journey_of(steps, private_folder(self.showing.project))
+    def _give_the_journey(self, job: Requests, source: Source) -> None:
+        """One that was shown is saved first, because the findings of the load need it to be repeated."""
+        if self.showing is None:
+            job.repeat_under_load(source.journey)
+        elif job.is_guessed:
+            try:
+                steps = self.showing.steps or self.showing.keep()
+                job.repeat_under_load(job.journey_of(steps, private_folder(self.showing.project)))
+            except (OSError, ValueError) as error:
+                say(f"the outages use guessed requests, because the journey could not be saved: {error}")
 
     def _rewound(self, question: Question, source: Source, scope: Scope) -> Diagnosis:
         examine = examination_for(scope)
