@@ -2,8 +2,8 @@
 
     python benchmarks/job_libraries.py [--only NAME,…] [--bugs none,twice,lost] [--json FILE|-]
 
-The application is ``tests/systems/projects/gifts``, with each library's default timeouts.  ``make bench-jobs``
-installs the libraries.  The exit code is 1 unless every answer is right.
+The application is ``tests/systems/projects/gifts``, with the default timeouts of each library.
+``make bench-jobs`` installs them.  The exit code is 1 unless every answer is right.
 """
 
 from __future__ import annotations
