@@ -48,7 +48,33 @@ def lines_of(found, kind):
 
 def test_one_call_shows_a_commit_without_its_event(tmp_path):
     call = "POST /orders/spring-sale/cancel: web>db COMMIT of UPDATE orders"
-    code, found, answer = broken(tmp_path, "go", "no-event", "--call", call)
+    code, found, answer = broken(tmp_path, "go", "no-event", "--call", call, "--fault-kinds", "mute")
     assert code == 1
     assert "pgx.BeginFunc" in lines_of(found, "partial")
     assert "a killed consumer is removed from its group" in answer
+
+
+@pytest.mark.parametrize(
+    ("language", "bug", "kind", "source"),
+    [
+        ("go", "two-partitions", "race", "UPDATE shipments"),
+        ("go", "early-commit", "partial", "client.CommitRecords"),
+        ("go", "handled-twice", "twice", "pgx.BeginFunc"),
+        ("go", "no-event", "partial", "pgx.BeginFunc"),
+        ("java", "two-partitions", "race", "UPDATE shipments"),
+        ("java", "early-commit", "partial", "consumer.commitSync"),
+        ("java", "handled-twice", "twice", "db.commit"),
+        ("java", "no-event", "partial", "transactions.execute"),
+    ],
+)
+def test_a_bug_is_found_with_its_line(tmp_path, language, bug, kind, source):
+    code, found, _ = broken(tmp_path, language, bug)
+    assert code == 1
+    assert source in lines_of(found, kind)
+
+
+@pytest.mark.parametrize("language", PROGRAMS)
+def test_the_shop_without_a_bug_gets_ok_in_every_cell(tmp_path, language):
+    code, found, answer = broken(tmp_path, language, "")
+    assert (code, found.findings) == (0, ())
+    assert [line.split()[2:] for line in answer.splitlines() if line.startswith("POST ")] == [["ok"] * 4] * 2

@@ -354,6 +354,7 @@ class RunningProgram(LiveComponent):
         await self.memberships.end(self.wires)
         self.started = await self._started()
         self.up = True
+        await self.memberships.note(self.wires, self.process)
         await self._open_doors()
 
     async def _open_doors(self) -> None:

@@ -212,6 +212,7 @@ class _Dumping:
     async def _stacks(self, x: Experimenter, process: str) -> list[Stack] | None:
         if (program := self.program_of(process)) is None:
             return None
+        await awaited(self.subject.programs[process].memberships.note(self.subject.sandbox, process))
         stacks = await awaited(dump(*program))
         if program[1] is GO:
             await x.control.crash(process)

@@ -36,7 +36,7 @@ class Memberships:
                 self.known.setdefault((connection.target, connection.port), set()).update(connection.members)
 
     async def note(self, sandbox: Sandbox, process: str) -> None:
-        """Look at the connections of a process that is about to die."""
+        """Look at the connections of a process, which are gone once it has died."""
         has_kafka = any(service.what == "Kafka" for service in sandbox.description.services)
         if has_kafka and hasattr(sandbox, "connections"):  # a cluster cannot list them
             with contextlib.suppress(ComponentError, OSError, SessionError):
