@@ -44,7 +44,7 @@ class LastingFaults:
         """Kill the caller, and start it again."""
         await x.control.crash(hit.process)
         await self.visitor.look(x, "release")
-        await self._hasten(x)  # workers look for abandoned jobs when they start
+        await awaited(self.visitor.changes.hasten())  # workers look for abandoned jobs when they start
         with contextlib.suppress(ComponentError):  # the next visit shows it
             await x.control.restart(hit.process)
         self.visitor.active = x.now
@@ -109,9 +109,3 @@ class LastingFaults:
             if len(attempts) >= _PERSISTENT or x.now > visitor.active + _BACKOFF + 2 * latest_pause:
                 break
         await visitor.look(x, "release")
-        await self._hasten(x)
-
-    async def _hasten(self, x: Experimenter) -> None:
-        """Brokers may hand out a job again only after minutes."""
-        await awaited(self.visitor.changes.hasten())
-        self.visitor.active = x.now

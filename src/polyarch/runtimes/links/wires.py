@@ -225,7 +225,10 @@ class Wires(Pairs[Side]):
         """Schedule an action."""
         heapq.heappush(self.agenda, (due, next(self.numbers), action, end))
         if self.agenda[0][0] == due:
-            self.alarm.set(due)
+            self.set_clock(due)
+
+    def set_clock(self, due: float) -> None:
+        self.alarm.set(due)
 
     def on_time(self) -> None:
         """Execute due actions."""
@@ -237,7 +240,7 @@ class Wires(Pairs[Side]):
             if self.ends.get(end.fd) is end:
                 action(end)
         if self.agenda:
-            self.alarm.set(self.agenda[0][0])
+            self.set_clock(self.agenda[0][0])
 
     # -- connections --------------------------------------------------------------------------------------
 
