@@ -21,7 +21,7 @@ from polyarch.diagnosis.usual.caches import Use, caches_in
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.diagnosis.usual.row_index import RowIndex
 from polyarch.diagnosis.usual.timers import timers_in
-from polyarch.own_systems.feeds.feed import LIFETIME, Change
+from polyarch.own_systems.feeds.feed import FAILED, LIFETIME, RESULT, Change
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 
 IMPORTS = runpy.run_path(str(Path(__file__).parents[2] / "benchmarks/many_rows.py"))
@@ -200,6 +200,27 @@ def test_a_write_that_cannot_be_tested_says_why(monkeypatch, method, rows, reaso
 
     asyncio.run(show())
     assert [write.untested for write in writes_of(watcher.journey)] == [reason]
+
+
+def test_the_consumer_of_a_first_message_is_no_timer():
+    consumed = seen(
+        call("XREADGROUP", 1.0, "worker"), call("INSERT INTO crates", 1.1, "worker"), row("crates")
+    )
+    step = replace(consumed, answers=(Answer("REDIS /xadd/crates", "accepted"),))
+    assert timers_in([("redis", step)], []) == set()
+
+
+def test_a_librarys_records_of_a_job_are_work_only_if_there_is_no_other():
+    result = Change("kv", "ship", RESULT, after="{}")
+    stored = dict.fromkeys(["task_id", "status", "result", "date_done", "traceback"])
+    table = Change("db", "celery_taskmeta", "row", "1", after=json.dumps(stored))
+    job = replace(call("delivery", 1.0, "worker"), asked=False)
+    working = usual(job, call("INSERT INTO crates", 1.1, "worker"), row("crates"), result, table)
+    assert working.effect.places == {("db", "crates")}
+    assert judge(working, seen(row("crates"), result, result)).outcome == "once"
+    failed = seen(Change("kv", "ship", FAILED, after="{}"))
+    assert (judge(working, failed).outcome, bool(working.about_failed_jobs(failed))) == ("lost", True)
+    assert [judge(usual(job, result), seen(*left)).outcome for left in ([], [result] * 2)] == ["lost", "once"]
 
 
 def test_only_a_row_that_somebody_polls_for_is_queued():

@@ -13,6 +13,9 @@ from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.usual.facts import Place, place_of
 from polyarch.diagnosis.usual.sent import is_write
 
+_MESSAGES = ("REDIS ", "AMQP ")
+"""How the names of the steps begin that go straight to a broker."""
+
 
 def timers_in(
     journey: Sequence[tuple[str, Observation]], idle: Collection[tuple[str, str, str]]
@@ -26,7 +29,9 @@ def timers_in(
     informed: set[str] = set()
     ticking: set[str] = set()
     silent = _silent_reads([seen for _, seen in journey])
-    for _, seen in journey:
+    for service, seen in journey:
+        if seen.answers[0].request.startswith(_MESSAGES):  # it is a write itself, without any call
+            of_requests.add(Place(service, ""))
         is_silent = seen.answers[0].request in silent
         if not is_silent:
             ticking.clear()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Any
 
 from polyarch.own_systems.feeds.feed import FAILED, RESULT, WAITING
@@ -18,16 +19,16 @@ class Celery(Library):
     """A message waits in the list of its queue, and then in ``unacked``."""
 
     def prefix_of(self, key: Key) -> str | None:
-        if (binding := _BINDING.fullmatch(key.name)) and key.kind == "set":
+        if key.kind == "set" and (binding := _BINDING.fullmatch(key.name)):
             return binding[1]
-        if (result := _RESULT.fullmatch(key.name)) and _is_a_result(key):
+        if _is_a_result(key) and (result := _RESULT.fullmatch(key.name)):
             return result[1]
         return None
 
     def jobs_in(self, key: Key) -> list[Job] | None:
         name, kind = key.name, key.kind
         if kind == "list":
-            return _waiting(name, [document(entry) for entry in key.value])
+            return _waiting(name, map(document, key.value))
         if (name, kind) == ("unacked", "hash"):
             held = map(document, key.value.values())
             return _waiting(name, [entry[0] if isinstance(entry, list) and entry else None for entry in held])
@@ -44,7 +45,7 @@ class Celery(Library):
             server.delete(raw(f"{prefix}unacked_mutex"))
 
 
-def _waiting(queue: str, messages: list[Any]) -> list[Job] | None:
+def _waiting(queue: str, messages: Iterable[Any]) -> list[Job] | None:
     """The answers to remote control are no jobs."""
     jobs = []
     for message in messages:

@@ -29,7 +29,7 @@ class Rq(Library):
     """The hash of a job has its status.  Queues and registries hold only ids."""
 
     def prefix_of(self, key: Key) -> str | None:
-        found = _PROOF.fullmatch(key.name)
+        found = _PROOF.fullmatch(key.name) if key.kind == "hash" else None
         is_a_worker = key.has_fields(b"birth", b"last_heartbeat", b"queues")
         return found[1] if found and (is_a_worker or _is_a_job(key)) else None
 

@@ -20,8 +20,8 @@ class Sidekiq(Library):
     """Its lists and sorted sets hold whole jobs."""
 
     def prefix_of(self, key: Key) -> str | None:
-        found = _PROOF.fullmatch(key.name)
-        return found[1] if found and (key.has_fields(b"info", b"beat", b"busy") or _jobs(key)) else None
+        is_its_own = key.has_fields(b"info", b"beat", b"busy") or _jobs(key)
+        return found[1] if is_its_own and (found := _PROOF.fullmatch(key.name)) else None
 
     def jobs_in(self, key: Key) -> list[Job] | None:
         if key.kind in ("list", "zset"):

@@ -1,0 +1,51 @@
+"""The load of the outages repeats those steps of a journey that can be repeated."""
+
+import asyncio
+from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+from polyarch.core import Done
+from polyarch.diagnosis.load.from_a_journey import adopt_the_journey
+from polyarch.own_systems.workload.job import Requests
+
+STEPS = [
+    "POST /login",
+    "GET /recipes/1",
+    "GET /recipes/2",
+    "POST /vouchers",
+    "POST /basket",
+    "POST /orders",
+    "DELETE /orders/1",
+    {"ask": "GET /admin", "status": 403},
+    "POST /logout",
+]
+
+
+class Shop:
+    """A voucher works once, and an order empties the basket."""
+
+    def __init__(self):
+        self.history, self.scripts, self.sent = [], [], []
+
+    async def visit(self, x, script, user=""):
+        made = []
+        for target in (step.request.target for step in script.steps):
+            is_used = target == "/vouchers" and target in self.sent
+            status = 409 if is_used or (target == "/orders" and self.sent[-1] != "/basket") else 200
+            self.sent.append(target)
+            made.append(Done(0, target, ("", target, {}, "", {}), 0, 0, 0, "ok", {"status": status}, "", ""))
+        return made
+
+
+def test_each_kind_of_step_becomes_the_shortest_visit_that_works():
+    job, shop = Requests(), Shop()
+    x = SimpleNamespace(client=AsyncMock(), spawn=asyncio.ensure_future)
+    journey = job.journey_of(STEPS, Path())
+    remarks = asyncio.run(adopt_the_journey(x, SimpleNamespace(job=job), shop, journey))
+    visits = [[step.request.target for step in script.steps] for script in shop.scripts]
+    assert visits == [["/recipes/1"], ["/basket"], ["/basket", "/orders"]]
+    assert remarks == ["the load of the outages does not repeat POST /vouchers, DELETE /orders/*"]
+    assert not {"/orders/1", "/admin", "/logout"} & {*shop.sent}
+    assert [step.request.target for step in job.setup.steps] == ["/login"]
+    assert not job.is_guessed
