@@ -210,6 +210,11 @@ def test_the_consumer_of_a_first_message_is_no_timer():
     assert timers_in([("redis", step)], []) == set()
 
 
+def test_a_worker_that_finishes_a_job_is_no_timer():
+    work = call("INSERT INTO crates", 1.0, "worker"), call("finish ship", 1.1, "worker")
+    assert timers_in([("web", seen(call("enqueue ship"), *work, row("crates")))], []) == set()
+
+
 def test_a_librarys_records_of_a_job_are_work_only_if_there_is_no_other():
     result = Change("kv", "ship", RESULT, after="{}")
     stored = dict.fromkeys(["task_id", "status", "result", "date_done", "traceback"])

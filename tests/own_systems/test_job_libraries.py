@@ -5,6 +5,7 @@ import json
 import msgspec
 import pytest
 
+from polyarch.own_systems.amqp import names_in
 from polyarch.own_systems.feeds.feed import FAILED, RESULT, WAITING
 from polyarch.own_systems.feeds.job_libraries.library import Key
 from polyarch.own_systems.feeds.job_libraries.records import JobRecords
@@ -148,3 +149,17 @@ def test_the_calls_of_bullmq_and_sidekiq_are_named_after_the_job():
 )  # fmt: skip
 def test_a_write_to_a_namesake_stays_the_applications_call(line):
     assert named(line.split())[0].split()[0] == line.split()[0]
+
+
+def method(content):
+    return b"\1\0\1" + len(content).to_bytes(4) + content + b"\xce"
+
+
+def test_on_rabbitmq_only_celerys_tasks_are_calls_and_its_queue_of_results_is_not_read():
+    publish, namer = method(b"\0\x3c\0\x28" + bytes(5)), Namer(b"AMQP\0\0\x09\x01")
+    task = b"\x04langS\0\0\0\2py\x04taskS\0\0\0\x09shop.ship"
+    result = json.dumps({"status": "SUCCESS", "traceback": None, "children": [], "task_id": ID}).encode()
+    names = [namer.request(publish + rest, new_turn=True) for rest in (task, result, b'{"task_id": "7"}')]
+    assert names == ["enqueue shop.ship", SESSION, "basic.publish"]
+    declare = b"\0\x32\0\x0a\0\0\x24" + ID.replace("-4b7c", "-3b7c").encode()
+    assert [len(names_in(method(declare + flags))) for flags in (b"\x0a", b"\x02")] == [0, 1]

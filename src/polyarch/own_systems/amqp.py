@@ -11,8 +11,10 @@ from collections.abc import Iterable
 _OPEN, _DECLARE, _CONSUME, _GET = b"\0\x0a\0\x28", b"\0\x32\0\x0a", b"\0\x3c\0\x14", b"\0\x3c\0\x46"
 _CLOSES = b"\0\x0a\0\x32", b"\0\x14\0\x28"
 _NOT_FOUND, _LOCKED = 404, 405
-_METHOD, _HEADER, _EXCLUSIVE = 1, 7, 4
+_METHOD, _HEADER, _EXCLUSIVE, _AUTO_DELETE = 1, 7, 4, 8
 _PRIVATE = re.compile(r"^amq\.|^celeryev\.|\.pidbox$")
+_FOR_RESULTS = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[35][0-9a-f]{3}-[0-9a-f-]{17}")
+"""The queue in which Celery's ``rpc://`` keeps one client's results, which nobody need ever fetch."""
 
 
 def names_in(data: bytes) -> set[str]:
@@ -28,7 +30,11 @@ def names_in(data: bytes) -> set[str]:
             found.add(f"{_text(fields)[0]} ")
         elif method in (_DECLARE, _CONSUME, _GET):
             name, flags = _text(fields[2:])
-            if name and not _PRIVATE.search(name) and not (method == _DECLARE and flags & _EXCLUSIVE):
+            is_for_results = _FOR_RESULTS.fullmatch(name) and (method != _DECLARE or flags & _AUTO_DELETE)
+            is_private = (
+                is_for_results or _PRIVATE.search(name) or (method == _DECLARE and flags & _EXCLUSIVE)
+            )
+            if name and not is_private:
                 found.add(f" {name}")
         data = data[end + 1 :]
     return found

@@ -11,7 +11,8 @@ from collections.abc import Collection, Sequence
 from polyarch.diagnosis.aims import Call
 from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.usual.facts import Place, place_of
-from polyarch.diagnosis.usual.sent import is_write
+from polyarch.diagnosis.usual.sent import is_write, verb_of
+from polyarch.runtimes.links.call_names import FINISH
 
 _MESSAGES = ("REDIS ", "AMQP ")
 """How the names of the steps begin that go straight to a broker."""
@@ -26,7 +27,10 @@ def timers_in(
     places = {place_of(change) for _, seen in journey for change in seen.changes}
     polled = {place for place in places if any(place.is_named_by(Call("", *call)) for call in idle)}
     of_timers, of_requests = set[Place](), set[Place]()
-    informed: set[str] = set()
+    # A library's worker hears of its job in a single call, which may have fallen between two steps.
+    informed = {
+        timed.call.caller for _, seen in journey for timed in seen.calls if verb_of(timed.call) == FINISH
+    }
     ticking: set[str] = set()
     silent = _silent_reads([seen for _, seen in journey])
     for service, seen in journey:

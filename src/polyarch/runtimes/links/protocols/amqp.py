@@ -21,10 +21,7 @@ _ACK, _REJECT, _RECOVER, _NACK = (60, 80), (60, 90), (60, 110), (60, 120)
 _PUBLISH = 60, 40
 _TASK = re.compile(rb"\x04langS.*?\x04taskS\0\0\0(.)", re.DOTALL)
 """Among the headers of a message of Celery."""
-_CELERYS_OWN = re.compile(
-    rb'\x08celeryev|\.pidbox|\{"task_id": "[^"]+", "status": "\w+", "result": .*"traceback": ', re.DOTALL
-)
-"""An event, remote control, or a result."""
+_OF_A_RESULT = b'"task_id": "', b'"status": "', b'"traceback": ', b'"children": '
 
 
 class _Channel:
@@ -55,12 +52,12 @@ class Amqp(Framed):
         if (method := _method(data)) == _PUBLISH:
             if task := _TASK.search(data):
                 return enqueue(data[task.end() : task.end() + ord(task[1])])
-            if _CELERYS_OWN.search(data):
+            if _is_celerys_own(data):
                 return SESSION
         return _CALLS.get(method, SESSION) if method else ""
 
     def is_delivery(self, data: bytes) -> bool:
-        return _method(data) == _DELIVER and bool(_TASK.search(data) or not _CELERYS_OWN.search(data))
+        return _method(data) == _DELIVER and bool(_TASK.search(data) or not _is_celerys_own(data))
 
     def is_reply(self, data: bytes) -> bool:
         return not data.startswith(b"\x08\0\0\0\0\0\0\xce") and _method(data) != _DELIVER
@@ -99,6 +96,11 @@ class Amqp(Framed):
     def unacknowledged(self) -> dict[str, int]:
         queues = (queue for channel in self.channels.values() for queue in channel.delivered.values())
         return dict(Counter(f"{self.host} {queue}" for queue in queues))
+
+
+def _is_celerys_own(data: bytes) -> bool:
+    """Whether a message is an event, remote control, or a result."""
+    return b"\x08celeryev" in data or b".pidbox" in data or all(field in data for field in _OF_A_RESULT)
 
 
 def _method(frame: bytes) -> tuple[int, int] | None:
