@@ -216,7 +216,7 @@ def test_a_worker_that_finishes_a_job_is_no_timer():
 
 
 def test_a_librarys_records_of_a_job_are_work_only_if_there_is_no_other():
-    result = Change("kv", "ship", RESULT, after="{}")
+    result = Change("kv", "ship", RESULT, after="{}", expires=True)
     stored = dict.fromkeys(["task_id", "status", "result", "date_done", "traceback"])
     table = Change("db", "celery_taskmeta", "row", "1", after=json.dumps(stored))
     job = replace(call("delivery", 1.0, "worker"), asked=False)

@@ -158,7 +158,11 @@ async def _queued(stores: Stores, names: Sequence[str]) -> int:
             count += sum(contents.sizes[queue] for queue in contents.queues)
             continue
         with contextlib.suppress(Exception):  # each library has its own
-            rows = [row for row in await reader.changes() if f"{row.database} {row.table}" in contents.queues]
+            await reader.look()
+            queues = (place for place in reader.copies if " ".join(place) in contents.queues)
+            rows = [
+                reader.describe(place, row) for place in queues for row in reader.copies[place].elements()
+            ]
             entries = " ".join(row.key for row in rows)
             count += sum(name in entries for name in names) + sum(row.unit == WAITING for row in rows)
             count += entries.count('"body_encoding": "base64"')  # Celery hides the arguments

@@ -311,8 +311,8 @@ class Usual:
     def is_doubtful(self, work: Pattern | Fact) -> bool:
         """Whether it may be something other than work, so that a difference in it is never a finding."""
         kind = work.kind
-        if kind.unit == FAILED:
-            return True
+        if kind.unit in (FAILED, RESULT):
+            return kind.unit == FAILED
         if kind.unit == "call":
             is_outside = kind.place.store not in self.context.products
             own = [one.http for one in self.calls.values() if kind.place.is_named_by(one.call)]

@@ -17,6 +17,7 @@ import msgspec
 from polyarch.own_systems.feeds.feed import (
     LIFETIME,
     MOST_ROWS,
+    RESULT,
     WAITING,
     Change,
     Conflict,
@@ -189,7 +190,11 @@ class Redis(Feed):
             if place not in self.of_libraries:  # it may be older than the proof that it is a library's
                 self.copies.pop(place, None)
             self.of_libraries[place] = key
-            return [Change(self.store, job.name, job.state, "", None, "{}", False, place[0]) for job in jobs]
+            # Libraries drop old results, so no load may count them.
+            return [
+                Change(self.store, job.name, job.state, "", None, "{}", job.state == RESULT, place[0])
+                for job in jobs
+            ]
         self.of_libraries.pop(place, None)
         return [
             Change(self.store, place[1], unit, name, None, as_json(data), expires, place[0])
