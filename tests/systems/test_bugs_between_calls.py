@@ -128,6 +128,7 @@ def test_a_read_back_speaks_for_a_worker_only_if_it_needs_it(
     assert ("work unchecked" in found.text()) == unchecked
 
 
+@pytest.mark.further
 def test_a_lock_that_expires_after_a_day_is_no_better_than_one_that_stays(namespaces):
     ask = "POST /lock_for_a_day/{unique}"
     found = pa.run(

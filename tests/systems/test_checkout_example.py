@@ -16,6 +16,7 @@ def examined(folder):
     return found, {(one.kind, one.request) for one in found.findings if one.surprises}
 
 
+@pytest.mark.further
 def test_it_has_a_race_and_a_double_charge():
     found, bugs = examined(EXAMPLE)
     assert bugs == {("race", "POST /redeem/{unique}"), ("twice", "POST /pay/{unique}")}, found.text()

@@ -72,6 +72,7 @@ def test_everyday_events_show_their_bugs(twins):
     assert [bool(card.working) for card in sound.events] == [True] * 3
 
 
+@pytest.mark.further
 def test_a_polling_worker_is_stuck_and_a_later_step_meets_the_kill(twins):
     sound, _ = twins("never-reconnects")
     assert effects(sound)["POST /orders/{unique}"] == "fails"

@@ -17,6 +17,7 @@ def causes(folder, *ways):
     return {(one.part, one.fault, one.cause) for one in found.findings if not one.call}
 
 
+@pytest.mark.further
 def test_a_balancer_has_forgotten_earlier_faults_and_both_replicas_get_the_same_findings(monkeypatch):
     monkeypatch.setenv("POLYARCH_LONGEST_TIMEOUT", "2s")
     found = causes(SHOP, "crash", "pause", "partition", "deploy")

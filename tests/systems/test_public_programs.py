@@ -15,6 +15,7 @@ Examine = Callable[..., Examined]
 pytestmark = pytest.mark.systems
 
 
+@pytest.mark.further
 def test_datasette(project: Path, examine: Examine):
     with sqlite3.connect(project / "shop.db") as base:
         base.execute("CREATE TABLE products (id INTEGER PRIMARY KEY, name TEXT)")
@@ -40,6 +41,7 @@ def test_a_new_django_project(project: Path, examine: Examine, server: str):
     assert (seen.single_points, seen.round_trips) == ({"web"}, [1])
 
 
+@pytest.mark.further
 def test_json_server(project: Path, examine: Examine):
     (project / "db.json").write_text(json.dumps({"posts": [{"id": 1, "title": "one"}]}))
     (project / "Procfile").write_text("api: json-server --host 0.0.0.0 --port 3000 db.json\n")

@@ -52,6 +52,7 @@ def test_choose_says_what_must_change_first(tmp_path):
     assert not (project / "media").exists()
 
 
+@pytest.mark.further
 def test_choose_finds_the_cost_of_each_request_and_the_one_core_of_python(tmp_path):
     (tmp_path / "app.py").write_text(BUSY)
     (tmp_path / "Procfile").write_text("web: python3 app.py\n")
@@ -68,6 +69,7 @@ def test_choose_finds_the_cost_of_each_request_and_the_one_core_of_python(tmp_pa
     assert any("20 % of the journey's requests take" in remark for remark in choice.remarks)
 
 
+@pytest.mark.further
 def test_choose_does_not_blame_one_core_on_a_server_that_forks(tmp_path):
     (tmp_path / "app.py").write_text(BUSY.replace("is_loaded = False", "is_loaded = True"))
     (tmp_path / "Procfile").write_text("web: python3 app.py forks\n")

@@ -94,6 +94,7 @@ serve(answer)
 """
 
 
+@pytest.mark.further
 def test_a_cache_does_not_hide_writes_that_the_store_has_missed(project):
     (project / "web.py").write_text(CACHING)
     services = {"web": WEB, "cache": REDIS, "store": DURABLE}
@@ -178,6 +179,7 @@ def test_a_counter_that_starts_again_is_lost_and_the_remedy_is_tried(project, tm
 
 @pytest.mark.parametrize("copied", [False, True], ids=["mounted", "copied"])
 @pytest.mark.usefixtures("only_whole_parts")
+@pytest.mark.further
 def test_a_proxy_that_prolongs_an_outage_gets_a_shorter_fail_timeout(project, copied):
     site = (
         "upstream site { server web1:8000; server web2:8000; }\n"

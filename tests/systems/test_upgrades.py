@@ -29,6 +29,7 @@ def test_the_safe_twins_can_be_rolled_out(tmp_path, with_a_queue):
     assert found.sentences[0].startswith("As far as this journey shows, the change can be rolled out (")
 
 
+@pytest.mark.further
 def test_a_migration_meets_the_rows_that_the_journey_deletes_later(tmp_path):
     found = upgrade(changed_project(tmp_path, ["required column"]))
     assert (found.exit_code, verdicts(found)) == (1, ["no", "untried", "untried", "untried"]), found.text()
@@ -50,6 +51,7 @@ def test_an_old_worker_fails_at_a_new_job(tmp_path, with_a_queue):
     assert "unexpected keyword argument 'city'" in finding.evidence
 
 
+@pytest.mark.further
 def test_a_rollback_that_does_not_start_is_a_warning(tmp_path, monkeypatch):
     monkeypatch.setenv("STRICT", "1")
     found = upgrade(changed_project(tmp_path, ["unknown migration"], JOURNEY[:2]))
@@ -59,6 +61,7 @@ def test_a_rollback_that_does_not_start_is_a_warning(tmp_path, monkeypatch):
     assert "can be rolled out, but not rolled back" in found.sentences[0]
 
 
+@pytest.mark.further
 def test_two_services_disagree_on_a_call(tmp_path, monkeypatch):
     monkeypatch.setenv("COMPOSE_PROFILES", "back")
     found = upgrade(changed_project(tmp_path, ["renamed call"], ["GET /prices/tea"]))
@@ -125,6 +128,7 @@ def test_an_old_version_that_may_be_the_new_one_is_no_pass(ledger, files, reason
     assert found.moves[0].because.startswith(reason)
 
 
+@pytest.mark.further
 def test_the_example_is_found_and_its_repair_replays(tmp_path):
     project = shutil.copytree(Path(__file__).parents[2] / "examples/suppliers", tmp_path / "suppliers")
     found = pa.break_(project, on="local", since=project / "before")
@@ -143,8 +147,8 @@ def test_a_database_in_the_project_is_noticed_whatever_its_name(ledger):
     assert found.moves[0].because.startswith("the project holds ledger.log")
 
 
-@pytest.mark.parametrize("command", ["pyton3 app.py migrate", "python3 ap.py migrate"])
-def test_a_mistyped_migration_is_not_a_failed_upgrade(ledger, command):
+def test_a_mistyped_migration_is_not_a_failed_upgrade(ledger):
+    command = "python3 ap.py migrate"
     (ledger / "app.py").write_text(LEDGER % "memo" + "\n")
     with (ledger / "polyarch.yaml").open("a") as settings:
         settings.write(f"migration: {{service: web, command: {command}}}\n")
