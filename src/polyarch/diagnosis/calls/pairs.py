@@ -259,11 +259,7 @@ def points_of(pair: Pair, *, quick: bool) -> list[Call]:
     """The calls before which the first request is held, the likeliest first."""
     usual = pair.first.usual
     calls = [call for call, timed in usual.calls.items() if timed.asked and call.caller not in usual.workers]
-    if not calls and pair.second:  # a message, whose consumer may take the next one while it is held
-        asked = [call for call, timed in usual.calls.items() if timed.asked]
-        stored = [call for call in usual.writes if any(usual.may_touch(call, p) for p in usual.stored.places)]
-        calls = [call for call in asked if call.callee not in usual.brokers] or stored
-    if pair.holds_worker:
+    if pair.holds_worker or (pair.second and not calls):  # a message has only the calls of its consumer
         own = (call for call in usual.writes if call.caller in usual.workers)
         lasting = [call for call in own if any(usual.may_touch(call, one) for one in usual.effect.places)]
         return [*dict.fromkeys([*lasting[:1], *lasting[-1:]])]  # its first write may only claim the job
