@@ -2,6 +2,7 @@
 
 import json
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from polyarch.diagnosis.calls.between_services import calls_for
 from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.checkers import overtaking
 from polyarch.diagnosis.checkers.work import judge
+from polyarch.diagnosis.kinds import late_jobs
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.record import Diagnosis, Finding, Hop
 from polyarch.diagnosis.usual.requests import Usual
@@ -117,6 +119,17 @@ def test_a_queue_is_blocked_only_if_the_next_job_changes_nothing():
     assert overtaking.lacks_the_next_job(places, without, without)
     assert not overtaking.lacks_the_next_job(places, without, with_it)
     assert not overtaking.lacks_the_next_job(places, without, seen(*JOB, status="404"))
+
+
+def test_a_job_that_could_not_be_held_is_not_cleared(monkeypatch):
+    job, pair = usual(*JOB, changes=label("red")), mock.Mock()
+    pair.first.usual, pair.first.name, pair.sent = job, "POST /", [SimpleNamespace(request=pair.first)]
+    monkeypatch.setattr(late_jobs, "points_of", lambda *_, **__: job.writes[1:2])
+    steps = late_jobs._overtake(SimpleNamespace(scope=SimpleNamespace(parts=()), writes=()), pair)
+    next(steps)
+    steps.send(job)
+    (gap,) = steps.send(replace(seen(*JOB), hit=False)).gaps
+    assert (gap.request, gap.kinds) == ("POST /", ("race",))
 
 
 def record(**calls):

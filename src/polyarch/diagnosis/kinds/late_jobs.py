@@ -90,6 +90,8 @@ def _overtake(notes: Notes, pair: Pair) -> Steps[Ending]:
     for call in points:
         plan = _held(pair, pair.sent, call)
         seen = yield from Observe(plan, lambda seen: _BRIEF * is_open(seen))
+        if not any(timed.struck for timed in seen.calls):
+            yield Doubt(undecided(notes, pair, "its job could not be held"))
         if seen.is_valid and in_order.has_queued(seen):
             found = yield from _if_it_blocks(notes, pair, call, in_order, seen)
         elif overtaking.undone(contested, seen):
