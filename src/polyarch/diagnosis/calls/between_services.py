@@ -64,7 +64,7 @@ def _is_a_program(usual: Usual, service: str) -> bool:
 
 
 def _is_between_programs(usual: Usual, call: Call) -> bool:
-    """A web server in front is a product, so the application behind it is no back service."""
+    """A web server in front is a product, so the application behind it does not count as a back service."""
     are_own = _is_a_program(usual, call.caller) and _is_a_program(usual, call.callee)
     return are_own and call.caller != call.callee and call.name != MAIL
 
@@ -75,7 +75,7 @@ def _goes_to_a_service(usual: Usual, call: Call) -> bool:
 
 
 def _sends_a_message(usual: Usual, call: Call) -> bool:
-    """Of a sender's calls to a broker, the first stands for all.  An acknowledgement is no message."""
+    """Only a sender's first call to a broker counts.  A worker's acknowledgements do not."""
     if call.name == MAIL:
         return not usual.is_ignored(call)
     is_a_broker = call.callee in usual.brokers and usual.context.products.get(call.callee) not in _DATABASES

@@ -1,4 +1,4 @@
-"""The results that a job library stores.  They are no work of the application, unless there is no other."""
+"""The results that a job library stores.  They count as work only if the jobs do nothing else."""
 
 from __future__ import annotations
 

@@ -19,6 +19,7 @@ from polyarch.own_systems.workload.messages.protocol import (
 )
 from polyarch.runtimes.links.call_names import ENQUEUE, SESSION, without_values
 from polyarch.runtimes.links.protocols.amqp import Amqp as Decoder
+from polyarch.runtimes.links.protocols.amqp import short_string
 
 _PREFACE, _END = b"AMQP\0\0\x09\x01", b"\xce"
 _METHOD, _CONTENT, _BODY, _HEADER = 1, 2, 3, 7
@@ -56,10 +57,10 @@ class Amqp(Protocol):
     def _completed_by(self, kind: int, channel: int, content: bytes) -> Request | None:
         method = struct.unpack("!HH", content[:4]) if kind == _METHOD else None
         if method == _START_OK:
-            mechanism, rest = _text(content[8 + int.from_bytes(content[4:8]) :])
+            mechanism, rest = short_string(content[8 + int.from_bytes(content[4:8]) :])
             login = _login(mechanism, rest[4 : 4 + int.from_bytes(rest[:4])])
             self._headers |= {} if login == _GUEST else {"authorization": basic(":".join(login))}
-        elif method == _OPEN and (host := _text(content[4:])[0]) != "/":
+        elif method == _OPEN and (host := short_string(content[4:])[0]) != "/":
             self._headers[_HOST] = quote(host)
         elif method == _PUBLISH:
             self._begun[channel] = [content]
@@ -70,8 +71,8 @@ class Amqp(Protocol):
         return None
 
     def _message(self, publish: bytes, header: bytes, *pieces: bytes) -> Request | None:
-        exchange, rest = _text(publish[6:])
-        key, body = _text(rest)[0], b"".join(pieces)
+        exchange, rest = short_string(publish[6:])
+        key, body = short_string(rest)[0], b"".join(pieces)
         name = Decoder().request(_frame(_METHOD, 1, publish) + header + body, True) or SESSION
         if name == SESSION:
             return None
@@ -88,7 +89,9 @@ class Amqp(Protocol):
             frame = await reader.readexactly(int.from_bytes((await reader.readexactly(_HEADER))[3:]) + 1)
             method = struct.unpack("!HH", frame[:4])
             if method in (_CLOSE, _CLOSE_CHANNEL, _NACK):
-                raise PermissionError("it was not confirmed" if method == _NACK else _text(frame[6:])[0])
+                raise PermissionError(
+                    "it was not confirmed" if method == _NACK else short_string(frame[6:])[0]
+                )
             return frame[4:-1]
 
         def call(channel: int, method: tuple[int, int], fields: bytes) -> bytes:
@@ -132,7 +135,7 @@ def _login(mechanism: str, secret: bytes) -> tuple[str, str]:
         return user, password
     table = {}
     while mechanism == "AMQPLAIN" and secret:
-        name, rest = _text(secret)
+        name, rest = short_string(secret)
         end = 5 + int.from_bytes(rest[1:5])
         table[name], secret = rest[5:end].decode(), rest[end:]
     return table.get("LOGIN", _GUEST[0]), table.get("PASSWORD", _GUEST[1])
@@ -144,8 +147,3 @@ def _frame(kind: int, channel: int, content: bytes) -> bytes:
 
 def _short(text: str) -> bytes:
     return bytes([len(text.encode())]) + text.encode()
-
-
-def _text(fields: bytes) -> tuple[str, bytes]:
-    """A short string, and what follows it."""
-    return fields[1 : 1 + fields[0]].decode(errors="replace"), fields[1 + fields[0] :]

@@ -89,7 +89,7 @@ class _Frames:
 
 
 class Grpc(Protocol):
-    """A call with a stream of messages in either direction is no step."""
+    """Calls that stream messages in either direction do not become steps."""
 
     method = "GRPC"
 

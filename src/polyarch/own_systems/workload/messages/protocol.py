@@ -22,7 +22,7 @@ class Cut(NamedTuple):
     data: bytes
     message: Request | None = None
     answer: asyncio.Future[Response | None] | None = None
-    """Its result is None if the message turns out to be no step.  Without it, no answer is awaited."""
+    """Its result is None if the message turns out not to be a step.  Without it, no answer is awaited."""
 
 
 class Protocol:

@@ -46,7 +46,7 @@ class Redis(Protocol):
     def sent(self, data: bytes) -> Iterator[Cut]:
         size = commands_in(rest := self._rest + data)[1]
         if rest[size : size + 1] not in (b"", b"*"):
-            raise ValueError("this is no command")
+            raise ValueError("this is not a Redis command")
         self._rest = rest[size:]
         for command in commands_in(rest[:size])[0]:
             message = self._message(self._completed_by(command))
@@ -109,7 +109,7 @@ class Redis(Protocol):
 
 
 def only_stores(step: Request) -> bool:
-    """Whether a test has put data into Redis that is no message for anybody."""
+    """Whether a test has only stored data in Redis, without sending a message."""
     return step.method == Redis.method and step.target.split("/")[1].lower() not in _MESSAGES
 
 

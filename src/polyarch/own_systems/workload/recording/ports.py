@@ -38,7 +38,7 @@ class Ports:
     """The messages join the requests of a relay."""
 
     def __init__(self, relay: Relay, between_steps: Callable[[], Awaitable[None]]) -> None:
-        """``between_steps``: ends the latest step, so that a write which is no step belongs to none."""
+        """``between_steps``: ends the latest step, so that an unrecorded write is not counted in it."""
         self.relay, self.between_steps = relay, between_steps
         self.unrecorded: set[str] = set()
         """The services that have got such writes."""

@@ -69,22 +69,22 @@ class Amqp(Framed):
             return
         channel, fields = self.channels.setdefault(data[1:3], _Channel()), data[11:]
         if method == _OPEN:
-            self.host = _text(fields)[0]
+            self.host = short_string(fields)[0]
         elif method in (_CLOSE_CHANNEL, _RECOVER):
             channel.delivered.clear()
         elif method == _CONSUME:
-            queue, rest = _text(fields[2:])
-            tag, flags = _text(rest)
+            queue, rest = short_string(fields[2:])
+            tag, flags = short_string(rest)
             channel.asked = channel.consumers[tag] = "" if flags[0] & 2 else queue
         elif method == _CONSUME_OK:  # the broker may have chosen the tag
-            channel.consumers.setdefault(_text(fields)[0], channel.asked)
+            channel.consumers.setdefault(short_string(fields)[0], channel.asked)
         elif method == _GET:
-            queue, flags = _text(fields[2:])
+            queue, flags = short_string(fields[2:])
             channel.asked = "" if flags[0] & 1 else queue
         elif method == _GET_OK and channel.asked:
             channel.delivered[int.from_bytes(fields[:8])] = channel.asked
         elif method == _DELIVER:
-            tag, rest = _text(fields)
+            tag, rest = short_string(fields)
             if queue := channel.consumers.get(tag, ""):
                 channel.delivered[int.from_bytes(rest[:8])] = queue
         elif from_client and method in (_ACK, _REJECT, _NACK):
@@ -107,6 +107,6 @@ def _method(frame: bytes) -> tuple[int, int] | None:
     return (int.from_bytes(frame[7:9]), int.from_bytes(frame[9:11])) if frame[:1] == b"\x01" else None
 
 
-def _text(fields: bytes) -> tuple[str, bytes]:
+def short_string(fields: bytes) -> tuple[str, bytes]:
     """A short string, and what follows it."""
     return fields[1 : 1 + fields[0]].decode(errors="replace"), fields[1 + fields[0] :]
