@@ -11,7 +11,6 @@ repeated at most twice.  A violation counts even if it does not happen again.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import secrets
@@ -41,6 +40,7 @@ from polyarch.core import Verdict
 from polyarch.experiment.results.files import write_file
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.faults.kinds import FAULTS
+from polyarch.runtimes.local.runner import Runner
 
 _OUTAGE = 0.5
 """Seconds without a write that count as a failover, if the leader is unknown."""
@@ -128,7 +128,7 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         self.progress("starting the store", 0, None)
         store, record = running(self.subject), None
         try:
-            with asyncio.Runner() as self.runner, contextlib.ExitStack() as stack:
+            with Runner() as self.runner, contextlib.ExitStack() as stack:
                 self.cluster = self.runner.run(store.__aenter__())
                 stack.push(lambda *raised: self.runner.run(store.__aexit__(*raised)))
                 self.subject = self.cluster.subject  # some of its services may have turned out to be tasks

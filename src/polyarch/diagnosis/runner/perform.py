@@ -96,14 +96,7 @@ class VisitRunner:
     ) -> Observation:
         """It begins and ends with a working system."""
         self.performed += bool(plan.aims)
-        observed: list[Observation] = []
-
-        async def run(x: Experimenter) -> None:
-            # Not returned: asyncio's runner in Python 3.11 would format it twice, with all of its rows.
-            observed.append(await self._single(x, plan, patience, sequel))
-
-        self.trial.perform(run)
-        return observed[0]
+        return self.trial.perform(lambda x: self._single(x, plan, patience, sequel))
 
     async def _single(self, x: Experimenter, plan: Plan, patience: Patience, sequel: Sequel) -> Observation:
         return await self.origin.observe(x, plan, patience, sequel)

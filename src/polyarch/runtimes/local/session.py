@@ -36,6 +36,7 @@ from polyarch.runtimes.local.env import LocalEnv
 from polyarch.runtimes.local.machine import Machine
 from polyarch.runtimes.local.pools import Pools
 from polyarch.runtimes.local.process import LocalProcess, loop_factory
+from polyarch.runtimes.local.runner import Runner
 from polyarch.runtimes.local.template import Preparation
 from polyarch.runtimes.supervise.isolation import NotIsolated
 from polyarch.runtimes.supervise.ports import port_trouble
@@ -103,7 +104,7 @@ class LocalSession(Session):
         # Only on Linux can the janitor adopt the starter's forks.
         if sys.platform == "linux" and placement.isolation == "none":
             self.home.launch()  # their imports overlap with that of the event loop
-        self._runner = asyncio.Runner(loop_factory=loop_factory())
+        self._runner = Runner(loop_factory())
         self._closed = False
         self._performing: asyncio.Task[Any] | None = None
         self._runner.get_loop().set_exception_handler(self._heard)
