@@ -5,6 +5,8 @@
 2. **Chord.**  Lookups on a converged ring, relayed hop by hop through the catalogue's own `chord.py`,
    1,000 in flight from one driver node; questions and answers both travel back through every hop.
 3. **Options**: what other latencies, the trace hash, the detailed engine and an observer cost on 1,000 pairs.
+   Constant latencies are cheapest, because all pairs then run in step: their events need no sorting, and
+   visit memory in order.
 4. **Check**: random schedules of `polyarch check raft kv`.
 
 All of it runs on the Python kernel, and on the compiled one if `make fast` has made it.  TARGETS compares
