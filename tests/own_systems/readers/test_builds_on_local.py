@@ -79,3 +79,15 @@ def test_an_older_postgresql_is_taken_for_its_extensions(read, tmp_path, monkeyp
     assert "PostgreSQL lacks uuid-ossp" in omissions(found, 'extension "uuid-ossp" is not available')
     found = read({"migrations/1.sql": 'CREATE EXTENSION IF NOT EXISTS "uuid-ossp";'}, **database)
     assert found.services[0].command[0] == f"{older}/postgres"
+
+
+@pytest.mark.parametrize("folder", ["", "/app"])
+@pytest.mark.parametrize("source", ["target/*.txt", "--from=builder /src/target/*.txt"])
+@pytest.mark.parametrize("command", ['["cat", "app.txt"]', "cat ./app.txt"])
+def test_a_command_finds_a_file_that_the_build_renames(read, tmp_path, folder, source, command):
+    text = f"{BUILDER}FROM debian\n{folder and f'WORKDIR {folder}'}\nCOPY {source} app.txt\nCMD {command}"
+    (web,) = read({"web/Dockerfile": text, "web/target/shop-1.txt": ""}).services
+    assert " ".join(web.command).endswith(f"cat {folder}/app.txt")
+    assert {one.target: one.source for one in web.volumes} == {
+        f"{folder}/app.txt": str(tmp_path / "web/target/shop-1.txt")
+    }

@@ -111,3 +111,9 @@ def test_a_kubernetes_manifest_is_named(tmp_path, engine):
     assert is_system_file(file)
     with pytest.raises(ValueError, match=r"is a Kubernetes manifest.*give it a Compose file"):
         described(str(file), engine)
+
+
+def test_a_side_tool_is_left_out_although_a_shell_starts_it(project) -> None:
+    tool = "{image: 'docker.redpanda.com/redpandadata/console:v2', entrypoint: sh, command: -c 'a; /app/b'}"
+    found = project.read(f"services:\n  topics: {tool}\n  web: {{command: node}}\n")
+    assert [service.name for service in found.services] == ["web"]

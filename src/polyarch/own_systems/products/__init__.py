@@ -12,8 +12,10 @@ __all__ = ["is_side_tool", "short_name"]
 _SIDE_TOOLS = {
     "adminer", "cadvisor", "dozzle", "flower", "grafana", "kafdrop", "kafka-ui", "kibana", "mongo-express",
     "node-exporter", "pgadmin4", "pgweb", "phpmyadmin", "portainer", "portainer-ce", "redis-commander",
-    "redisinsight", "visualizer", "watchtower",
+    "redisinsight", "visualizer", "watchtower", "akhq", "kowl", "cp-enterprise-control-center",
 }  # fmt: skip
+_CONSOLES = ("redpandadata/console", "vectorized/console", "conduktor/conduktor-console")
+"""Side tools whose last name says too little."""
 
 
 def short_name(name: str) -> str:
@@ -23,4 +25,4 @@ def short_name(name: str) -> str:
 
 def is_side_tool(image: str) -> bool:
     """Whether an image is a dashboard or an admin page, which users' requests do not need."""
-    return short_name(image) in _SIDE_TOOLS
+    return short_name(image) in _SIDE_TOOLS or any(name in image for name in _CONSOLES)

@@ -8,7 +8,7 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -43,6 +43,18 @@ def is_written_for(folder: Path, other: Path, words: Iterable[str]) -> bool:
         if has and not has_too:
             return True
     return False
+
+
+def with_paths(words: Iterable[str], inside: str, folder: Path, mounts: Collection[str]) -> tuple[str, ...]:
+    """A command for the image's folder ``inside`` that starts in another ``folder``.  A file that only the
+    image has there, as after ``COPY target/*.jar app.jar``, gets its full path."""
+
+    def placed(name: re.Match[str]) -> str:
+        path = os.path.normpath(os.path.join(inside, name[0]))
+        is_moved = path in mounts and "." in name[0] and not os.path.exists(folder / name[0])
+        return path if is_moved else name[0]
+
+    return tuple(re.sub(r"(?<![^\s=])[\w.][\w./-]*(?![^\s;])", placed, word) for word in words)
 
 
 def search_path(folders: Iterable[Path], environment: Mapping[str, str]) -> str:

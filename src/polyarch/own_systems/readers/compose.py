@@ -16,7 +16,7 @@ from polyarch.core.limits import DOCKERFILE
 from polyarch.core.listing import items_of, listed
 from polyarch.own_systems.description import Description, Health, Inspection, Service, Volume
 from polyarch.own_systems.products import is_side_tool
-from polyarch.own_systems.readers.commands import Start, is_written_for, search_path, split
+from polyarch.own_systems.readers.commands import Start, is_written_for, search_path, split, with_paths
 from polyarch.own_systems.readers.compose_fields import (
     aliases_of,
     check_name,
@@ -113,7 +113,9 @@ class _Project:
             with self._collected():
                 made.append(self._service(name, service, services.at(name)))
             is_spare = name not in (*needed, front) and len(self.active) > 1
-            if self.wrong[before:] and is_spare and is_side_tool(as_text(service.get("image"))):
+            # Its own entry point may be a shell, which this machine has, unlike the image's program.
+            cannot_run = self.wrong[before:] or "entrypoint" in service
+            if cannot_run and is_spare and is_side_tool(as_text(service.get("image"))):
                 del self.wrong[before:], self.active[name]
                 made = [one for one in made if one.name != name]
                 self.notes.add(
@@ -242,6 +244,9 @@ class _Project:
             mounts=dict.fromkeys((*defaults.volumes, *image.volumes), False) | _lasting(mounts, told),
         )
         folder = self._folder(name, told, image, mounts, words)
+        inside = as_text(told.get("working_dir")) or image.folder or "/"
+        if inside != folder and "build" in told:
+            words = with_paths(words, inside, Path(folder), mounts)
         here = image.files.find(folder) or Path(folder)
         search = search_path((here, self.root), self.environment)
         own = environment.pop("PATH", "").split(os.pathsep)

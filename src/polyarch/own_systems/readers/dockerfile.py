@@ -272,8 +272,10 @@ class _Reader:
             elif origin is not None:
                 found = origin.files.where(os.path.join(origin.folder or "/", pattern))
                 if found is not None and found.name not in _PACKAGES:
-                    _place(image, into, is_folder, found)
-                    if not glob.glob(str(found)):
+                    matches = [Path(match) for match in sorted(glob.glob(str(found)))]
+                    for source in matches or [found]:
+                        _place(image, into, is_folder, source)
+                    if not matches:
                         is_file = is_folder and found.suffix
                         image.unbuilt[os.path.join(into, found.name) if is_file else into] = (
                             f"{found}, which does not exist: run {origin.builds or 'its build'}"
