@@ -109,3 +109,16 @@ def test_a_connected_worker_need_not_open_its_published_port(here: Here) -> None
     assert here.run(start_all(lab))["worker"].ports == ()
     assert "compose.yaml:6: worker does not listen on port 81" in lab.limits
     here.run(lab.close())
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("namespaces")
+def test_a_service_that_still_computes_gets_more_time_to_open_its_port(here: Here) -> None:
+    starts = (
+        "import socket, time\nend = time.monotonic() + 7\nwhile time.monotonic() < end: pass\n"
+        "door = socket.create_server(('', 81))\ntime.sleep(99)"
+    )
+    slow = script("slow", starts, start_seconds=5, **at(5, ports=True))
+    lab = here.open("computing", replace(slow, ports=(81,), published=(81,)))
+    assert here.run(start_all(lab))["slow"].ports == (81,)
+    here.run(lab.close())

@@ -19,6 +19,7 @@ import psutil
 
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.logs import cause_in, complains
+from polyarch.own_systems.sandbox.allowance import Allowance
 from polyarch.own_systems.sandbox.messages import Ended, State
 from polyarch.own_systems.sandbox.networks import Ports
 from polyarch.own_systems.sandbox.obstacles import keep_log_files
@@ -241,7 +242,8 @@ class Instance:
         first = last = quiet_since = measured = began
         seen: Ports = {}
         worked = 0
-        while (now := time.monotonic()) - began < self.service.start_seconds:
+        allowance = Allowance(self.service.start_seconds)
+        while (now := time.monotonic()) - began < allowance.seconds:
             if self.status is not None:
                 if (completes and not self.status) or self.is_done:
                     return
@@ -264,13 +266,13 @@ class Instance:
                 if (ticks := self._worked()) > worked + TICKS * 0.01:
                     quiet_since = now
                 worked = ticks
+                if self.must_listen:
+                    allowance.note(now - began, ticks / TICKS)
             waits = not self.ports and now - quiet_since > (QUIET if self._seems_a_worker() else ALONE)
             if not self.ports and not waits and now - began > (QUIET if self.is_worker else ALONE):
                 waits = self.network.is_connected()  # it is already working
             if self.must_listen:
-                has_rested = (
-                    now - quiet_since > UNUSED_PORT or now - began > self.service.start_seconds - QUIET
-                )
+                has_rested = now - quiet_since > UNUSED_PORT or now - began > allowance.seconds - QUIET
                 is_known = self.is_worker and now - began > QUIET
                 waits = not self.ports and not self.service.what and (has_rested or is_known)
                 waits = waits and self.network.is_connected()
@@ -279,7 +281,7 @@ class Instance:
                 self.ready, self.ready_at, self.is_worker = True, now, not self.ports
                 return
             await asyncio.sleep(min(LOOK + 0.05 * (now - began), 0.1))
-        late = f"after {self.service.start_seconds:g} s"
+        late = f"after {allowance.seconds:g} s"
         if completes:
             raise self._obstacle("", f"has not finished {late}")
         if self.must_listen and not self.ports:
