@@ -1,6 +1,6 @@
 """How many publicly reported bugs ``polyarch break`` finds: those of ``tests/corpus/reports``.
 
-    python benchmarks/reports.py [--half seen|unseen|both] [--only NAME ...] [--jobs N] [--keep DIR]
+    python benchmarks/reports.py [--half seen|unseen|both|services] [--only NAME ...] [--jobs N] [--keep DIR]
 
 A bug is found if the run fails with a finding of a fitting kind, at the bug's requests or tables.  Otherwise
 it is falsely cleared, unless the run leaves the target of such a kind untested.  A twin is blamed by any
@@ -31,6 +31,7 @@ sys.path.append(str(CORPUS))
 import kit  # noqa: E402
 
 FAILING = ("race", "twice", "partial", "lost")
+MONOLITHS = 40
 JOURNEY = "python3 -c 'import app, kit; app.journey(kit.User())'"
 SERVERS = {
     "postgres": ("postgres:16", 5432, "/var/lib/postgresql/data", {"POSTGRES_HOST_AUTH_METHOD": "trust"}),
@@ -42,6 +43,7 @@ SERVERS = {
     ),
     "mongo": ("mongo:7", 27017, "/data/db", {}),
     "redis": ("redis:7", 6379, "/data", {}),
+    "broker": ("redis:7", 6379, "/data", {}),
 }
 
 
@@ -64,6 +66,12 @@ def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
             (folder / "schema.sql").write_text(store.schema)
             volumes.append("./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro")
         services[store.name] = {"image": image, "environment": settings, "volumes": volumes}
+        if store.name == "broker":
+            services[store.name]["command"] = "redis-server --appendonly yes --appendfsync always"
+    ports = {"web": 8000}
+    for service in kit.SERVICES:
+        port = ports.setdefault(service.name, 8000 + len(ports))
+        variables[f"{service.name.upper()}_URL"] = f"http://{service.name}:{port}"
     program = {
         "image": "python:3-slim",
         "working_dir": "/app",
@@ -76,7 +84,13 @@ def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
         "command": "python3 -c 'import app, kit; kit.serve()'",
         "ports": ["127.0.0.1:8000:8000"],
     }
-    if kit.TIMERS:
+    for name, port in ports.items():
+        if name != "web":
+            services[name] = program | {
+                "command": f"python3 -c 'import app, kit; kit.serve({port})'",
+                "expose": [port],
+            }
+    if kit.TIMERS or kit.CONSUMERS:
         services["worker"] = program | {
             "command": "python3 -c 'import app, kit; kit.work()'",
             "deploy": {"replicas": report.workers},
@@ -109,7 +123,9 @@ def describes(finding: dict[str, Any], report: kit.Report) -> bool:
 
 
 def measure(folder: Path, report: kit.Report, fixed: bool) -> str:
-    kinds = FAILING if fixed else report.kinds
+    kinds = report.kinds
+    if fixed:
+        kinds = FAILING + ("stuck",) * (report.position > MONOLITHS)
     code, record = run(folder, *(f"--expect={kind}=0" for kind in kinds))
     if not record:
         outcome = "did not run"
@@ -137,7 +153,7 @@ def totals(results: list[dict[str, str]]) -> list[str]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--half", choices=["seen", "unseen", "both"], default="seen")
+    parser.add_argument("--half", choices=["seen", "unseen", "both", "services"], default="seen")
     parser.add_argument("--only", nargs="+", metavar="NAME", default=[""], help="parts of the files' names")
     parser.add_argument("--jobs", type=positive, default=1, help="how many runs at once")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the projects and their output there")

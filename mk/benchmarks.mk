@@ -27,7 +27,7 @@ languages: install ## Nodes in eight runtimes; hours, or minutes with REPEATS=10
 
 # Needs MariaDB, MongoDB and Redis on the PATH.
 HALF ?= seen
-bench-reports: install ## Publicly reported bugs and their twins; HALF=unseen or both
+bench-reports: install ## Publicly reported bugs and their twins; HALF=unseen, both or services
 	mkdir -p out/benchmarks
 	PATH="$$PATH:/usr/sbin" $(BIN)/python benchmarks/reports.py --half $(HALF) --json out/benchmarks/reports.json
 

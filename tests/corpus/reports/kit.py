@@ -1,4 +1,4 @@
-"""What the applications share: a web server, timers, clients of the stores, and a user.
+"""What the applications share: a web server, timers, queues, clients of stores and services, and a user.
 
 In a project, the application is ``app.py``, and ``python -c 'import app, kit; kit.serve()'`` serves it.
 """
@@ -12,7 +12,7 @@ import sqlite3
 import threading
 import time
 import traceback
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import cached_property
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -22,7 +22,12 @@ from urllib.request import Request, urlopen
 FIXED = bool(os.environ.get("FIXED"))
 """Whether this is the corrected twin."""
 LONG_POLL = 1
-ROUTES, TIMERS, STORES = [], [], []
+ROUTES, TIMERS, STORES, CONSUMERS, SERVICES = [], [], [], [], []
+MEMORY = {}
+"""What a program keeps only until it ends."""
+OUTBOX = "CREATE TABLE outbox (id serial PRIMARY KEY, queue text, body text);"
+REDELIVER_AFTER_MS = 3000
+"""Real queues wait for minutes.  This is longer than any job here takes."""
 KINDS = {
     "overlap": ("race",),
     "repeat": ("twice", "race"),
@@ -51,6 +56,10 @@ class Report:
 
 def before_call():
     """The proofs replace this, to hold or crash the caller."""
+
+
+def on_sent(send_again):
+    """The proofs replace this, to deliver a message's copy later."""
 
 
 def now():
@@ -191,6 +200,88 @@ class Redis(Client):
         return redis.Redis(**self.address, decode_responses=True, socket_timeout=10)
 
 
+class Broker(Redis):
+    """Queues in a Redis of their own.  With an ``outbox``, sending is part of that database's transaction."""
+
+    def __init__(self, outbox=None):
+        super().__init__()
+        self.outbox, self.lists = outbox, set()
+        every(1, wanted=outbox)(self.relay)
+
+    def send(self, queue, **message):
+        if self.outbox:
+            self.outbox("INSERT INTO outbox (queue, body) VALUES (?, ?)", queue, json.dumps(message))
+        else:
+            self.publish(queue, json.dumps(message))
+
+    def relay(self):
+        for row, queue, body in self.outbox("SELECT id, queue, body FROM outbox ORDER BY id"):
+            self.publish(queue, body)
+            self.outbox("DELETE FROM outbox WHERE id = ?", row)
+
+    def publish(self, queue, body):
+        if queue in self.lists:
+            self.lpush(queue, body)
+        else:
+            self.xadd(queue, {"body": body})
+        on_sent(lambda: self.publish(queue, body))
+
+    def consumer(self, queue, acknowledges=True):
+        """A stream delivers a message until its handler has succeeded.  Otherwise a list delivers it once."""
+
+        def register(handler):
+            take = self.take_from_stream if acknowledges else self.take_from_list
+            CONSUMERS.append(lambda: take(queue, handler))
+            return handler
+
+        if not acknowledges:
+            self.lists.add(queue)
+        return register
+
+    def take_from_list(self, queue, handler):
+        if taken := self.brpop(queue, LONG_POLL):
+            handler(**json.loads(taken[1]))
+
+    def take_from_stream(self, queue, handler):
+        import redis
+
+        try:
+            entries = self.xautoclaim(queue, "workers", "worker", REDELIVER_AFTER_MS, count=1)[1]
+        except redis.ResponseError:  # the group does not exist yet
+            with suppress(redis.ResponseError):
+                self.xgroup_create(queue, "workers", "0", mkstream=True)
+            entries = []
+        if not entries:
+            streams = self.xreadgroup("workers", "worker", {queue: ">"}, count=1, block=int(LONG_POLL * 1000))
+            entries = streams[0][1] if streams else []
+        for entry, fields in entries:
+            handler(**json.loads(fields["body"]))
+            self.xack(queue, "workers", entry)
+
+
+class Service:
+    """Calls a service over HTTP.  All run the same file, but only ``web`` is open to the user."""
+
+    def __init__(self, name, timeout=10, attempts=1):
+        self.name, self.timeout, self.attempts = name, timeout, attempts
+        SERVICES.append(self)
+
+    def __call__(self, line, **body):
+        for _ in range(self.attempts - 1):
+            with suppress(OSError):
+                return call(self, line, body)
+        return call(self, line, body)
+
+
+def call(service, line, body):
+    method, path = line.split()
+    data = None if method == "GET" else json.dumps(body).encode()
+    url = os.environ[f"{service.name.upper()}_URL"] + path
+    request = Request(url, data, {"Content-Type": "application/json"}, method=method)
+    with urlopen(request, timeout=service.timeout) as answer:
+        return json.load(answer)
+
+
 def route(line):
     """The handler gets each ``*`` of the path, and the body's fields.  It returns a status or a dict."""
 
@@ -247,12 +338,12 @@ class Handler(BaseHTTPRequestHandler):
     do_POST = do_PUT = do_PATCH = do_GET
 
 
-def serve():
+def serve(port=8000):
     for store in STORES:
         if isinstance(store, Sqlite):
             attempt(store.create)
     ThreadingHTTPServer.request_queue_size = 128
-    ThreadingHTTPServer(("127.0.0.1", 8000), Handler).serve_forever()
+    ThreadingHTTPServer(("127.0.0.1", port), Handler).serve_forever()
 
 
 def work():
@@ -261,11 +352,24 @@ def work():
             time.sleep(seconds - time.time() % seconds)
             attempt(timer)
 
+    def consume(take):
+        while True:
+            if attempt(take)[0] != 200:
+                time.sleep(0.2)  # the broker may be down
+
     threads = [threading.Thread(target=repeat, args=timer) for timer in TIMERS]
+    threads += [threading.Thread(target=consume, args=(take,)) for take in CONSUMERS]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
+
+
+def run_worker_once():
+    for _, timer in TIMERS:
+        timer()
+    for take in CONSUMERS:
+        take()
 
 
 class Refused(Exception):
@@ -307,7 +411,7 @@ def load(file, fixed):
     """The names that an application defines.  It replaces the one that was loaded before."""
     global FIXED
     FIXED = fixed
-    for registered in ROUTES, TIMERS, STORES:
+    for registered in ROUTES, TIMERS, STORES, CONSUMERS, SERVICES:
         registered.clear()
     names = {}
     exec(compile(file.read_text(), file, "exec"), names)

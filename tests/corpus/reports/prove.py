@@ -9,6 +9,7 @@ in turn, and after the timers have run, the application's ``is_right`` judges th
 import io
 import itertools
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -34,6 +35,7 @@ class Trial(kit.User):
     crash: the request or timer dies, and the user gives up.  retry: the user tries again instead.
     again: each request is sent twice.  double: the request or timer is held while its copy runs.
     clash: the application's own scenario, for different actors.
+    error: one call fails, and its caller lives on.  late: a message or call arrives again at the end.
     """
 
     def __init__(self, mode, point):
@@ -42,6 +44,18 @@ class Trial(kit.User):
         self.clock, self.sent = time.time(), {}
         kit.before_call, kit.outside, kit.now = self.before_call, self.outside, lambda: self.clock
         kit.later, kit.LONG_POLL = lambda work: work(), 0.002
+        self.copies = []
+        kit.call, kit.on_sent, kit.REDELIVER_AFTER_MS = self.call, self.copies.append, 0
+        kit.MEMORY.clear()
+
+    def call(self, service, line, body):
+        self.before_call()
+        self.copies.append(lambda: kit.dispatch(line, body))
+        status, answer = kit.attempt(lambda: kit.dispatch(line, body))
+        self.before_call()  # the answer can be lost too
+        if status != 200:
+            raise ConnectionError(f"{service.name} answered {status}")
+        return answer
 
     def outside(self, url, body, key=None):
         self.before_call()
@@ -53,14 +67,18 @@ class Trial(kit.User):
         self.left -= 1
         if self.left == 0:
             if self.mode in ("crash", "retry"):
+                kit.MEMORY.clear()
                 raise Crash
+            if self.mode == "error":
+                self.rival = None
+                raise ConnectionError
             self.thread = threading.Thread(target=self.attempt, args=(self.rival,))
             self.thread.start()
             self.thread.join(0.5)  # it may be waiting for our lock
 
     def attempt(self, work):
         status, answer = kit.attempt(work)
-        self.failed |= status >= 500
+        self.failed |= status >= 500 and self.mode != "error"
         return status, answer
 
     def overlap(self, work, rival):
@@ -77,12 +95,14 @@ class Trial(kit.User):
     def act(self, work):
         if self.mode == "again":
             self.attempt(work)
-        if self.mode in ("plain", "again", "clash"):
+        if self.mode in ("plain", "again", "clash", "late"):
             return self.attempt(work)
         try:
             return self.overlap(work, work)
         except Crash:
             return self.attempt(work) if self.mode == "retry" else (502, {})
+        except ConnectionError:  # after the last call
+            return 502, {}
 
     def send(self, line, body):
         return self.act(lambda: kit.dispatch(line, body))
@@ -91,6 +111,15 @@ class Trial(kit.User):
         self.clock += 60
         for _, timer in kit.TIMERS:
             self.act(timer)
+        for take in kit.CONSUMERS:
+            self.act(take)
+
+    def deliver_late(self):
+        """Deliver the copy that this trial's point names."""
+        copies = list(self.copies)
+        if self.left <= len(copies):
+            self.attempt(copies[self.left - 1])
+        self.left -= len(copies)
 
     def passes(self, app):
         try:
@@ -101,6 +130,8 @@ class Trial(kit.User):
                 raise
         except TimeoutError:
             return False
+        if self.mode == "late":
+            self.deliver_late()
         self.pause()
         self.mode = "plain"
         for _ in range(3):
@@ -120,7 +151,7 @@ def empty(store):
             Path(os.environ["SQLITE"]).unlink(missing_ok=True)
         case "mongo":
             store.delete_many({})
-        case "redis":
+        case "redis" | "broker":
             store.flushall()
     if store.schema:
         store.create()
@@ -153,7 +184,7 @@ def start(store, stack):
         f"--skip-grant-tables --bind-address=127.0.0.1 --port={port}",
         "mongo": f"exec mongod --dbpath . --nounixsocket --bind_ip 127.0.0.1 --port {port}",
         "redis": f"exec redis-server --hz 200 --bind 127.0.0.1 --port {port}",
-    }[store.name]
+    }["redis" if store.name == "broker" else store.name]
     user = 65534 if os.getuid() == 0 else None  # PostgreSQL and MariaDB refuse root
     if user:
         os.chown(folder, user, -1)
@@ -161,7 +192,8 @@ def start(store, stack):
     server = stack.enter_context(
         subprocess.Popen(script, shell=True, cwd=folder, user=user, stdout=log, stderr=log)
     )
-    stack.callback(server.terminate)
+    # After SIGTERM, PostgreSQL waits for its clients.
+    stack.callback(server.send_signal, signal.SIGINT if store.name == "postgres" else signal.SIGTERM)
     stack.callback(lambda: [each.release() for each in kit.STORES])
     deadline = time.monotonic() + 60
     while server.poll() is None and time.monotonic() < deadline:
@@ -175,7 +207,7 @@ def start(store, stack):
 
 def problems(file):
     app = kit.load(file, fixed=False)
-    mode = "clash" if "clash" in app else SHOWN_BY[app["REPORT"].needs]
+    mode = "clash" if "clash" in app else app.get("SHOWN_BY", SHOWN_BY[app["REPORT"].needs])
     if mode != "plain" and not survives(app, "plain"):
         yield "ordinary use goes wrong"
     with redirect_stderr(io.StringIO()):
@@ -183,8 +215,11 @@ def problems(file):
     if is_hidden:
         yield "the bug does not show"
     twin = kit.load(file, fixed=True)
-    for each in dict.fromkeys(["plain", "crash", "retry", "again", "double", mode]):
-        if not survives(twin, each):
+    between_services = ["error", "late"] if file.parent.name == "services" else []
+    for each in dict.fromkeys(["plain", "crash", "retry", "again", "double", *between_services, mode]):
+        with redirect_stderr(io.StringIO() if each == "error" else sys.stderr):
+            is_right = survives(twin, each)
+        if not is_right:
             yield f"the twin fails in the mode {each}"
 
 
@@ -193,7 +228,7 @@ def main():
         os.environ["PATH"] += f":{Path(bundled.origin).parent}/pginstall/bin"
     started, failed = set(), False
     with ExitStack() as stack:
-        for file in [*map(Path, sys.argv[1:])] or sorted(Path(__file__).parent.glob("*seen/*.py")):
+        for file in [*map(Path, sys.argv[1:])] or sorted(Path(__file__).parent.glob("*/*.py")):
             kit.load(file, fixed=False)
             for store in kit.STORES:
                 if store.name not in started:
