@@ -217,11 +217,14 @@ def test_mongodb(tmp_path, mode):
             lambda: shop.users.find_one_and_update({}, {"$set": {"more": 1}}),
             lambda: shop.users.aggregate([{"$out": "orders"}]),
             lambda: shop.users.delete_many({}),
+            lambda: client.admin.orders.insert_one({}),
+            lambda: client.local.orders.insert_one({}),
         ]
+        every = shop.users, shop.orders, client.admin.orders, client.local.orders
         system.check_rewinding(
             lambda step: step(),
             steps,
-            lambda: [sorted(map(bson.encode, one.find())) for one in (shop.users, shop.orders)],
+            lambda: [sorted(map(bson.encode, one.find())) for one in every],
         )
         mark = system.changes.mark()
         shop.users.drop()

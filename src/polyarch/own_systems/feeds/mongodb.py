@@ -11,9 +11,9 @@ from typing import Any
 
 from polyarch.own_systems.feeds.feed import MOST_ROWS, Change, Conflict, Difference, Feed, Place, as_json
 from polyarch.own_systems.feeds.history import BLOCKED, LOCK_SECONDS, NotRewound
+from polyarch.own_systems.products.catalogue.mongodb import collections_in, is_the_servers_own
 from polyarch.own_systems.products.product import PATIENCE
 
-_SYSTEM = ("admin", "config", "local")
 _WRITES = ("writeLock", "insert", "update", "remove")
 _UNUSED_STATUS = dict.fromkeys(("wiredTiger", "tcmalloc", "locks", "opLatencies", "network"), 0)
 _BATCH = 500
@@ -47,10 +47,8 @@ class MongoDb(Feed):
         if events != self.events or written - (writes.keys() & map(".".join, self.places)):
             self.places = [
                 (name, table)
-                for name in sorted({*self.open[0].list_database_names()} - {*_SYSTEM})
-                for table in sorted(
-                    self.open[0][name].list_collection_names(filter={"type": {"$ne": "view"}})
-                )
+                for name in sorted(self.open[0].list_database_names())
+                for table in sorted(collections_in(self.open[0][name], filter={"type": {"$ne": "view"}}))
             ]
             self.keep_only(self.places)
         for place in self.places:
@@ -70,7 +68,7 @@ class MongoDb(Feed):
             return {
                 name: tuple((usage[kind]["count"], usage[kind]["time"]) for kind in _WRITES)
                 for name, usage in admin.command("top")["totals"].items()
-                if "." in name and name.partition(".")[0] not in _SYSTEM
+                if "." in name and not is_the_servers_own(name)
             }, (self._process(), commits, metrics["ttl"]["deletedDocuments"], renames)
         except (OperationFailure, KeyError):  # the user may not see statistics, so everything is compared
             return {}, object()

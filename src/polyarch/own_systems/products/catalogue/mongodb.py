@@ -32,6 +32,7 @@ if not os.path.exists(f"{data}/WiredTiger"):
                 server.terminate()
 """
 """Creates the first user as the image does.  Even a server without access control rejects an unknown one."""
+_OF_THE_SERVER = re.compile(r"config\.|(admin|local)\.(system\.|\$)|local\.(startup_log$|oplog\.|replset\.)")
 
 
 def _on_local(container: Container) -> Program:
@@ -54,6 +55,24 @@ def _on_local(container: Container) -> Program:
     )
 
 
+def is_the_servers_own(namespace: str) -> bool:
+    """Whether ``DATABASE.COLLECTION`` holds no application's data.  Some keep theirs in ``admin``."""
+    return bool(_OF_THE_SERVER.match(namespace))
+
+
+def collections_in(database: Any, **options: Any) -> list[str]:
+    """The application's.  Not every user may list the server's own databases."""
+    from pymongo.errors import OperationFailure
+
+    try:
+        names = database.list_collection_names(**options)
+    except OperationFailure as error:
+        if error.code in _DENIED and is_the_servers_own(f"{database.name}.system.users"):
+            return []
+        raise
+    return [name for name in names if not is_the_servers_own(f"{database.name}.{name}")]
+
+
 def _read(path: str, login: Login, names: Collection[str]) -> Contents:
     import pymongo
 
@@ -62,10 +81,8 @@ def _read(path: str, login: Login, names: Collection[str]) -> Contents:
         [f"mongodb://{path.replace('/', '%2F')}"], directConnection=True, timeoutMS=1000 * PATIENCE, **user
     ) as server:
         found = Contents("document", folder="/data/db", primary=server.is_primary)
-        for database in (
-            one for one in server.list_database_names() if one not in ("admin", "config", "local")
-        ):
-            for name in sorted(server[database].list_collection_names())[:MOST_TABLES]:
+        for database in server.list_database_names():
+            for name in sorted(collections_in(server[database]))[:MOST_TABLES]:
                 found.sizes[f"{database} {name}"] = server[database][name].count_documents({})
     return found
 
