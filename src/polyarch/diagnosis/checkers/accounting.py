@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple
 
 from polyarch.diagnosis.aims import RACE, SQLITE, Call
 from polyarch.diagnosis.call_records import PROMISED
+from polyarch.diagnosis.checkers.sagas import passes_jobs_on
 from polyarch.diagnosis.checkers.wording import ignore_entry, name_of
 from polyarch.diagnosis.usual.facts import Place, place_of
 from polyarch.diagnosis.usual.requests import Usual
@@ -43,7 +44,7 @@ def account(usual: Usual) -> list[Write]:
         why = f"its calls differ from visit to visit, such as {call.name}"
         found.append(Write("hidden", call.callee, why, call.name.split()[-1]))
     for worker in sorted(name for name in usual.workers if not usual.shows_work(name)):
-        if not usual.is_read_back:
+        if not usual.is_read_back and not passes_jobs_on(usual, worker):
             why = f"{worker} gets a job, and leaves no result that can be read"
             found.append(Write("ignored" if worker in context.ignored else "hidden", worker, why, worker))
     if found or usual.is_read:

@@ -11,10 +11,12 @@ from msgspec.structs import replace
 from polyarch.diagnosis import hints
 from polyarch.diagnosis.aims import BETWEEN_SERVICES, HELD, KILLED, REFUSED, Call
 from polyarch.diagnosis.call_records import PROMISED, WRONG, Difference, Outcome
+from polyarch.diagnosis.checkers.sagas import has_turned_back
 from polyarch.diagnosis.checkers.wording import described, figure, ignore_entry, name_of, shown, signed, told
 from polyarch.diagnosis.observation import Observation, Timed
 from polyarch.diagnosis.usual.effects import Comparison, Pattern
 from polyarch.diagnosis.usual.facts import KEY, MARK, TIME, Fact, Kind, Place, clocks_of, facts_of
+from polyarch.diagnosis.usual.ids import is_a_skipped_id
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.diagnosis.usual.sent import is_write, recognises_repeats, verb_of
 from polyarch.diagnosis.usual.statements import transactions_of
@@ -129,6 +131,9 @@ def _of_the_data(usual: Usual, seen: Observation) -> Judgement:
     if marked and remains and all(_is_a_part_of(usual, item, marked) for item in remains):
         note = "the system may have compensated for it"
         return Judgement("unclear", odd, done, frozenset(PROMISED) - {"twice"}, note, marked)
+    if odd and not having("repeated") and has_turned_back(usual, seen):
+        note = "the system may have compensated for it"
+        return Judgement("unclear", odd, done, frozenset(PROMISED), note, doubts)
     unknown = _possible(items, accepted=answer.accepted)
     if repeated := having("repeated"):
         return Judgement("twice", repeated, done, unknown - {"twice", "partial"}, doubts=doubts)
@@ -357,6 +362,7 @@ def _variant(usual: Usual, seen: Observation, work: Pattern, fact: Fact, rows: f
     """A row that is like a usual one, except for some values."""
     kind, doubtful, values = fact.kind, usual.is_doubtful(fact), dict(sorted(fact.cells, key=str))
     unlike = sorted(((c, old, values.get(c)) for c, old in work.cells - fact.cells), key=str)
+    unlike = [one for one in unlike if not is_a_skipped_id(usual.samples[0], seen, kind, *one)] or unlike
     novel = [one for one in unlike if one[2] not in (None, "", 0) and MARK not in str(one[2])]
     column, old, new = min(novel or unlike, key=lambda one: (not shown(one[0], one[2]), one[0] == KEY))
     name = name_of(kind, column.replace(KEY, ""))

@@ -38,6 +38,8 @@ class Controls:
         """Whether a request's work may go on after its answer, so that each first control must wait."""
         self.late: set[Place] = set()
         """Where such work is done.  When the journey was shown, it may have fallen to a later request."""
+        self._with_late_work: dict[Shown, Usual] = {}
+        """The writes whose controls have shown such work."""
         self._has_failed: dict[Shown, bool] = {}
         visits.stage.quiet = QUIET if works_later else _PROMPT
 
@@ -120,6 +122,7 @@ class Controls:
                 )
                 is_late = is_anothers or self._was_queued(usual, work)
                 is_excused = follows_the_clock or (is_late and not _has_skipped(write, seen, work))
+                is_excused = is_excused or self._has_only_watched(write, seen, work.kind.place)
                 is_minor = as_shown.is_doubtful(work) and done
                 if work.kind in done or is_excused or is_minor:
                     continue
@@ -132,7 +135,19 @@ class Controls:
         self.late |= {place for place in places if any(usual.may_touch(call, place) for call in usual.later)}
         firm = {work.kind.place for work in usual.effect.patterns if not usual.is_doubtful(work)}
         self.late |= firm - as_shown.effect.places
+        if usual.workers and not write.is_read:
+            self._with_late_work[write] = usual
         return ""
+
+    def _has_only_watched(self, page: Shown, control: Observation, place: Place) -> bool:
+        """Whether a page that now writes nothing was polled while the jobs of an earlier write went on here.
+        Its own server may be among their workers."""
+        if not page.is_read or not _only_answers(control):
+            return False
+        earlier = (usual for write, usual in self._with_late_work.items() if write.at < page.at)
+        return any(
+            place.is_named_by(call) for usual in earlier for call in usual.writes if call in usual.later
+        )
 
     def _was_queued(self, usual: Usual, work: Pattern) -> bool:
         """A job that was still waiting when the next request was shown."""

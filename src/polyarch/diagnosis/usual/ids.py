@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 
 from polyarch.diagnosis import hints
+from polyarch.diagnosis.observation import Observation
 from polyarch.diagnosis.usual.effects import Effect, Pattern
 from polyarch.diagnosis.usual.facts import Fact, Kind, Place, Value, place_of
 from polyarch.diagnosis.usual.row_index import RowIndex
@@ -57,6 +58,16 @@ def renumbered(
         left[work] -= 1
         found.append(_with_ids_of(work, fact))
     return found, guessed
+
+
+def is_a_skipped_id(
+    usual: Observation, seen: Observation, kind: Kind, column: str, old: Value, new: Value
+) -> bool:
+    """Whether two values are the ids that a new row has got in two runs.  2 is then not twice 1."""
+    if kind.verb != "insert" or not (column.lower() == "id" or hints.REFERENCE.search(column)):
+        return False
+    was, now = (_new_ids(run.changes) for run in (usual, seen))
+    return any(_as_id(old) in ids and _as_id(new) in now[place] for place, ids in was.items())
 
 
 def _with_ids_of(work: Pattern, fact: Fact) -> Fact:

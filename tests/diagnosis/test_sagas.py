@@ -1,0 +1,97 @@
+"""Orders that an orchestrator hands from worker to worker."""
+
+import asyncio
+import json
+from collections import Counter
+
+import pytest
+from msgspec.structs import replace
+from paper_system import PaperSystem
+
+from polyarch.diagnosis.aims import Aim, Call
+from polyarch.diagnosis.checkers.accounting import account
+from polyarch.diagnosis.checkers.work import judge
+from polyarch.diagnosis.journeys.controls import Controls
+from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
+from polyarch.diagnosis.usual.requests import Usual
+from polyarch.own_systems.feeds.feed import Change
+
+CONTEXT = Context(
+    products={"web": "", "boss": "", "pay": "", "stock": "", "db": "PostgreSQL", "bus": "Kafka"},
+    feeds=("db", "bus"),
+)
+START = "web INSERT INTO orders, web Produce start, boss delivery, boss Produce pay, pay delivery"
+PAY = "pay INSERT INTO payments, pay Produce done, boss delivery"
+RESERVE = "boss Produce reserve, stock delivery, stock INSERT INTO holds, stock Produce done, boss delivery"
+END = "boss Produce end, web delivery, web INSERT INTO endings"
+
+
+def row(table, number=1, **cells):
+    return Change("db", table, "row", str(number), None, json.dumps({"id": number, **cells}))
+
+
+def run(steps, *changes, struck=""):
+    calls, times = [], Counter()
+    for at, step in enumerate(", ".join(steps).split(", ")):
+        caller, name = step.split(" ", 1)
+        times[step] += 1
+        call = Call("POST /", caller, "db" if "INSERT" in name else "bus", name, times[step])
+        calls.append(Timed(call, at, at, asked=name != "delivery", struck=step == struck))
+    return Observation(
+        aims=tuple(Aim(timed.call, "partition") for timed in calls if timed.struck),
+        answers=(Answer("POST /", "accepted", "200", 1.5),),
+        calls=tuple(calls),
+        changes=changes,
+        rewound=True,
+    )
+
+
+ENDS = row("orders", cents=700), row("endings", cents=700)
+PAID = run([START, PAY, RESERVE, END], *ENDS, row("payments", state="paid"), row("holds", units=3))
+USUAL = Usual(CONTEXT, [PAID] * 2)
+
+
+@pytest.mark.parametrize(
+    ("steps", "changes", "outcome"),
+    [
+        ([START, PAY, END], ENDS, "unclear"),
+        ([START, PAY, RESERVE, END], (*ENDS, row("holds", units=3)), "partial"),
+        ([START, PAY], ENDS[:1], "partial"),
+    ],
+    ids=["it is called off", "the error is swallowed", "it never ends"],
+)
+def test_a_saga_whose_payment_fails(steps, changes, outcome):
+    assert judge(USUAL, run(steps, *changes, struck="pay INSERT INTO payments")).outcome == outcome
+
+
+def test_an_id_that_a_rollback_has_skipped_is_not_doubled_work():
+    changes = *ENDS, row("payments", 2, state="failed"), row("holds", units=3)
+    found = judge(USUAL, run([START, PAY, RESERVE, END], *changes, struck="pay INSERT INTO payments"))
+    assert found.outcome == "partial"
+    assert [item.clause for item in found.wrong] == ['payments.state is "failed" instead of "paid"']
+
+
+@pytest.mark.parametrize(("end", "hidden"), [([END], []), ([], ["boss"])])
+def test_an_orchestrator_shows_its_work_by_passing_each_job_on(end, hidden):
+    sample = run([START, PAY, RESERVE, *end], *PAID.changes)
+    writes = account(Usual(CONTEXT, [sample] * 2))
+    assert [write.service for write in writes if write.state == "hidden"] == hidden
+
+
+@pytest.mark.parametrize(("table", "is_stubborn"), [("endings", False), ("views", True)])
+def test_a_page_that_was_polled_while_its_server_ended_a_saga(table, is_stubborn):
+    system = PaperSystem(lambda *_: None)
+    system.visitor.context = CONTEXT
+    write, page = system.show("POST /"), system.show("GET /state")
+    write.note(replace(PAID, changes=PAID.changes[:1]))
+    ending = Timed(Call(page.name, "web", "db", f"INSERT INTO {table}"), 0.0, 0.0)
+    page.note(replace(page.seen, calls=(ending,), changes=(row(table, cents=700),)))
+    idle = replace(page.seen, calls=(), changes=())
+
+    async def attempt(x, plan, patience):
+        return PAID if plan.sent[0].request is write else idle
+
+    system.origin.attempt = attempt
+    system.origin.rewind = system.visitor.rewind
+    controls = Controls(system.origin, works_later=True, can_go_on=lambda: True)
+    assert asyncio.run(controls.rewound(system, [write, page], ())) == [page] * is_stubborn
