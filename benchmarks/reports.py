@@ -87,7 +87,8 @@ def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
     for name, port in ports.items():
         if name != "web":
             services[name] = program | {
-                "command": f"python3 -c 'import app, kit; kit.serve({port})'",
+                # Without its name, it would look like a replica of web.
+                "command": f"python3 -c 'import app, kit; kit.serve({port})' {name}",
                 "expose": [port],
             }
     if kit.TIMERS or kit.CONSUMERS:

@@ -26,6 +26,14 @@ def harvest(group, name, document):
     return {"id": job}
 
 
+def save(job, group, name, status, deleted):
+    """As in Django, an update that has matched no row is followed by an insert."""
+    columns = "id = last_insert_id(id), name = ?, status = ?, deleted = ?"
+    db(f"UPDATE jobs SET {columns} WHERE id = ?", name, status, deleted, job)
+    if db.one("SELECT last_insert_id()") != job:
+        db("INSERT INTO jobs VALUES (?, ?, ?, ?, ?)", job, group, name, status, deleted)
+
+
 @route("GET /groups/*")
 def page(group):
     shown = []
@@ -33,10 +41,8 @@ def page(group):
         status = "available" if db.one("SELECT count(*) FROM records WHERE job = ?", job) else "gone"
         if FIXED:
             db("UPDATE jobs SET status = ? WHERE id = ? AND NOT deleted", status, job)
-        elif db("SELECT id FROM jobs WHERE id = ?", job):
-            db("UPDATE jobs SET name = ?, status = ?, deleted = ? WHERE id = ?", name, status, deleted, job)
         else:
-            db("INSERT INTO jobs VALUES (?, ?, ?, ?, ?)", job, group, name, status, deleted)
+            save(job, group, name, status, deleted)
         shown.append({"name": name, "status": "deleting" if deleted else status})
     return {"jobs": shown}
 
