@@ -11,9 +11,11 @@ from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUS
 from polyarch.diagnosis.baseline import predates
 from polyarch.diagnosis.call_records import Calls, Refusal
 from polyarch.diagnosis.calls.between_services import calls_for
+from polyarch.diagnosis.calls.pairs import points_of
 from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.checkers import overtaking
 from polyarch.diagnosis.checkers.work import judge
+from polyarch.diagnosis.journeys.controls import skipped_write
 from polyarch.diagnosis.kinds import late_jobs
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.record import Diagnosis, Finding, Hop
@@ -111,6 +113,40 @@ def test_a_late_job_may_not_bring_a_deleted_row_back():
     contested = overtaking.contests(usual(*JOB, changes=made), usual(*JOB))
     assert [edit.new for edit in overtaking.undone(contested, seen(*JOB, changes=made))] == [False]
     assert not overtaking.undone(contested, seen(*JOB))
+
+
+DELEGATED = "worker redis <XREADGROUP", "worker depot POST /scans", "depot db INSERT INTO labels"
+
+
+def test_a_job_is_held_at_the_write_that_a_service_makes_for_it():
+    job = usual("web redis XADD jobs", *DELEGATED, changes=label("red", before=None))
+    pair = SimpleNamespace(first=SimpleNamespace(usual=job), holds_worker=True)
+    assert [(call.caller, call.name) for call in points_of(pair, quick=True)] == [
+        ("depot", "INSERT INTO labels")
+    ]
+    assert [contest.edit.new for contest in overtaking.contests(job, usual(*DELEGATED))] == [False]
+
+
+@pytest.mark.parametrize(
+    ("own_write", "later", "is_addressed"),
+    [
+        ("labels", "/labels/7/delete", True),
+        ("labels", "/labels/clear", False),
+        ("users", "/users/7/clear", False),
+    ],
+    ids=["by its key", "all that are there", "only the job makes the row"],
+)
+def test_a_new_row_can_be_deleted_before_its_job_has_ended(own_write, later, is_addressed):
+    job = usual(f"web db INSERT INTO {own_write}", *JOB, changes=label("red", "7", before=None))
+    (contest,) = overtaking.contests(job, usual(*JOB))
+    assert overtaking.is_addressed(contest, job, later) == is_addressed
+
+
+def test_a_service_that_remembers_a_call_fails_the_control():
+    shown, remembered = seen(*DELEGATED), seen(*DELEGATED[:2])
+    assert skipped_write([seen(), shown], remembered).name == "INSERT INTO labels"
+    assert skipped_write([shown], shown) is None
+    assert skipped_write([remembered], remembered) is None
 
 
 def test_a_queue_is_blocked_only_if_the_next_job_changes_nothing():

@@ -47,6 +47,10 @@ class Timed(Record, frozen=True, omit_defaults=True):
     form: int = 0
     """A checksum of its statement without the values, if it has one."""
 
+    def is_within(self, outer: Timed) -> bool:
+        """Whether its caller has made it while answering that call."""
+        return self.call.caller == outer.call.callee and outer.begin <= self.begin <= outer.end
+
     @property
     def ways(self) -> set[str]:
         """The faults that it can have."""

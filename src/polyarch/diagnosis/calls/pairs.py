@@ -260,7 +260,7 @@ def points_of(pair: Pair, *, quick: bool) -> list[Call]:
     usual = pair.first.usual
     calls = [call for call, timed in usual.calls.items() if timed.asked and call.caller not in usual.workers]
     if pair.holds_worker or (pair.second and not calls):  # a message has only the calls of its consumer
-        own = (call for call in usual.writes if call.caller in usual.workers)
+        own = usual.job_writes
         lasting = [call for call in own if any(usual.may_touch(call, one) for one in usual.effect.places)]
         return [*dict.fromkeys([*lasting[:1], *lasting[-1:]])]  # its first write may only claim the job
     if usual.is_read and not usual.writes:

@@ -6,6 +6,7 @@ undoes what the later request has confirmed, or it keeps further jobs from being
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -55,6 +56,14 @@ def undone(contested: Sequence[Contest], seen: Observation) -> list[Edit]:
     ]
 
 
+def is_addressed(contest: Contest, first: Usual, later: str) -> bool:
+    """Whether the first request stores this row before its job, and the ``later`` one names its key."""
+    own = (call for call in first.writes if first.is_awaited(call) and call not in first.job_writes)
+    is_stored = any(contest.edit.kind.place.is_named_by(call) for call in own)
+    *_, key = contest.edit.row
+    return is_stored and key.strip('"') in re.findall(r"[\w.@-]+", later)
+
+
 def places_of_the_next_job(without: Observation, with_it: Usual) -> set[Place]:
     """Where one more request has changed data in an undisturbed run."""
     places = {place_of(change) for change in _lasting_changes(with_it)}
@@ -70,7 +79,7 @@ def lacks_the_next_job(places: set[Place], without: Observation, seen: Observati
 
 def _lasting_changes(usual: Usual) -> Iterator[Change]:
     """Those in the places that workers write, without queues, caches and logs."""
-    writes = [call for call in usual.writes if call.caller in usual.workers]
+    writes = usual.job_writes
     facts = usual.facts(usual.samples[0])
     firm = (fact for fact in facts if not (usual.is_doubtful(fact) or usual.is_optional(fact)))
     places = {fact.kind.place for fact in firm if fact.kind.unit in ("row", "document", "key")}

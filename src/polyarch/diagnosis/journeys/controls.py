@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Collection, Sequence
 
 from polyarch.core.control import Experimenter
@@ -113,6 +114,8 @@ class Controls:
                 return _refusal(seen.answers[0].status, write.seen.answers[0].status)
             if shown and not write.is_read and _writes_at_once(write.seen) and _only_answers(seen):
                 return "it writes nothing"
+            if skipped := skipped_write(_with_its_pages(write), seen):
+                return f"{skipped.caller} does not send {skipped.name}"
             done = {fact.kind for fact in Usual(visitor.context, [seen]).facts(seen)}
             touched = {place_of(change) for change in seen.changes}
             for work in shown:
@@ -186,6 +189,29 @@ class Controls:
         return any(
             is_write(timed) and timed.call.caller == worker for one in reads for timed in one.seen.calls
         )
+
+
+def _with_its_pages(write: Shown) -> list[Observation]:
+    """The work of its job may have fallen to the reads that followed it."""
+    pages = itertools.takewhile(lambda step: step.is_read, write.journey.shown[write.at + 1 :])
+    return [] if write.is_read else [write.seen, *(page.seen for page in pages)]
+
+
+def skipped_write(shown: Sequence[Observation], control: Observation) -> Call | None:
+    """What a service wrote for a call that it now takes without any write, because it remembers it."""
+    writers = {timed.call.caller for timed in control.calls if is_write(timed)}
+    unheeded = {
+        (timed.call.callee, timed.call.name)
+        for timed in control.calls
+        if is_write(timed) and timed.call.callee not in writers
+    }
+    for seen in shown:
+        for outer in seen.calls:
+            if (outer.call.callee, outer.call.name) in unheeded:
+                for inner in seen.calls:
+                    if is_write(inner) and inner.is_within(outer):
+                        return inner.call
+    return None
 
 
 def _is_shortly_before(one: Shown, other: Shown) -> bool:

@@ -65,7 +65,7 @@ def _later_writes(write: Shown) -> list[Shown]:
 
 def _rivals(notes: Notes, write: Shown) -> list[Shown]:
     usual, found = write.usual, dict[str, Shown]()
-    calls = [call for call in usual.calls if call.caller in usual.workers]
+    calls = [call for call in usual.calls if call.caller in usual.workers or call in usual.job_writes]
     for step in _later_writes(write):
         places = {place_of(change) for change in step.seen.changes}
         if alike := standing_for(step, notes.writes):  # its own job may have ended after the next step
@@ -146,7 +146,12 @@ def _if_it_undoes(
         # "Mark all as read" rightly misses what is not there yet.  Only its own changes can be undone.
         alone = yield from Reference(pair.plan([rival]), 1)
         own = {row_of(change) for change in alone.samples[0].changes} if alone else set()
-        contested = [contest for contest in contested if contest.edit.row in own]
+        contested = [
+            contest
+            for contest in contested
+            if contest.edit.row in own
+            or overtaking.is_addressed(contest, pair.first.usual, rival.request.text)
+        ]
     if not contested:
         return None
 

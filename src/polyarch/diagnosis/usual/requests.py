@@ -133,6 +133,16 @@ class Usual:
         )
 
     @functools.cached_property
+    def job_writes(self) -> list[Call]:
+        """Those of its workers, and of the services that write on their behalf."""
+        found: dict[Call, Timed] = {}
+        for call in self.writes:
+            timed = self.calls[call]
+            if call.caller in self.workers or any(timed.is_within(outer) for outer in found.values()):
+                found[call] = timed
+        return [*found]
+
+    @functools.cached_property
     def early_in_a_transaction(self) -> set[Call]:
         """The writes that another write follows before their commit."""
         found, begun = set[Call](), dict[tuple[str, str], list[Call]]()
