@@ -11,7 +11,7 @@ from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUS
 from polyarch.diagnosis.baseline import predates
 from polyarch.diagnosis.call_records import Calls, Refusal
 from polyarch.diagnosis.calls.between_services import calls_for
-from polyarch.diagnosis.calls.pairs import points_of
+from polyarch.diagnosis.calls.pairs import may_meet_its_next_run, points_of
 from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.checkers import overtaking
 from polyarch.diagnosis.checkers.work import judge
@@ -145,8 +145,27 @@ def test_a_new_row_can_be_deleted_before_its_job_has_ended(own_write, later, is_
 def test_a_service_that_remembers_a_call_fails_the_control():
     shown, remembered = seen(*DELEGATED), seen(*DELEGATED[:2])
     assert skipped_write([seen(), shown], remembered).name == "INSERT INTO labels"
+    cut_off = replace(remembered, calls=tuple(replace(timed, answered=False) for timed in remembered.calls))
+    assert skipped_write([cut_off, seen(DELEGATED[2])], remembered).name == "INSERT INTO labels"
+    assert skipped_write([remembered, seen(DELEGATED[2])], remembered) is None
     assert skipped_write([shown], shown) is None
     assert skipped_write([remembered], remembered) is None
+
+
+def test_a_timer_that_marks_its_job_last_is_raced_with_its_next_run():
+    poll, send, mark = "worker db <SELECT FROM labels", "worker post POST /mails", "worker db UPDATE labels"
+    assert may_meet_its_next_run(usual(poll, send, mark))
+    assert not may_meet_its_next_run(usual(poll, mark, send))
+    assert not may_meet_its_next_run(usual(*JOB))
+
+
+def test_a_row_that_a_job_has_brought_back_is_no_waiting_job():
+    made = label("red", before=None)
+    in_order, left = usual(*JOB), seen(*JOB, changes=made)
+    assert in_order.has_queued(left)
+    assert not overtaking.has_a_job_waiting([usual(*JOB, changes=made)], in_order, left)
+    polling = usual("worker db <SELECT FROM labels", "worker db DELETE FROM labels")
+    assert overtaking.has_a_job_waiting([polling], in_order, left)
 
 
 def test_a_queue_is_blocked_only_if_the_next_job_changes_nothing():

@@ -138,12 +138,13 @@ def pairs_of_readers(requests: Sequence[Request]) -> Iterator[Pair]:
 
 
 def _with_a_worker(request: Request) -> Iterator[Pair]:
-    """A worker meets its replicas, other timers, and the requests that write what it has read."""
+    """A worker meets its replicas, its next run, other timers, and the writers of what it has read."""
     usual, processes = request.usual, [*request.route.visitor.services.values()]
     own = [call for call in usual.calls if call.caller in usual.workers]
     known = {(call.caller, call.callee, call.name) for call in own}
     timers = [Call("", *call) for call in usual.context.idle if call not in known]
-    if any(processes.count(worker) > 1 for worker in usual.workers) or _tables(timers) & _tables(own):
+    has_replicas = any(processes.count(worker) > 1 for worker in usual.workers)
+    if has_replicas or _tables(timers) & _tables(own) or may_meet_its_next_run(usual):
         yield Pair(request, None, holds_worker=True)
     # The call that brings its job may be an UPDATE … RETURNING.
     read = _tables([call for call in own if call in _reads(request) or not usual.calls[call].asked])
@@ -152,6 +153,14 @@ def _with_a_worker(request: Request) -> Iterator[Pair]:
         is_next = request.route.is_rewound or abs(other.at - request.at) == 1
         if is_next and _tables(other.usual.writes) & read and not _needs_a_value(*pair.in_order[::-1]):
             yield pair
+
+
+def may_meet_its_next_run(usual: Usual) -> bool:
+    """Whether a worker finds its job with a query, and does work before it marks that table.  A timer such
+    as cron does not wait for its last run."""
+    polls = [call for call, timed in usual.calls.items() if not timed.asked and verb_of(call) == "SELECT"]
+    marks = [call for call in usual.job_writes if _tables([call]) & _tables(polls)]
+    return bool(marks) and marks[0] != usual.job_writes[0]
 
 
 def _needs_a_value(later: Request, earlier: Request) -> bool:

@@ -56,6 +56,14 @@ def undone(contested: Sequence[Contest], seen: Observation) -> list[Edit]:
     ]
 
 
+def has_a_job_waiting(each: Sequence[Usual], in_order: Usual, seen: Observation) -> bool:
+    """Whether something unusual is left where the job of one of these requests waits.  In both together, the
+    later request's own writes would pass for those of a worker that empties a queue."""
+    if not in_order.has_queued(seen):
+        return False
+    return any(usual.is_queued(fact) for fact in in_order.compare(seen).strays for usual in each)
+
+
 def is_addressed(contest: Contest, first: Usual, later: str) -> bool:
     """Whether the first request stores this row before its job, and the ``later`` one names its key."""
     own = (call for call in first.writes if first.is_awaited(call) and call not in first.job_writes)

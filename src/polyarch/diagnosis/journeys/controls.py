@@ -194,7 +194,7 @@ class Controls:
 def _with_its_pages(write: Shown) -> list[Observation]:
     """The work of its job may have fallen to the reads that followed it."""
     pages = itertools.takewhile(lambda step: step.is_read, write.journey.shown[write.at + 1 :])
-    return [] if write.is_read else [write.seen, *(page.seen for page in pages)]
+    return [write.seen, *(page.seen for page in pages)]
 
 
 def skipped_write(shown: Sequence[Observation], control: Observation) -> Call | None:
@@ -205,12 +205,17 @@ def skipped_write(shown: Sequence[Observation], control: Observation) -> Call | 
         for timed in control.calls
         if is_write(timed) and timed.call.callee not in writers
     }
-    for seen in shown:
+    for seen, following in itertools.zip_longest(shown, shown[1:]):
         for outer in seen.calls:
-            if (outer.call.callee, outer.call.name) in unheeded:
-                for inner in seen.calls:
-                    if is_write(inner) and inner.is_within(outer):
-                        return inner.call
+            if (outer.call.callee, outer.call.name) not in unheeded:
+                continue
+            inner = [timed for timed in seen.calls if timed.is_within(outer)]
+            if not outer.answered:  # the next step began meanwhile
+                rest = [timed for timed in seen.calls if timed.begin >= outer.begin]
+                rest += following.calls if following else ()
+                inner = [timed for timed in rest if timed.call.caller == outer.call.callee]
+            if write := next(filter(is_write, inner), None):
+                return write.call
     return None
 
 

@@ -92,7 +92,7 @@ def _overtake(notes: Notes, pair: Pair) -> Steps[Ending]:
         seen = yield from Observe(plan, lambda seen: _BRIEF * is_open(seen))
         if not any(timed.struck for timed in seen.calls):
             yield Doubt(undecided(notes, pair, "its job could not be held"))
-        if seen.is_valid and in_order.has_queued(seen):
+        if seen.is_valid and _has_a_job_waiting(notes, pair, in_order, seen):
             found = yield from _if_it_blocks(notes, pair, call, in_order, seen)
         elif overtaking.undone(contested, seen):
             found = yield from _if_it_undoes(notes, pair, plan, in_order, contested)
@@ -101,6 +101,11 @@ def _overtake(notes: Notes, pair: Pair) -> Steps[Ending]:
         if found:
             break
     return Ending.JUDGED
+
+
+def _has_a_job_waiting(notes: Notes, pair: Pair, in_order: Usual, seen: Observation) -> bool:
+    each = [(standing_for(sent.request, notes.writes) or sent.request).usual for sent in pair.sent]
+    return overtaking.has_a_job_waiting(each, in_order, seen)
 
 
 def _is_chosen(notes: Notes, call: Call) -> bool:
@@ -157,7 +162,7 @@ def _if_it_undoes(
 
     def judge(seen: Observation) -> Steps[Finding | None]:
         edits = overtaking.undone(contested, seen)
-        if edits and in_order.has_queued(seen):
+        if edits and _has_a_job_waiting(notes, pair, in_order, seen):
             yield Doubt(undecided(notes, pair, "a job still waited in its queue"))
         elif edits:
             lost = _lost(edits[0])
