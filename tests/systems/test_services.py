@@ -17,13 +17,20 @@ def causes(found):
 
 def test_the_example_has_a_late_call_and_an_ignored_refusal(tmp_path):
     project = shutil.copytree(HERE.parents[1] / "examples/orders", tmp_path / "orders")
-    found = pa.break_(project, on="local", fault_kinds="refused,late")
+    found = pa.break_(project, on="local", workers=2)
     assert causes(found) == {
         ("POST /orders/ada", "late", "late-arrival"),
         ("POST /orders/ada", "refused", "ignored-refusal"),
     }, found.text()
     assert all(finding.sequence and finding.severity == "error" for finding in found.findings)
     assert "While products refuses, GET /products/kettle and POST /orders/ada fail." in found.text()
+
+    # The first copy has made the refusals and the kills, and the second the others, each only once.
+    (order,) = found.calls.requests
+    faults = [struck.fault for call in order.calls for struck in call.struck]
+    assert (found.copies, found.calls.gaps) == (2, ()), found.text()
+    assert {*faults} == {"mute", "partition", "late", "refused", "crash"}
+    assert found.calls.tested[0].faults == len(faults)
 
 
 def test_a_late_job_is_overtaken_or_blocks_its_queue(tmp_path):

@@ -71,24 +71,16 @@ def _merged_calls(first: Calls, others: Sequence[Calls]) -> Calls:
     def completed(request: RequestCalls) -> RequestCalls:
         own = {one.call for one in request.calls}
         same = [r for calls in every for r in calls.requests if {one.call for one in r.calls} == own]
-        struck = {(one.call, s.fault): s for r in reversed(same) for one in r.calls for s in one.struck}
-        results = (
-            replace(
-                one, struck=tuple(struck[one.call, way] for way in AT_A_CALL if (one.call, way) in struck)
-            )
-            for one in request.calls
-        )
-        return replace(request, calls=tuple(results))
+        return with_faults_of(request, same)
 
     every = [first, *others]
     found = replace(first, requests=tuple(map(completed, first.requests)))
     gaps = [gap for one in others for gap in one.gaps if gap.request not in broken(found) - broken(one)]
     of_gaps = tuple(gap.reason for one in others for gap in one.gaps)
     limits = (text for one in others if broken(one) for text in one.limits if not text.startswith(of_gaps))
-    hit = sum(any(s.outcome != "missed" for s in call.struck) for one in found.requests for call in one.calls)
     found = replace(
         found,
-        hit=hit,
+        hit=calls_hit(found.requests),
         experiments=sum(one.experiments for one in every),
         loads=sum(one.loads for one in every),
         judged=sum(one.judged for one in every),
@@ -96,6 +88,22 @@ def _merged_calls(first: Calls, others: Sequence[Calls]) -> Calls:
     )
     found = found.plus(Calls(made=tuple(name for calls in others for name in calls.made)))
     return found.with_gaps(gap for gap in gaps if gap not in first.gaps)
+
+
+def with_faults_of(request: RequestCalls, others: Sequence[RequestCalls]) -> RequestCalls:
+    """The record of a request, with the faults that other copies have made at its calls."""
+    every = [request, *others]
+    struck = {(one.call, s.fault): s for r in reversed(every) for one in r.calls for s in one.struck}
+    results = (
+        replace(one, struck=tuple(struck[one.call, way] for way in AT_A_CALL if (one.call, way) in struck))
+        for one in request.calls
+    )
+    return replace(request, calls=tuple(results))
+
+
+def calls_hit(requests: Sequence[RequestCalls]) -> int:
+    """The number of calls that a fault has struck."""
+    return sum(any(s.outcome != "missed" for s in call.struck) for one in requests for call in one.calls)
 
 
 def _distinct(sentences: Sequence[str]) -> tuple[str, ...]:

@@ -13,7 +13,6 @@ from typing import Any, cast
 from msgspec.structs import replace
 
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.aims import AT_CALLS
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.journeys.background import Background
 from polyarch.diagnosis.journeys.controls import Controls
@@ -31,6 +30,7 @@ from polyarch.diagnosis.journeys.second_copy import (
     SecondCopy,
     Taken,
     conduct,
+    is_for_the_second,
     second_copy,
 )
 from polyarch.diagnosis.journeys.selection import work_of, writes_of
@@ -192,7 +192,8 @@ class WriteExamination:
         """Copies must not meet, so a system that reaches anything outside its run stays alone."""
         if not way_out(self.subject.sandbox):
             self.second, second.announce = second, self.source.announce
-            second.tell(Ready(self.subject.sandbox.description.logs))
+            own = [name for name in self.subject.parts if not self.subject.services[name].what]
+            second.tell(Ready(self.subject.sandbox.description.logs, has_several_programs=len(own) > 1))
             self.watcher.after_relaying = lambda shown: second.tell(
                 Relayed(shown.service, shown.person, shown.sent, shown.response, shown.began)
             )
@@ -290,13 +291,14 @@ class WriteExamination:
         """Perform the other experiments until the second copy has decided which faults it takes."""
         second, until = self.second, self.results.began + _BEFORE_RESTARTS * self.scope.seconds
         second.tell(Offer({write.name: conduct(write) for write in writes if write.works}))
-        for experiment in [experiment for experiment in waiting if experiment.queue != AT_CALLS]:
+        offered = [experiment for experiment in waiting if is_for_the_second(experiment, self.scope)]
+        for experiment in [experiment for experiment in waiting if experiment not in offered]:
             if not (second.may_help and self.can_go_on) or second.taken or time.monotonic() > until:
                 break
             experiment.run()
             waiting.remove(experiment)
         taken = second.close_the_offer()
-        self._lent = [fault for fault in waiting if fault.queue == AT_CALLS and fault.request in taken]
+        self._lent = [fault for fault in offered if fault.request in taken]
         waiting[:] = [experiment for experiment in waiting if experiment not in self._lent]
 
     def take_over(self) -> None:
@@ -316,7 +318,11 @@ class WriteExamination:
         writes = [write for write in steady if write.works and offered.get(write.name) == conduct(write)]
         self.results.writes = writes
         first.tell(Taken(frozenset(write.name for write in writes)))
-        self._perform(self._rewound(writes, ()))
+        waiting = self._rewound(writes, ())
+        for kept in [one for one in waiting if one.call and not is_for_the_second(one, self.scope)]:
+            self.results.loops[0].hand_over(kept)
+            waiting.remove(kept)
+        self._perform(waiting)
 
     def _may_be_visited(self, script: Script | None) -> bool:
         return script is not None and self.source.visits is None

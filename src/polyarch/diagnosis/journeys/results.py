@@ -15,7 +15,7 @@ from polyarch.diagnosis.calls.on_pages import without_offers_for_pages
 from polyarch.diagnosis.calls.overlaps import Raced
 from polyarch.diagnosis.calls.pairs import route_of
 from polyarch.diagnosis.checkers.outside import gaps_outside
-from polyarch.diagnosis.copies.merging import combined, ranked
+from polyarch.diagnosis.copies.merging import calls_hit, combined, ranked, with_faults_of
 from polyarch.diagnosis.damage import merged_by
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.journeys.playing import Playing
@@ -236,15 +236,16 @@ class Results:
 
 
 def _with_faults(calls: Calls, second: Calls) -> Calls:
-    """Both copies have accounted for the same writes, but only the second has broken their calls."""
-    struck = {write.request: write for write in second.requests}
+    """Both copies have accounted for the same writes, and each has made some of their faults."""
+    theirs = {write.request: write for write in second.requests}
+    requests = tuple(with_faults_of(theirs.get(write.request, write), [write]) for write in calls.requests)
     counts = Calls(
-        hit=second.hit, judged=second.judged, experiments=second.experiments, made=second.made,
-        refusals=second.refusals,
-    )  # fmt: skip
+        judged=second.judged, experiments=second.experiments, made=second.made, refusals=second.refusals
+    )
     calls = replace(
         counts.plus(calls),
-        requests=tuple(struck.get(write.request, write) for write in calls.requests),
+        requests=requests,
+        hit=calls_hit(requests),
         limits=tuple(dict.fromkeys((*calls.limits, *second.limits))),
     )
     return calls.with_gaps(gap for gap in second.gaps if gap not in calls.gaps)

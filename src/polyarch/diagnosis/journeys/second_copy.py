@@ -1,8 +1,9 @@
 """Lets a second copy of a system break the calls of a journey, while the first runs the races.
 
-Faults and races take about equally long, and neither needs the other's results.  The second copy is shown the
-same journey, and takes only the writes that do the same in both.  The first keeps their experiments in its
-ledger until the results have arrived, and performs them itself if the second is late, differs or fails."""
+Faults and races take about equally long, and neither needs the other's results.  Between services, the first
+also keeps the refusals and the kills.  The second copy is shown the same journey, and takes only the writes
+that do the same in both.  The first keeps their experiments in its ledger until the results have arrived, and
+performs them itself if the second is late, differs or fails."""
 
 from __future__ import annotations
 
@@ -20,11 +21,14 @@ import msgspec
 import psutil
 
 from polyarch.core.records import Record
+from polyarch.diagnosis.aims import AT_CALLS, KILLED, REFUSED
 from polyarch.diagnosis.call_records import Calls
 from polyarch.diagnosis.journeys.mirror import Relayed
 from polyarch.diagnosis.journeys.selection import work_of
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.record import Finding
+from polyarch.diagnosis.scope import Scope
+from polyarch.diagnosis.series import Experiment
 from polyarch.experiment.workers.background import Tell, forked
 from polyarch.own_systems.stand_ins.records import OutsideHost
 
@@ -41,6 +45,8 @@ class Ready(Record, frozen=True, tag=True):
     """The first copy runs, and cannot reach anything that a second could reach too."""
 
     logs: str
+    has_several_programs: bool = False
+    """Its experiments then mostly wait for workers and timeouts, so even a light system is worth a copy."""
 
 
 class Ended(Record, frozen=True, tag=True):
@@ -79,6 +85,13 @@ def conduct(write: Shown) -> list[str]:
     a session is rewritten whenever its time has come."""
     kinds = (work.kind for work in work_of(write) if (work.kind.unit, work.kind.verb) != ("file", "set"))
     return sorted({*map(str, write.usual.writes), *map(repr, kinds)})
+
+
+def is_for_the_second(experiment: Experiment, scope: Scope) -> bool:
+    """Refusals and kills take about as long as the other faults of a plain run, and need none of their
+    results.  Other runs may consist of them alone."""
+    is_kept = scope.quick and experiment.way in (REFUSED, KILLED)
+    return experiment.queue == AT_CALLS and not is_kept
 
 
 class SecondCopy:
@@ -201,7 +214,7 @@ class FirstCopy:
                 return False
             if self.ready:
                 seconds, memory = _used_by_the_first_copy()
-                if seconds >= _HEAVY:
+                if seconds >= _HEAVY or self.ready.has_several_programs:
                     return bool(psutil.virtual_memory().available > _ROOM * memory)
             time.sleep(5 * _LOOK)
 
