@@ -3,6 +3,7 @@
 It fails unless seven in nine get an architecture, and a verdict on whether they work there."""
 
 import argparse
+import math
 import shlex
 import shutil
 import sys
@@ -22,16 +23,18 @@ NEEDS = "--rate", "100", "--survive", "any"
 
 
 def measure(name, keep):
-    """The record, or None, and the seconds that the command took."""
+    """The record, or None, and the seconds from the end of the journey to the answer."""
     folder = keep / f"{name}-plan"
     if (folder / "plan.txt").exists():  # from an earlier time
         shutil.rmtree(folder)
     check_out(name, folder)
     user = shlex.join([sys.executable, str(HERE / "users.py"), USERS.get(name, name)])
-    began, file = time.monotonic(), folder / "plan.json"
+    file, ended = folder / "plan.json", keep / f"{name}-plan-ended"
+    user = shlex.join(["sh", "-c", f'{user} && touch "$0"', str(ended)])
     polyarch(folder, "plan.txt", "choose", ".", "--on", "local", "--tests", user, *NEEDS, "--json", file.name)
-    is_whole = file.exists() and "--tests ended" not in (folder / "plan.txt").read_text()
-    return msgspec.json.decode(file.read_bytes(), type=Choice) if is_whole else None, time.monotonic() - began
+    if not file.exists() or "--tests ended" in (folder / "plan.txt").read_text():
+        return None, math.nan
+    return msgspec.json.decode(file.read_bytes(), type=Choice), time.time() - ended.stat().st_mtime
 
 
 def verdict(choice):
