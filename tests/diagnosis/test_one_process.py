@@ -2,6 +2,7 @@
 
 from collections import Counter
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -28,3 +29,20 @@ def test_a_login_counts_by_the_cores_that_it_was_seen_to_use(monkeypatch, cores,
     mix = Counter({"GET /": 4, "POST /login": 1})
     measured = measuring.Measurement(costs, mix, {}, on_one_core=measuring._on_one_core(rounds, costs))
     assert measured.in_one_process("web", mix) == pytest.approx(seconds)
+
+
+@pytest.mark.parametrize("works_again", [True, False])
+def test_only_a_kind_that_works_once_costs_a_restart(monkeypatch, works_again):
+    page, login = cost("GET /", 0.01), cost("POST /login", 0.2)
+    warm = {"GET /": page, **({"POST /login": login} if works_again else {})}
+    cold = {"GET /": cost("GET /", 1.0), "POST /login": login}
+    rounds = SimpleNamespace(kinds=cold, costs=dict, warm=warm, measured=cold)
+    monkeypatch.setattr(measuring, "_Rounds", lambda _: rounds)
+    monkeypatch.setattr(measuring, "_on_one_core", lambda *_: {})
+    examination = mock.Mock()
+    examination.known.steps, examination.trial.perform = [], lambda samples: samples
+    examination.subject.wait.return_value = {}
+    measured = measuring.measure(examination)
+    assert measured.costs == {"GET /": page, "POST /login": login}
+    assert measured.cold == ([] if works_again else ["POST /login"])
+    assert examination.perform.called != works_again

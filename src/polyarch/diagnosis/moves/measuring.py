@@ -47,6 +47,8 @@ _COSTLIER, _MOST_BURSTS = 2, 3
 
 Spent = Mapping[str, float]
 """Core seconds by service."""
+Samples = dict[str, list[Spent]]
+"""By kind of request."""
 
 
 class Cost(NamedTuple):
@@ -84,24 +86,23 @@ class Measurement(NamedTuple):
 
 
 def measure(examination: MoveExamination) -> Measurement:
-    """Each kind gets its times from the warmest rounds in which it has worked."""
+    """It goes on with the instance that has just played the journey.  Only the kinds that do not work there
+    again get their times from a new start."""
     known, subject, rounds = examination.known, examination.subject, _Rounds(examination)
-    examination.perform(steps.Restart(known.start))
     examination.trial.phase("measuring the requests")
-    phases = examination.trial.perform(rounds.measure)
-    costs = {}
-    for kind, own in rounds.kinds.items():
-        if samples := next((phase[kind] for phase in reversed(phases) if phase[kind]), None):
-            outcomes = [rounds.usual[step] for step in own]
-            size = statistics.fmean(_bytes(outcome.response) for outcome in outcomes)
-            costs[kind] = Cost(max(outcomes, key=lambda outcome: len(outcome.seen.calls)), samples, int(size))
+    warm = rounds.costs(examination.trial.perform(rounds.warm))
     used = subject.wait(subject.sandbox.used)
+    on_one_core = _on_one_core(rounds, warm)
+    costs = warm
+    if rounds.kinds.keys() - warm.keys():
+        examination.perform(steps.Restart(known.start))
+        costs = rounds.costs(examination.trial.perform(rounds.measured)) | warm
     return Measurement(
         costs,
         Counter(route_of(step.name) for step in known.steps if step.seen.answers[0].accepted),
         {service_of(process): usage.memory_mb for process, usage in used.items()},
-        [kind for kind in costs if not any(phase[kind] for phase in phases[1:])],
-        _on_one_core(rounds, costs),
+        [kind for kind in costs if kind not in warm],
+        on_one_core,
     )
 
 
@@ -121,21 +122,37 @@ class _Rounds:
         for step in self.usual:
             self.kinds[route_of(step.name)].append(step)
 
-    async def measure(self, x: Experimenter) -> list[dict[str, list[Spent]]]:
-        """The samples of each kind: from the first round, the second, and those after the warm-up."""
-        spread = {step for own in self.kinds.values() for step in own[:: math.ceil(len(own) / _SAMPLES)]}
-        first, second, warm = ({kind: list[Spent]() for kind in self.kinds} for _ in range(3))
-        await awaited(self.examination.visitor.rest())
-        await self.play(x, self.known.steps, spread, first)
+    async def warm(self, x: Experimenter) -> Samples:
+        """Those after the warm-up, or else those of the first round."""
         began = x.now
-        await self.play(x, self.known.steps, spread, second)
+        early = await self.measured(x)
+        is_slow = x.now > began + _WARMING  # so the run before it was warm-up enough
         for _ in range(_WARM_ROUNDS):
             if x.now < began + _WARMING:
                 await self.play(x, self.known.steps, (), {})
-        for _ in range(_SAMPLES):
-            if x.now < began + _WARMING + _MEASURING:
-                await self.play(x, self.known.steps, spread, warm)
-        return [first, second, warm]
+        rounds = [early] if is_slow else []
+        until = began + _MEASURING + (0.0 if is_slow else _WARMING)
+        while len(rounds) < _SAMPLES and x.now < until:
+            rounds.append(await self.measured(x))
+        return {kind: [spent for one in rounds for spent in one[kind]] or early[kind] for kind in self.kinds}
+
+    async def measured(self, x: Experimenter) -> Samples:
+        """Those of one round."""
+        spread = {step for own in self.kinds.values() for step in own[:: math.ceil(len(own) / _SAMPLES)]}
+        samples: Samples = {kind: [] for kind in self.kinds}
+        await awaited(self.examination.visitor.rest())
+        await self.play(x, self.known.steps, spread, samples)
+        return samples
+
+    def costs(self, samples: Samples) -> dict[str, Cost]:
+        """Those of the kinds that have worked."""
+        found = {}
+        for kind in (kind for kind in self.kinds if samples[kind]):
+            outcomes = [self.usual[step] for step in self.kinds[kind]]
+            size = statistics.fmean(_bytes(outcome.response) for outcome in outcomes)
+            longest = max(outcomes, key=lambda outcome: len(outcome.seen.calls))
+            found[kind] = Cost(longest, samples[kind], int(size))
+        return found
 
     async def play(
         self,
@@ -231,7 +248,8 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
         return all([await task for task in [x.spawn(client(x)) for _ in range(_CLIENTS)]])
 
     def counters() -> tuple[float, dict[int, float]]:
-        process = f"{program}-{steps.FIRST}"
+        running = rounds.examination.stage.instances.running()
+        process = next((name for name in running if service_of(name) == program), f"{program}-{steps.FIRST}")
         usage = subject.wait(subject.sandbox.used).get(process)
         return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
 
