@@ -27,7 +27,9 @@ export PYTHONPYCACHEPREFIX := $(CURDIR)/$(VENV)/pycache
 # Wheels only: a missing wheel is one clear line, not a compiler's error.  Byte code is made for what is
 # imported, not for everything: that is 70 MB less.
 PIP_INSTALL := $(BIN)/python -m pip install --quiet --no-compile --disable-pip-version-check --no-input
-PIP_LOCKED := $(PIP_INSTALL) --require-hashes --only-binary :all:
+# A lock is complete.  Without --no-deps, an older pip looks for the newest release of a package that another
+# asks for with an extra, and then refuses it for lack of a hash.
+PIP_LOCKED := $(PIP_INSTALL) --no-deps --require-hashes --only-binary :all:
 
 # A stamp is the record that a lock was installed; it is older than the lock when the lock changed.
 INSTALLED := $(VENV)/.installed

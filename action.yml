@@ -57,7 +57,7 @@ runs:
         PYTHON: ${{ steps.python.outputs.python-path }}
       run: |
         "$PYTHON" -m venv "$RUNNER_TEMP/polyarch"
-        "$RUNNER_TEMP/polyarch/bin/pip" install --quiet --require-hashes -r "$GITHUB_ACTION_PATH/requirements/base.lock"
+        "$RUNNER_TEMP/polyarch/bin/pip" install --quiet --no-deps --require-hashes -r "$GITHUB_ACTION_PATH/requirements/base.lock"
         "$RUNNER_TEMP/polyarch/bin/pip" install --quiet --no-deps "$GITHUB_ACTION_PATH"
 
     - name: Test the writes
