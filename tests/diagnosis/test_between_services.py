@@ -10,8 +10,10 @@ from msgspec.structs import replace
 from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUSED, Aim, Call
 from polyarch.diagnosis.baseline import predates
 from polyarch.diagnosis.call_records import Calls, Refusal
+from polyarch.diagnosis.calls import findings
 from polyarch.diagnosis.calls.between_services import calls_for
 from polyarch.diagnosis.calls.pairs import may_meet_its_next_run, points_of
+from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.checkers import overtaking
 from polyarch.diagnosis.checkers.work import judge
@@ -83,6 +85,30 @@ def test_a_success_needs_its_mail_after_a_refusal(way, status, outcome):
     assert (
         judge(mailing, replace(observed, aims=(Aim(refused.call, way),), calls=(refused,))).outcome == outcome
     )
+
+
+def killed_at_its_first_call(program, normal, left):
+    """The result of a confirmed request, after which only the calls up to that one are made."""
+    first = next(timed for timed in left.calls if timed.call.caller == program)
+    request = SimpleNamespace(usual=normal)
+    result = Result(request, replace(left, aims=(Aim(first.call, KILLED),)))
+    result.repeated = result.first_sight.outcome
+    return result
+
+
+def test_a_mail_that_dies_with_its_worker_is_lost():
+    taken = "web redis LPUSH jobs", "worker redis <BRPOP"
+    left = seen(*taken)
+    left = replace(left, calls=(left.calls[0], replace(left.calls[1], struck=True)))
+    result = killed_at_its_first_call("worker", usual(*taken, "worker post send mail"), left)
+    assert (result.outcome, findings._cause(result)) == ("lost", "job-taken")
+
+
+@pytest.mark.parametrize(("program", "cause"), [("worker", "job-taken"), ("depot", "swallowed-error")])
+def test_only_a_worker_is_told_to_keep_its_job(program, cause):
+    calls = *JOB[:2], "worker depot PUT /holds/*", "depot db INSERT INTO holds"
+    result = killed_at_its_first_call(program, usual(*calls), seen(*calls))
+    assert findings._cause_of_a_dropped_job(result) == cause
 
 
 @pytest.mark.parametrize(("way", "outcome"), [(REFUSED, "nothing"), (LOST_REQUEST, "stuck")])

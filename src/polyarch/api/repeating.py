@@ -23,7 +23,7 @@ from polyarch.diagnosis.journeys.locating import with_hooks
 from polyarch.diagnosis.journeys.safety import sealed
 from polyarch.diagnosis.journeys.saved import SavedFinding, read_finding
 from polyarch.diagnosis.moves.move import all_moves
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.repairs import has_lost_its_check, is_gone, recurrences
 from polyarch.diagnosis.request_names import is_called
 from polyarch.diagnosis.scope import Scope
@@ -138,10 +138,29 @@ def _scope(saved: SavedFinding, traffic: str) -> Scope:
 def _judged(found: Diagnosis, saved: SavedFinding, command: str) -> Diagnosis:
     same, target = recurrences(saved.finding, found), f"findings.{saved.kind}=0"
     if same or is_gone(saved.finding, found):
-        verdict = Judged(target, not same, float(len(same)))
+        verdict = Judged(target, not same, float(len(same)), reason=_other_cause(saved, same))
     elif has_lost_its_check(saved.finding, found):
         verdict = Judged(target, None, reason="what used to be refused now succeeds without any race")
+    elif _has_open_faults(saved, found):
+        reason = f"it did not show, but {saved.request} has a ? under {saved.kind}"
+        verdict = Judged(target, None, reason=reason)
     else:
         verdict = Judged(target, None, reason=f"{saved.request or saved.part} could not be tested again")
     findings = tuple(replace(one, repeat=command if one in same else "") for one in found.findings or ())
     return diagnosed(replace(found, findings=findings, expected=(verdict,), is_replay=True))
+
+
+def _other_cause(saved: SavedFinding, same: Sequence[Finding]) -> str:
+    """A repair may only move a bug, so any finding of its kind in its request fails the replay."""
+    has_its_cause = any((one.cause, one.service) == (saved.cause, saved.service) for one in same)
+    if not same or has_its_cause or saved.parts or saved.move or not saved.cause:
+        return ""
+    return f"{saved.request} still has a finding of this kind, with another cause"
+
+
+def _has_open_faults(saved: SavedFinding, found: Diagnosis) -> bool:
+    """Whether its request was tested again, and some outcome could not be judged."""
+    if found.interrupted or not found.calls or saved.parts or saved.move or saved.kind not in OF_WRITES:
+        return False
+    tested = (one.request for one in found.calls.kinds_of_write if one.faults or one.races)
+    return any(is_called(one, saved.request) and found.verdict(one, saved.kind) == "open" for one in tested)

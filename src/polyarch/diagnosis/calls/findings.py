@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.aims import (
     AT_A_CALL,
+    KILLED,
     LATE,
     LOST_REPLY,
     LOST_REQUEST,
@@ -324,13 +325,22 @@ def _cause(result: Result) -> str:
         return "late-arrival"
     if aim.way == REFUSED and result.confirmed and not all(item.kind.unit == "message" for item in wrong):
         return "ignored-refusal"
+    if aim.way == KILLED and result.confirmed and all(item.kind.place.table == MAIL for item in wrong):
+        return _cause_of_a_dropped_job(result)
     if any(half and all(one.kind.unit == "call" for one in half) for half in (wrong, result.judgement.right)):
         return "outside-work"
     if all(one.kind.unit == "message" for one in wrong):
         return "unsent-message"
     if not result.request.usual.is_awaited(result.aims[0].call) and result.confirmed:
-        return "job-taken"
+        return _cause_of_a_dropped_job(result)
     return "swallowed-error" if result.confirmed else "not-atomic"
+
+
+def _cause_of_a_dropped_job(result: Result) -> str:
+    """A service that a worker calls takes no jobs, so the worker has ignored its failure."""
+    usual, program = result.request.usual, result.aims[0].call.caller
+    is_called = any(call.caller in usual.workers and call.callee == program for call in usual.calls)
+    return "swallowed-error" if is_called and program not in usual.workers else "job-taken"
 
 
 def _consequence(result: Result, cause: str) -> str:

@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 from msgspec.structs import replace
 
 from polyarch.diagnosis import hints
-from polyarch.diagnosis.aims import BETWEEN_SERVICES, HELD, KILLED, REFUSED, Call
+from polyarch.diagnosis.aims import BETWEEN_SERVICES, HELD, KILLED, REFUSED, Aim, Call
 from polyarch.diagnosis.call_records import PROMISED, WRONG, Difference, Outcome
 from polyarch.diagnosis.checkers.sagas import has_turned_back
 from polyarch.diagnosis.checkers.wording import described, figure, ignore_entry, name_of, shown, signed, told
@@ -333,10 +333,15 @@ def _of_work(usual: Usual, seen: Observation, work: Pattern, amount: float, time
             yield Item("repeated", kind, f"{name_of(kind)} is written again, with a value that varies", True)
     else:
         if kind.place.table == MAIL and seen.answers[-1].accepted:
-            # After one failure a later attempt may bring it, but a refusal has outlasted them all.
-            doubtful = not any(aim.way == REFUSED and aim.call.name == MAIL for aim in seen.aims)
+            doubtful = not any(map(_ends_all_attempts_to_mail, seen.aims))
         doubtful = doubtful or usual.is_of_the_next_page(kind, only=not times)
         yield Item("left" if times else "missing", kind, clause, doubtful)
+
+
+def _ends_all_attempts_to_mail(aim: Aim) -> bool:
+    """After one failed call, a later attempt may bring the mail.  But a refusal has outlasted them all, and
+    a killed program remembers none."""
+    return aim.way == KILLED or (aim.way == REFUSED and aim.call.name == MAIL)
 
 
 def _may_be_harmless(usual: Usual, seen: Observation, work: Pattern, writes: Sequence[Timed]) -> bool:

@@ -67,6 +67,8 @@ def _of_a_replay(found: Diagnosis) -> str:
     (verdict,) = found.expected
     if verdict.met is None:
         return f"It is unknown whether the saved finding is repaired: {verdict.reason}."
+    if verdict.reason:
+        return f"The saved finding no longer shows as it was, but {verdict.reason}."
     if not verdict.met and all(finding.severity == "warning" for finding in found.findings or ()):
         return "The saved finding is still there, as a warning."
     return "The saved finding no longer shows." if verdict.met else "The saved finding is still there."

@@ -150,7 +150,8 @@ class Steps:
                     continue
                 value = " ".join(self.links.privacy.replace(slot, lambda _: MASK).split())
                 if value != MASK and (slot.name, slot.value) not in offered and not _TRIVIAL.fullmatch(value):
-                    found.append(f"{slot.name}={value if len(value) <= _LONG else value[:_LONG] + '…'}")
+                    short = value if len(value) <= _LONG else value[:_LONG] + "…"
+                    found.append(f"{slot.name}={short}" if slot.name else short)
         return list(dict.fromkeys(_UNDECODED.sub("?", pair) for pair in found))
 
     def _line(self, one: Exchange, request: Rewritten) -> str:
