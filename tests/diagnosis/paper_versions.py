@@ -2,6 +2,7 @@
 
 import copy
 import json
+from collections import Counter
 from types import SimpleNamespace
 from urllib.parse import parse_qsl
 
@@ -69,9 +70,8 @@ class Copy:
             case steps.Mark():
                 return self.state()
             case steps.TakeStock():
-                return Inventory(
-                    frozenset(Column("rows", name, "") for name in self.rows.get("schema", ())), ()
-                )
+                columns = frozenset(Column("rows", name, "") for name in self.rows.get("schema", ()))
+                return Inventory(columns, (), Counter(key.split()[0] for key in self.rows if key != "schema"))
             case steps.RunTask(task, instance):
                 before = copy.deepcopy(self.rows)
                 error = self.versions[instance].tasks[task.service](self.rows)

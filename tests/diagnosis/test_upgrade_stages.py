@@ -3,7 +3,9 @@
 import itertools
 from types import SimpleNamespace
 
+import paper_versions
 import pytest
+from msgspec.structs import replace
 from paper_versions import Copy, Version, upgrade
 
 from polyarch.core import Request, Response
@@ -486,3 +488,34 @@ def test_the_old_version_gets_its_own_cookie_back(cookies, sent):
     shown, answer = (Response(200, cookies=tuple(own)) for own in (["forum=aaaaaaaa; Path=/"], cookies))
     request = Request("GET", "/", headers={"cookie": "forum=aaaaaaaa"})
     assert with_substitutes(request, VersionStage.substitutes(stage, shown, answer)).headers["cookie"] == sent
+
+
+def only_added_and_migrated(migration):
+    old, new = with_a_task(suppliers(), nothing), with_a_task(suppliers(), migration)
+    return upgrade(old, new, ADD, named=[Task("migrate")])
+
+
+def empty_the_table(rows):
+    for key in [key for key in rows if key.startswith("suppliers")]:
+        del rows[key]
+
+
+def test_a_migration_that_removes_rows_is_not_cleared_although_no_page_shows_them():
+    found = only_added_and_migrated(empty_the_table)
+    assert verdicts(found) == ["unknown", "yes", "yes", "yes"]
+    assert found.rows[0].because.startswith("it leaves 0 of 1 row in suppliers; if that is intended")
+
+
+def test_the_user_may_intend_that_rows_are_removed(monkeypatch):
+    monkeypatch.setattr(paper_versions, "CONTEXT", replace(paper_versions.CONTEXT, ignored=("suppliers",)))
+    assert verdicts(only_added_and_migrated(empty_the_table)) == YES
+
+
+def test_the_rows_of_a_renamed_table_are_not_removed():
+    def rename(rows):
+        if "suppliers mill" in rows:
+            rows["vendors mill"] = rows.pop("suppliers mill")
+
+    found = only_added_and_migrated(rename)
+    assert verdicts(found)[0] == "yes"
+    assert "seem to have moved to vendors" in found.rows[0].remarks[-1]

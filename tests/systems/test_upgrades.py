@@ -167,3 +167,10 @@ def test_a_changed_pin_is_named_before_the_journey(ledger, capsys):
     with pytest.raises(Left):
         pa.break_(ledger, on="local", since="HEAD", browse=browse)
     assert "cannot clear the change: ledger/requirements.txt has changed" in capsys.readouterr().err
+
+
+def test_a_migration_that_empties_a_table_is_not_cleared(ledger):
+    (ledger / "migrations/2.sql").write_text("DELETE FROM entries")
+    found = upgrade(ledger)
+    assert found.exit_code != 0
+    assert "leaves 0 of 1 row in entries" in found.moves[0].gaps[0], found.text()

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine, Mapping, Sequence
+from collections import Counter
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from polyarch.diagnosis.stores import Stores
@@ -12,6 +13,7 @@ from polyarch.own_systems.feeds.feed import WAITING, Change, Conflict, Differenc
 from polyarch.own_systems.feeds.folders import index_of
 from polyarch.own_systems.feeds.history import NotRewound
 from polyarch.own_systems.feeds.kafka import Kafka
+from polyarch.own_systems.feeds.mongodb import MongoDb
 from polyarch.own_systems.feeds.redis import Redis
 from polyarch.own_systems.feeds.sql import Sql
 from polyarch.own_systems.products.known import STORES
@@ -41,6 +43,8 @@ class Inventory(NamedTuple):
     columns: frozenset[Column]
     files: Sequence[tuple[str, str, bool]]
     """The services that can write to each, its path there, and whether it is a database."""
+    rows: Mapping[str, int] = {}
+    """By table or collection, unless it is empty or too large for a copy."""
 
 
 class _Queues(Feed):
@@ -247,7 +251,7 @@ class Changes:
         await self._alone(each())
 
     async def inventory(self) -> Inventory:
-        """The columns and the files, as they are now."""
+        """The columns, the files and the numbers of rows, as they are now."""
         await self.read_ahead()
         found = await self._alone(self.volumes.report_of(in_full=True))
         tables = (
@@ -255,7 +259,20 @@ class Changes:
         )
         columns = [(table.name, column.name, column.type) for table in tables for column in table.columns]
         every = frozenset(Column(*column) for column in (*columns, *found.get("columns", ())))
-        return Inventory(every, found.get("files", ()))
+        return Inventory(every, found.get("files", ()), self._count_rows(found.get("rows", ())))
+
+    def _count_rows(self, in_files: Iterable[tuple[str, int]]) -> Counter[str]:
+        counts = Counter[str]()
+        for table, number in in_files:
+            counts[table] += number
+        for feed in self.feeds.values():
+            if isinstance(feed, Sql):
+                for place, table in feed.tables.items():
+                    counts[table.name] += feed.copies.get(place, Counter()).total()
+            elif isinstance(feed, MongoDb):
+                for (_, collection), documents in feed.copies.items():
+                    counts[collection] += documents.total()
+        return +counts
 
     async def read_ahead(self) -> None:
         """Do the work of the next ``read`` during a wait.  That still looks again, and reports all changes,

@@ -87,6 +87,8 @@ class Versions:
     fresh_schema: frozenset[Column] = frozenset()
     old_schema: frozenset[Column] = frozenset()
     migrated_schema: frozenset[Column] = frozenset()
+    removals: Sequence[str] = ()
+    """A clause for each table of the journey that has lost rows in the migration."""
     left_out: list[Shown] = dataclasses.field(default_factory=list)
     """The steps that succeed only in the new version."""
     remembers: bool = False

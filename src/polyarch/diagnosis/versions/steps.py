@@ -37,7 +37,7 @@ class Mark(Step[State]):
 
 @dataclass(frozen=True)
 class TakeStock(Step[Inventory]):
-    """List the columns and the files.  The stores are opened again, since their schema may have changed."""
+    """List the columns, files and rows.  The stores are opened again, since their schema may have changed."""
 
 
 class Ran(NamedTuple):

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from polyarch.diagnosis.loop.steps import Steps
 from polyarch.diagnosis.moves.findings import finding, some
 from polyarch.diagnosis.moves.steps import NoStart, Remark, Report, Withhold
 from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.stores import counted
+from polyarch.diagnosis.usual.facts import Place
 from polyarch.diagnosis.versions import remedies
 from polyarch.diagnosis.versions.findings import Setting, report
 from polyarch.diagnosis.versions.plays import Fault, Play, confirmed, review
@@ -90,13 +93,43 @@ def _attempt(known: Versions, beside: list[str]) -> Steps[_Failure | None]:
 
 def migrate_the_rows(known: Versions) -> Steps[bool]:
     """In the state with the most rows."""
+    before = (yield from TakeStock()).rows
     has_succeeded = yield from migrate(known)
+    if has_succeeded:
+        yield from _note_removals(known, before, (yield from TakeStock()).rows)
     known.full = yield from Mark()
     if unused := _unused_tables(known):
         yield Remark(
             f"The migration drops or changes columns of {some(unused)}, which no step was seen to use."
         )
     return has_succeeded
+
+
+def _note_removals(known: Versions, before: Mapping[str, int], after: Mapping[str, int]) -> Steps[None]:
+    """No page of the journey need show the rows that it adds, so they are counted too."""
+    removals = []
+    for table in _tables_that_grow(known):
+        rows = before.get(table, 0)
+        removed = rows - after.get(table, 0)
+        if removed <= 0:
+            continue
+        clause = f"it leaves {rows - removed} of {counted(rows, 'row')} in {table}"
+        heirs = [name for name, number in after.items() if name not in before and number == rows]
+        if heirs and table not in after:
+            yield Remark(
+                f"The rows of {table} seem to have moved to {some(heirs)}. Only their number was checked."
+            )
+        else:
+            removals.append(f'{clause}; if that is intended, set ignore: ["{table}"]')
+    known.removals = removals
+
+
+def _tables_that_grow(known: Versions) -> list[str]:
+    """Those to which the journey adds rows, unless the user ignores them."""
+    runs = (known.alone(OLD, Phase.JOURNEY, step)[0].seen for step in known.steps)
+    added = (change for seen in runs for change in seen.changes if change.before is None)
+    places = {Place(change.store, change.table) for change in added if change.unit in ("row", "document")}
+    return sorted({place.table for place in places if not any(map(place.matches, known.new.context.ignored))})
 
 
 def _unused_tables(known: Versions) -> list[str]:
@@ -116,6 +149,8 @@ def old_on_migrated_rows(known: Versions) -> Steps[None]:
 
 def new_on_migrated_rows(known: Versions) -> Steps[None]:
     """That includes the sessions and the passwords."""
+    for removal in known.removals:
+        yield Withhold(removal)
     play = Play(known.full, known.processes(NEW), review(known, NEW))
     faults = yield from confirmed(known, play)
     cached = [fault for fault in faults if _has_met_the_old_cache(known, fault)]

@@ -33,7 +33,8 @@ class Files:
 
     def changes(self, folders: Sequence[Folder], *, in_full: bool = False) -> dict[str, Any]:
         """The ``changes`` and the ``databases``, each with its store first; what is ``hidden``, with the
-        reasons; and the number of the current ``state``.  ``in_full`` adds all ``files`` and ``columns``."""
+        reasons; and the number of the current ``state``.  ``in_full`` adds all ``files`` and ``columns``,
+        and the numbers of ``rows``."""
         os.makedirs(self.scratch, exist_ok=True)
         found, hidden = list[tuple[object, ...]](), dict[str, str]()
         with self.lock:
@@ -51,14 +52,15 @@ class Files:
             return seen | self._inventory() if in_full else seen
 
     def _inventory(self) -> dict[str, Any]:
-        files, columns = [], []
+        files, columns, rows = [], [], []
         for tree in self.trees.values():
             for name, entry in tree.entries.items():
                 if not stat.S_ISDIR(entry.mode):
                     files.append((tree.folder.store, tree.folder.show(name), entry.is_database))
                 if entry.is_database and entry.chunks:
                     columns += tree.database(name).columns()
-        return {"files": files, "columns": columns}
+                    rows += tree.database(name).count_rows()
+        return {"files": files, "columns": columns, "rows": rows}
 
     def rewind(self, state: int, products: Collection[str] = (), below: str = "") -> dict[str, Any]:
         """Go from the state of the latest look to another.  Returns the ``state`` reached, and the reasons

@@ -74,6 +74,15 @@ class Database:
         with contextlib.closing(sqlite3.connect(self.copy)) as database:
             return database.execute(text).fetchall()
 
+    def count_rows(self) -> list[tuple[str, int]]:
+        """Each table with its number of rows."""
+        tables = dict.fromkeys(table for table, _, _ in self.columns())
+        with contextlib.closing(sqlite3.connect(self.copy)) as database:
+            return [
+                (table, database.execute(f"SELECT count(*) FROM {_quoted(table)}").fetchone()[0])
+                for table in tables
+            ]
+
     def reset(self, chunks: Chunks) -> None:
         """Give the copy other contents."""
         with opened(self.copy, os.O_RDWR | os.O_CREAT) as file:

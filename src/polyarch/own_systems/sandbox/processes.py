@@ -33,6 +33,7 @@ __all__ = ["BINDS", "Instance"]
 BINDS = "binds"
 """A socket in the laboratory's folder, at which processes report the ports that they bind."""
 _HEALTH = "health.log"
+_MISSING_PACKAGE = re.compile(r"No module named|Cannot find (module|package) '[^./]")
 KEPT = 1 << 20
 """Bytes that are kept of the beginning and of the end of a log."""
 LOOK = 0.01
@@ -302,6 +303,8 @@ class Instance:
         )
         said = [(self._cause_in(file), file) for file in (self.log, *files)]
         line, file = next((one for one in said if complains(one[0])), said[0])
+        if _MISSING_PACKAGE.search(line):
+            line += "; local programs need their packages in the project's .venv or node_modules"
         place = f"{self.service.place(field)}: " if self.service.places else ""
         return ComponentError(
             f"{place}{self.service.name} {what} ({cause or line or 'it printed nothing'}): "

@@ -44,7 +44,7 @@ _COMPILED = (
     ".swift",
 )
 _PROGRAMS = (".js", ".mjs", ".cjs", ".jar", ".war", ".dll", ".pex", ".py")
-_OWN_PACKAGES = "Give --since a folder with the old version and its own packages"
+_OWN_PACKAGES = "Give --since a folder with the old version and its own .venv or node_modules"
 
 
 def doubts(older: Older, new: Description, programs: list[str]) -> list[str]:
