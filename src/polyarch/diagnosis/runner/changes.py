@@ -263,8 +263,8 @@ class Changes:
 
     def _count_rows(self, in_files: Iterable[tuple[str, int]]) -> Counter[str]:
         counts = Counter[str]()
-        for table, number in in_files:
-            counts[table] += number
+        for name, number in in_files:
+            counts[name] += number
         for feed in self.feeds.values():
             if isinstance(feed, Sql):
                 for place, table in feed.tables.items():
