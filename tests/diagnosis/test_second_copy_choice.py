@@ -29,7 +29,7 @@ def test_real_hosts_and_invariants_keep_a_system_alone(monkeypatch, outside, inv
 def test_a_sandbox_with_a_way_out_is_not_shared(monkeypatch, way_out, is_shared):
     monkeypatch.setattr(examination, "way_out", lambda _: way_out)
     second = mock.Mock()
-    examination.WriteExamination.share_with(mock.Mock(), second)
+    examination.WriteExamination.share_with(mock.MagicMock(), second)
     assert second.tell.called == is_shared
 
 
