@@ -98,4 +98,13 @@ class Subject(Parts):
 
 async def awaited(call: Coroutine[Any, Any, T]) -> T:
     """Call the sandbox during an experiment."""
-    return await asyncio.ensure_future(call)
+    task = asyncio.ensure_future(call)
+    task.add_done_callback(_take_note_of_its_end)
+    return await task
+
+
+def _take_note_of_its_end(task: asyncio.Future[Any]) -> None:
+    """Ctrl-C abandons an experiment, and then stops its servers.  asyncio would print the errors of the calls
+    that nobody awaits any more."""
+    if not task.cancelled():
+        task.exception()
