@@ -1,6 +1,7 @@
 """What ``--since`` finds, excuses and leaves undecided, without any process."""
 
 import itertools
+from collections import Counter
 from types import SimpleNamespace
 
 import paper_versions
@@ -10,11 +11,13 @@ from paper_versions import Copy, Version, upgrade
 
 from polyarch.core import Request, Response
 from polyarch.diagnosis.moves.steps import Restore
-from polyarch.diagnosis.runner.changes import Unreadable
+from polyarch.diagnosis.runner.changes import Changes, Unreadable
 from polyarch.diagnosis.versions.forms import without_fields
 from polyarch.diagnosis.versions.references import value_of
 from polyarch.diagnosis.versions.stage import VersionStage
 from polyarch.diagnosis.versions.verdicts import Stages
+from polyarch.own_systems.feeds.mongodb import MongoDb
+from polyarch.own_systems.feeds.sql import Sql, Table
 from polyarch.own_systems.versions.migration import Task
 from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 from polyarch.report.own_system.moves import upgrade_sentence
@@ -519,3 +522,12 @@ def test_the_rows_of_a_renamed_table_are_not_removed():
     found = only_added_and_migrated(rename)
     assert verdicts(found)[0] == "yes"
     assert "seem to have moved to vendors" in found.rows[0].remarks[-1]
+
+
+def test_rows_are_counted_in_each_kind_of_store():
+    sql, mongo = Sql("db", "", ("", "")), MongoDb("mongo", "", ("", ""))
+    table = Table("shop", '"orders"', "orders", ())
+    sql.tables[table.place], sql.copies[table.place] = table, Counter(["a", "a", "b"])
+    mongo.copies["shop", "carts"] = Counter(["a", "b"])
+    changes = SimpleNamespace(feeds={"db": sql, "mongo": mongo})
+    assert Changes._count_rows(changes, [("notes", 1), ("empty", 0)]) == {"orders": 3, "carts": 2, "notes": 1}

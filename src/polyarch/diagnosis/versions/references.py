@@ -87,8 +87,9 @@ class Versions:
     fresh_schema: frozenset[Column] = frozenset()
     old_schema: frozenset[Column] = frozenset()
     migrated_schema: frozenset[Column] = frozenset()
-    removals: Sequence[str] = ()
-    """A clause for each table of the journey that has lost rows in the migration."""
+    old_rows: Mapping[str, int] = dataclasses.field(default_factory=dict)
+    """By table, their number before the latest migration."""
+    migrated_rows: Mapping[str, int] = dataclasses.field(default_factory=dict)
     left_out: list[Shown] = dataclasses.field(default_factory=list)
     """The steps that succeed only in the new version."""
     remembers: bool = False

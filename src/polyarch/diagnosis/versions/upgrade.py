@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Mapping
 from typing import NamedTuple
 
 from polyarch.diagnosis.loop.steps import Steps
@@ -47,12 +46,14 @@ class _Failure(NamedTuple):
 
 def migrate(known: Versions) -> Steps[bool]:
     """Returns whether that has succeeded.  Afterwards only the old version runs, unless it was in the way."""
-    known.old_schema = (yield from TakeStock()).columns
+    before = yield from TakeStock()
+    known.old_schema, known.old_rows = before.columns, before.rows
     old = known.processes(OLD)
     failure = yield from _attempt(known, old)
     if failure and not (yield from _attempt(known, [])):
         known.conflict, failure = failure.clause, None
-    known.migrated_schema = (yield from TakeStock()).columns
+    after = yield from TakeStock()
+    known.migrated_schema, known.migrated_rows = after.columns, after.rows
     is_unchanged = known.migrated_schema == known.old_schema != known.fresh_schema
     if known.seeding and is_unchanged and not (failure and failure.task):
         raise Unreadable(question_about(known.seeding))
@@ -93,10 +94,7 @@ def _attempt(known: Versions, beside: list[str]) -> Steps[_Failure | None]:
 
 def migrate_the_rows(known: Versions) -> Steps[bool]:
     """In the state with the most rows."""
-    before = (yield from TakeStock()).rows
     has_succeeded = yield from migrate(known)
-    if has_succeeded:
-        yield from _note_removals(known, before, (yield from TakeStock()).rows)
     known.full = yield from Mark()
     if unused := _unused_tables(known):
         yield Remark(
@@ -105,9 +103,9 @@ def migrate_the_rows(known: Versions) -> Steps[bool]:
     return has_succeeded
 
 
-def _note_removals(known: Versions, before: Mapping[str, int], after: Mapping[str, int]) -> Steps[None]:
+def _check_the_counts(known: Versions) -> Steps[None]:
     """No page of the journey need show the rows that it adds, so they are counted too."""
-    removals = []
+    before, after = known.old_rows, known.migrated_rows
     for table in _tables_that_grow(known):
         rows = before.get(table, 0)
         removed = rows - after.get(table, 0)
@@ -120,8 +118,7 @@ def _note_removals(known: Versions, before: Mapping[str, int], after: Mapping[st
                 f"The rows of {table} seem to have moved to {some(heirs)}. Only their number was checked."
             )
         else:
-            removals.append(f'{clause}; if that is intended, set ignore: ["{table}"]')
-    known.removals = removals
+            yield Withhold(f'{clause}; if that is intended, set ignore: ["{table}"]')
 
 
 def _tables_that_grow(known: Versions) -> list[str]:
@@ -149,8 +146,7 @@ def old_on_migrated_rows(known: Versions) -> Steps[None]:
 
 def new_on_migrated_rows(known: Versions) -> Steps[None]:
     """That includes the sessions and the passwords."""
-    for removal in known.removals:
-        yield Withhold(removal)
+    yield from _check_the_counts(known)
     play = Play(known.full, known.processes(NEW), review(known, NEW))
     faults = yield from confirmed(known, play)
     cached = [fault for fault in faults if _has_met_the_old_cache(known, fault)]
