@@ -43,6 +43,8 @@ _QUIET, _RESTLESS = 0.03, 0.5
 """Seconds of silence after a write, which let a worker begin its job; and the longest wait for them."""
 _SLOW_START, _BATCH, _MIGRATING = 3.0, 2.5, 180.0
 """Seconds of a start that may have included migrations; between two batches of them; and for all batches."""
+_MANY_TABLES = 50
+"""A schema of this size has a history of migrations, even if a fast machine runs them in less time."""
 _IMAGE = re.compile(r"\.(png|jpe?g|gif|svg|webp)$")
 _RECENT = 200
 """Earlier requests belong to other tests of a suite."""
@@ -109,7 +111,8 @@ class Watcher:
         queue them again."""
         subject, until = self.visitor.subject, time.monotonic() + _MIGRATING
         own = (name for name in subject.parts if not subject.services[name].what)
-        if all(subject.programs[f"{name}-0"].started.seconds < _SLOW_START for name in own):
+        is_quick = all(subject.programs[f"{name}-0"].started.seconds < _SLOW_START for name in own)
+        if is_quick and len(self.visitor.changes.tables) < _MANY_TABLES:
             return
         with contextlib.suppress(Unreadable):
             patience, drained = _BATCH, time.monotonic()

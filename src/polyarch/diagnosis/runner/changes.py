@@ -15,7 +15,7 @@ from polyarch.own_systems.feeds.history import NotRewound
 from polyarch.own_systems.feeds.kafka import Kafka
 from polyarch.own_systems.feeds.mongodb import MongoDb
 from polyarch.own_systems.feeds.redis import Redis
-from polyarch.own_systems.feeds.sql import Sql
+from polyarch.own_systems.feeds.sql import Sql, Table
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.runtimes.component import ComponentError
@@ -250,14 +250,17 @@ class Changes:
 
         await self._alone(each())
 
+    @property
+    def tables(self) -> list[Table]:
+        """Those of the SQL servers."""
+        servers = (feed for feed in self.feeds.values() if isinstance(feed, Sql))
+        return [table for server in servers for table in server.tables.values()]
+
     async def inventory(self) -> Inventory:
         """The columns, the files and the numbers of rows, as they are now."""
         await self.read_ahead()
         found = await self._alone(self.volumes.report_of(in_full=True))
-        tables = (
-            table for feed in self.feeds.values() if isinstance(feed, Sql) for table in feed.tables.values()
-        )
-        columns = [(table.name, column.name, column.type) for table in tables for column in table.columns]
+        columns = [(table.name, one.name, one.type) for table in self.tables for one in table.columns]
         every = frozenset(Column(*column) for column in (*columns, *found.get("columns", ())))
         return Inventory(every, found.get("files", ()), self._count_rows(found.get("rows", ())))
 
