@@ -31,3 +31,9 @@ $(BUILT)/shop.jar: $(shell find tests/kafka/shop/java -type f 2>/dev/null)
 	rm -rf $(BUILT)/java && mkdir -p $(BUILT) && cp -r tests/kafka/shop/java $(BUILT)/java
 	$(MAVEN) --file $(BUILT)/java/pom.xml -Dmaven.test.skip package
 	cp $(BUILT)/java/target/shop.jar $@
+
+.PHONY: kafka-docker
+kafka-docker: ## The Go shop with Kafka on a private engine; needs root
+kafka-docker: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS) $(addprefix $(BUILT)/,kafka/.installed shop) .venv-engine/.installed-docker
+	$(ON_ENGINE) sh -c 'python tests/kafka/shop_images.py && \
+		python -m pytest -m kafka $(UNLIMITED) tests/kafka/test_kafka_shops.py -k "one_call or from_a_test"'

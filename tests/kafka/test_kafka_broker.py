@@ -17,11 +17,15 @@ from pathlib import Path
 
 import pytest
 
+from polyarch.core import Request
 from polyarch.own_systems.feeds.history import NotRewound
 from polyarch.own_systems.feeds.kafka import Kafka
 from polyarch.own_systems.kafka.broker import Broker
 from polyarch.own_systems.readers.detect import read
 from polyarch.own_systems.sandbox.operations import connections_of
+from polyarch.own_systems.workload.messages.known import send_message
+from polyarch.own_systems.workload.recording.ports import Port, Ports
+from polyarch.own_systems.workload.recording.relay import Relay
 from polyarch.runtimes.links.protocols import kafka
 from polyarch.runtimes.links.wires import Wire, Wires
 
@@ -174,3 +178,124 @@ def test_the_successor_of_a_removed_member_does_not_wait_for_its_session(ports, 
             assert await asyncio.wait_for(successor.stdout.readline(), 20) == b"1\n"  # the session lasts 45 s
 
     asyncio.run(run())
+
+
+@contextlib.asynccontextmanager
+async def published(ports):
+    """The ports, the one for tests, and their groups.  Nothing listens at the advertised address."""
+
+    async def door():
+        return ports[1]
+
+    opened, groups = Ports(Relay({}), lambda: asyncio.sleep(0)), set()
+    try:
+        async with asyncio.timeout(60):
+            yield opened, await opened.open(Port("kafka", 0, door, joins=groups.add, advertises=True)), groups
+    finally:
+        await opened.close(at_once=True)
+
+
+@pytest.mark.parametrize(
+    ("client", "protocol"),
+    [("java", "classic"), ("java", "consumer"), ("librdkafka", "consumer"), ("go", "classic")],
+)
+def test_a_client_stays_on_the_port_for_tests_and_its_record_is_a_step(ports, client, protocol):
+    name = f"test-{client}-{protocol}"
+
+    def has_committed():
+        with contextlib.closing(socket.create_connection(("127.0.0.1", ports[1]))) as connection:
+            broker = Broker.__new__(Broker)
+            broker.sock = connection
+            group = broker.groups(broker.partitions()).get(name)
+        return group and group.commits
+
+    async def run():
+        async with published(ports) as (opened, port, groups):
+            command = *CLIENTS[client], f"127.0.0.1:{port}", name, protocol
+            process = await asyncio.create_subprocess_exec(*command, stdin=PIPE)
+            try:
+                while not groups or not await asyncio.to_thread(has_committed):
+                    await asyncio.sleep(0.2)
+            finally:
+                process.kill()
+                await process.wait()
+        return opened, groups
+
+    opened, groups = asyncio.run(run())
+    (step,) = opened.relay.exchanges
+    assert (step.target, json.loads(step.body)) == (f"/{name}", [{"topic": name, "value": "7"}])
+    assert (groups, opened.obstacles) == ({name}, {})
+
+
+SEND_AND_READ = """
+import sys, confluent_kafka as kafka
+address, topic, codec = sys.argv[1:]
+common = {"bootstrap.servers": address, "enable.metrics.push": False}
+if codec == "read":
+    consumer = kafka.Consumer(common | {"group.id": topic, "auto.offset.reset": "earliest", "check.crcs": True})
+    consumer.subscribe([topic])
+    for record in consumer.consume(6, 30):
+        print(record.key(), record.value(), record.headers())
+    sys.exit()
+settings = {"transactional.id": topic} if codec == "transaction" else {"compression.type": codec}
+producer = kafka.Producer(common | settings | {"linger.ms": 300})
+if codec == "transaction":
+    producer.init_transactions()
+    producer.begin_transaction()
+producer.list_topics(topic)
+producer.produce(topic, b'{"price": 1.10, "note": "%b"}' % (b"tea " * 99), b"\\xff", headers={"a": b"1", "b": None})
+producer.produce(topic, b"\\0\\x80 plain")
+producer.produce(topic, None, b"deleted")
+sys.exit(producer.commit_transaction() if codec == "transaction" else producer.flush(30))
+"""
+
+
+async def librdkafka(port, topic, codec):
+    command = CLIENTS["librdkafka"][0], "-c", SEND_AND_READ, f"127.0.0.1:{port}", topic, codec
+    process = await asyncio.create_subprocess_exec(*command, stdout=PIPE)
+    try:
+        printed, _ = await process.communicate()
+    finally:
+        if process.returncode is None:
+            process.kill()
+    assert process.returncode == 0
+    return printed.splitlines()
+
+
+@pytest.mark.parametrize("codec", ["none", "gzip", "zstd"])
+def test_a_step_sends_the_same_bytes_again(ports, codec):
+    async def run():
+        async with published(ports) as (opened, port, _):
+            await librdkafka(port, codec, codec)
+            for step in opened.relay.exchanges:
+                again = Request(step.method, step.target, step.body, step.headers)
+                assert (await send_message(ports[1], again)).status == 200
+            return await librdkafka(port, codec, "read")
+
+    records = asyncio.run(run())
+    assert len({*records}) == 3
+    assert records[:3] == records[3:]
+
+
+@pytest.mark.parametrize(
+    ("codec", "reason"),
+    [("snappy", "it is compressed with snappy"), ("transaction", "it belongs to a transaction")],
+)
+def test_a_record_that_cannot_be_a_step_arrives_and_is_named(ports, tmp_path, codec, reason):
+    async def run():  # the broker checks a transaction through its own advertised address
+        async with wired(ports, tmp_path / "door"), published(ports) as (opened, port, _):
+            await librdkafka(port, codec, codec)
+        return opened
+
+    opened = asyncio.run(run())
+    assert [*opened.obstacles] == [("kafka", f"a message is not tested, because {reason}")]
+    assert opened.relay.exchanges == []
+
+
+def test_a_step_creates_its_topic_but_no_partition(ports):
+    def answer_to(partition):
+        body = json.dumps([{"topic": "new", "partition": partition, "value": 7}]).encode()
+        return asyncio.run(send_message(ports[1], Request("KAFKA", "/new", body)))
+
+    assert answer_to(0).status == 200
+    assert answer_to(5).body == b"partition 5 of new answers with error 3"

@@ -15,9 +15,10 @@ pytestmark = pytest.mark.kafka
 SHOP = Path(__file__).with_name("shop")
 BUILT = Path(__file__).parents[2] / ".venv-kafka"
 PROGRAMS = {"java": "shop.jar", "go": "shop"}
+PRODUCE = f"{BUILT.parent}/.venv-systems/bin/python {SHOP}/produce.py"
 
 
-def broken(folder, language, bug, *options):
+def broken(folder, language, bug, *options, tests=f"{sys.executable} use.py"):
     """The exit code, the record and the answer."""
     project, record = folder / "shop", folder / "record.json"
     shutil.copytree(SHOP / language, project)
@@ -28,11 +29,11 @@ def broken(folder, language, bug, *options):
         "break",
         "compose.yaml",
         "--on",
-        "local",
+        "docker" if os.environ.get("POLYARCH_TEST_ENGINE") else "local",
         "--workers",
         "1",
     ]
-    command += ["--tests", f"{sys.executable} use.py", "--json", record, *options]
+    command += ["--tests", tests, "--json", record, *options]
     done = subprocess.run(
         command, cwd=project, env=os.environ | {"BUG": bug}, capture_output=True, text=True, timeout=900
     )
@@ -78,3 +79,12 @@ def test_the_shop_without_a_bug_gets_ok_in_every_cell(tmp_path, language):
     code, found, answer = broken(tmp_path, language, "")
     assert (code, found.findings) == (0, ())
     assert [line.split()[2:] for line in answer.splitlines() if line.startswith("POST ")] == [["ok"] * 4] * 2
+
+
+@pytest.mark.parametrize(("bug", "kinds"), [("", set()), ("handled-twice", {"twice"})])
+def test_a_record_from_a_test_is_a_step_of_the_journey(tmp_path, bug, kinds):
+    code, found, answer = broken(tmp_path, "go", bug, tests=PRODUCE)
+    assert (code, {finding.kind for finding in found.findings}) == (len(kinds), kinds)
+    (cells,) = [line.split()[2:] for line in answer.splitlines() if line.startswith("KAFKA /orders ")][:1]
+    assert cells[1:] == ["FOUND" if bug else "ok", "ok", "ok"]
+    assert bug or cells[0] == "ok"

@@ -95,7 +95,11 @@ async def _open_ports(watcher: Watcher, ports: Ports) -> dict[str, str]:
                 f".{number}"
             )
             relayed = int(ports.relay.addresses[service].rpartition(":")[2]) if is_relayed else 0
-            opened = str(await ports.open(Port(service, number if at else 0, door, relayed)))
+            joins = functools.partial(watcher.visitor.changes.leave_out_group, name)
+            advertises = subject.services[name].what == "Kafka"
+            opened = str(
+                await ports.open(Port(service, number if at else 0, door, relayed, joins, advertises))
+            )
             variables[f"{port_variable(name)}_{number}"] = opened
             variables.setdefault(port_variable(name), opened)
     return variables
@@ -146,6 +150,7 @@ class Showing:
             await ports.close(at_once=True)
             await relay.close()
         Privacy({one: slots_of(one) for one in watcher.recorded}).remember()
+        self.notes += [f"At the port of {name or front}, {what}" for name, what in ports.obstacles]
         if not relay.exchanges:
             for end in await subject.sandbox.ended():
                 if end.status:

@@ -11,12 +11,8 @@ _MOST = 16
 
 
 def published_ports(subject: Subject, name: str) -> list[int]:
-    """Those of a service, beginning with its usual one.  A Procfile's processes publish all that they open.
-
-    Kafka has none, because it would send its clients on to its advertised address, outside the run."""
+    """Those of a service, its usual one first.  A Procfile's processes publish all that they open."""
     service, listening = subject.services[name], subject.programs[f"{name}-0"].started.ports
     ports = service.published if is_compose_file(subject.description.file) else listening
     usual = STORES[service.what].usual_ports if service.what in STORES else ()
-    if service.what == "Kafka":
-        return []
     return sorted(ports, key=lambda port: (port not in usual, port not in listening))[:_MOST]

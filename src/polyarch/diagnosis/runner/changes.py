@@ -192,6 +192,11 @@ class Changes:
     def _topics(self) -> list[Kafka]:
         return [feed for feed in self.feeds.values() if isinstance(feed, Kafka)]
 
+    def leave_out_group(self, store: str, group: str) -> None:
+        """A test has begun to consume from a broker."""
+        if isinstance(feed := self.feeds.get(store), Kafka):
+            feed.leave_out(group)
+
     async def _await_consumers(self) -> None:
         """Kafka is not put back with the other stores, so these must not be read in the middle of a job."""
         subject = self.stores.subject

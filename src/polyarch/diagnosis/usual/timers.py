@@ -14,7 +14,7 @@ from polyarch.diagnosis.usual.facts import Place, place_of
 from polyarch.diagnosis.usual.sent import is_write, verb_of
 from polyarch.runtimes.links.call_names import FINISH
 
-_MESSAGES = ("REDIS ", "AMQP ")
+_MESSAGES = ("REDIS ", "AMQP ", "KAFKA ")
 """How the names of the steps begin that go straight to a broker."""
 
 

@@ -32,6 +32,12 @@ class Kafka(Feed):
         self.groups: dict[str, Group] = {}
         self._in_vain: set[object] = set()
         """The records that were awaited without success, and the groups that have never committed."""
+        self._of_tests: set[str] = set()
+
+    def leave_out(self, group: str) -> None:
+        """Nothing waits for a group that only the user's tests have, since they have left by then."""
+        if group not in self.groups:
+            self._of_tests.add(group)
 
     @property
     def remark(self) -> str:
@@ -52,7 +58,8 @@ class Kafka(Feed):
 
     def _backlog(self) -> Backlog:
         partitions = self._broker.partitions()
-        self.groups, ends = self._broker.groups(partitions), self._broker.ends(partitions)
+        groups, ends = self._broker.groups(partitions), self._broker.ends(partitions)
+        self.groups = {name: group for name, group in groups.items() if name not in self._of_tests}
         return {name: self._broker.waiting(group, ends) for name, group in self.groups.items()}
 
     async def drain(self) -> None:

@@ -56,8 +56,7 @@ class Broker:
         self.sock.close()
 
     def _ask(self, request: tuple[int, int], body: bytes = b"") -> Fields:
-        frame = struct.pack(">hhi", *request, 0) + _text("polyarch") + body
-        self.sock.sendall(_int(len(frame)) + frame)
+        self.sock.sendall(frame_of(request, body))
         return Fields(self._receive(int.from_bytes(self._receive(4))), flexible=False, header=4)
 
     def _receive(self, size: int) -> bytes:
@@ -86,9 +85,9 @@ class Broker:
 
     def ends(self, partitions: Collection[Partition]) -> dict[Partition, int]:
         """The offsets that the next records will get."""
-        reply = self._ask(_LIST_OFFSETS, _int(-1) + _by_topic(dict.fromkeys(partitions, _int(-1, 8))))
+        reply = self._ask(_LIST_OFFSETS, _int(-1) + by_topic(dict.fromkeys(partitions, _int(-1, 8))))
         found = {}
-        for partition in _partitions_in(reply):
+        for partition in partitions_in(reply):
             _check(reply, *_BEING_CREATED)
             reply.take(8)  # a timestamp
             found[partition] = max(0, reply.number(8))
@@ -101,7 +100,7 @@ class Broker:
         return {name: self._group(name, partitions) for name, kind in listed if kind in ("", "consumer")}
 
     def _group(self, name: str, partitions: Collection[Partition]) -> Group:
-        reply = self._ask(_DESCRIBE_GROUPS, _int(1) + _text(name))
+        reply = self._ask(_DESCRIBE_GROUPS, _int(1) + string(name))
         reply.take(6)  # one group, and the error that a group of the newer protocol gets
         _, state, _, _ = (reply.text() for _ in range(4))
         members, topics = [], set()
@@ -111,9 +110,9 @@ class Broker:
             reply.take(reply.length())  # its subscription
             if assignment := reply.take(reply.length()):
                 assigned = Fields(assignment, flexible=False, header=2)
-                topics |= {topic for topic, _ in _partitions_in(assigned)}
-        reply, offsets = self._ask(_OFFSET_FETCH, _text(name) + _int(-1)), {}
-        for partition in _partitions_in(reply):
+                topics |= {topic for topic, _ in partitions_in(assigned)}
+        reply, offsets = self._ask(_OFFSET_FETCH, string(name) + _int(-1)), {}
+        for partition in partitions_in(reply):
             offsets[partition], _ = reply.number(8), reply.text()
             _check(reply)
         _check(reply)
@@ -127,11 +126,11 @@ class Broker:
         behind = {at: max(0, offset) for at, offset in group.offsets.items() if max(0, offset) < ends[at]}
         if not behind:
             return []
-        wanted = _by_topic({at: _int(offset, 8) + _int(_BYTES) for at, offset in behind.items()})
+        wanted = by_topic({at: _int(offset, 8) + _int(_BYTES) for at, offset in behind.items()})
         reply = self._ask(_FETCH, struct.pack(">iiiib", -1, 0, 0, _BYTES * 8, 1) + wanted)  # read committed
         reply.take(4)  # throttle time
         found = []
-        for at in _partitions_in(reply):
+        for at in partitions_in(reply):
             _check(reply, _OUT_OF_RANGE)  # those records have been deleted
             reply.take(16)
             aborted = _array(reply, lambda: (reply.number(8), reply.number(8)))
@@ -140,14 +139,14 @@ class Broker:
 
     def remove(self, group: str, member: str) -> None:
         """End a member's session, if it still has one."""
-        self._ask(_LEAVE_GROUP, _text(group) + _text(member))
+        self._ask(_LEAVE_GROUP, string(group) + string(member))
 
     def commit(self, group: str, offsets: Mapping[Partition, int]) -> bool:
         """Set the offsets of a group.  False if the broker refuses, as it does if the group has members."""
-        header = _text(group) + _int(-1) + _text("") + _int(-1, 8)
-        body = _by_topic({at: _int(offset, 8) + _text("") for at, offset in offsets.items()})
+        header = string(group) + _int(-1) + string("") + _int(-1, 8)
+        body = by_topic({at: _int(offset, 8) + string("") for at, offset in offsets.items()})
         reply = self._ask(_OFFSET_COMMIT, header + body)
-        return not any(reply.number(2) for _ in _partitions_in(reply))
+        return not any(reply.number(2) for _ in partitions_in(reply))
 
 
 def offsets_in(batches: bytes, aborted: Collection[tuple[int, int]]) -> Iterator[int]:
@@ -167,15 +166,23 @@ def _int(number: int, size: int = 4) -> bytes:
     return number.to_bytes(size, signed=True)
 
 
-def _text(text: str) -> bytes:
+def frame_of(request: tuple[int, int], body: bytes) -> bytes:
+    """``request``: a key, and a version that is not flexible."""
+    frame = struct.pack(">hhi", *request, 0) + string("polyarch") + body
+    return _int(len(frame)) + frame
+
+
+def string(text: str) -> bytes:
+    """A text with its length."""
     return _int(len(text.encode()), 2) + text.encode()
 
 
-def _by_topic(partitions: Mapping[Partition, bytes]) -> bytes:
+def by_topic(partitions: Mapping[Partition, bytes]) -> bytes:
+    """An array of topics, each with an array of partitions and their further fields."""
     topics: dict[str, list[bytes]] = {}
     for (topic, index), fields in partitions.items():
         topics.setdefault(topic, []).append(_int(index) + fields)
-    parts = (_text(topic) + _int(len(own)) + b"".join(own) for topic, own in topics.items())
+    parts = (string(topic) + _int(len(own)) + b"".join(own) for topic, own in topics.items())
     return _int(len(topics)) + b"".join(parts)
 
 
@@ -183,12 +190,14 @@ def _array(reply: Fields, read: Callable[[], T]) -> list[T]:
     return [read() for _ in range(reply.length())]
 
 
-def _partitions_in(reply: Fields) -> Iterator[Partition]:
+def partitions_in(reply: Fields) -> Iterator[Partition]:
     """The caller reads the further fields of each."""
     for _topic in range(reply.length()):
         topic = reply.text()
         for _partition in range(reply.length()):
             yield topic, reply.number(4)
+            reply.tags()
+        reply.tags()
 
 
 def _check(reply: Fields, *harmless: int) -> None:

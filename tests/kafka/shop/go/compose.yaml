@@ -28,6 +28,7 @@ services:
     healthcheck: {test: pg_isready -h localhost}
   kafka:
     image: apache/kafka:4.1.2
+    ports: ["127.0.0.1:9092:9092"]
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_PROCESS_ROLES: broker,controller

@@ -12,6 +12,7 @@ from polyarch.own_systems.workload.formats.curl import basic
 from polyarch.own_systems.workload.messages.protocol import (
     ACCEPTED,
     Cut,
+    Listener,
     Protocol,
     login_of,
     refused,
@@ -37,7 +38,8 @@ class Amqp(Protocol):
 
     method = "AMQP"
 
-    def __init__(self) -> None:
+    def __init__(self, listener: Listener) -> None:
+        super().__init__(listener)
         self._rest, self._preface = b"", len(_PREFACE)
         self._headers: dict[str, str] = {}
         self._begun: dict[int, list[bytes]] = {}

@@ -9,7 +9,7 @@ import struct
 from collections.abc import Iterator
 
 from polyarch.core import Request, Response
-from polyarch.own_systems.workload.messages.protocol import TO_PORT, Cut, Protocol
+from polyarch.own_systems.workload.messages.protocol import TO_PORT, Cut, Listener, Protocol
 
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _DATA, _HEADERS, _RESET, _SETTINGS, _PING, _WINDOW_UPDATE, _CONTINUATION = 0, 1, 3, 4, 6, 8, 9
@@ -93,7 +93,8 @@ class Grpc(Protocol):
 
     method = "GRPC"
 
-    def __init__(self) -> None:
+    def __init__(self, listener: Listener) -> None:
+        super().__init__(listener)
         self._requests, self._replies, self._preface = _Frames(), _Frames(), len(_PREFACE)
         self._answers: dict[int, asyncio.Future[Response | None]] = {}
 
@@ -115,12 +116,13 @@ class Grpc(Protocol):
             message = Request(self.method, call.fields[":path"], call.data[_PREFIX:], headers)
             yield Cut(frame, message, self._answers[number])
 
-    def received(self, data: bytes) -> None:
+    def received(self, data: bytes) -> bytes:
         for _, number, ended in self._replies.feed(data):
             reply = ended or self._replies.streams.get(number)
             is_decided = reply and (ended or reply.has_several)
             if reply and is_decided and (answer := self._answers.pop(number, None)) and not answer.done():
                 answer.set_result(None if reply.has_several else reply.answer)
+        return data
 
     @staticmethod
     async def send(message: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Response:

@@ -9,18 +9,19 @@ from polyarch.core import BadArguments, Request, Response, Timeout, Unreachable
 from polyarch.core.errors import Broken
 from polyarch.own_systems.workload.messages.amqp import Amqp
 from polyarch.own_systems.workload.messages.grpc import Grpc
-from polyarch.own_systems.workload.messages.protocol import Protocol
+from polyarch.own_systems.workload.messages.kafka import Kafka
+from polyarch.own_systems.workload.messages.protocol import Listener, Protocol
 from polyarch.own_systems.workload.messages.redis import Redis
 from polyarch.own_systems.workload.statuses import PATIENCE
 from polyarch.own_systems.workload.templates import TIMEOUT
 
-PROTOCOLS: dict[str, type[Protocol]] = {protocol.method: protocol for protocol in (Redis, Amqp, Grpc)}
+PROTOCOLS: dict[str, type[Protocol]] = {protocol.method: protocol for protocol in (Redis, Amqp, Grpc, Kafka)}
 """By the method of their steps."""
 
 
-def protocol_for(opening: bytes) -> Protocol | None:
+def protocol_for(opening: bytes, listener: Listener) -> Protocol | None:
     """That of a client which begins with these bytes."""
-    return next((protocol() for protocol in PROTOCOLS.values() if protocol.opens(opening)), None)
+    return next((protocol(listener) for protocol in PROTOCOLS.values() if protocol.opens(opening)), None)
 
 
 async def connect(place: str | int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

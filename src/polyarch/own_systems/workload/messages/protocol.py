@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -23,12 +23,30 @@ class Cut(NamedTuple):
     message: Request | None = None
     answer: asyncio.Future[Response | None] | None = None
     """Its result is None if the message turns out not to be a step.  Without it, no answer is awaited."""
+    why_no_step: str = ""
+    """If the bytes are a message that cannot be sent again."""
+
+
+class Listener(NamedTuple):
+    """Where a client has connected."""
+
+    port: int
+    """On loopback."""
+    joins: Callable[[str], None]
+    """Gets the name of a consumer group that the client uses."""
+
+
+class TurnedAway(Exception):
+    """Says why a client cannot be served."""
 
 
 class Protocol:
     """One connection of a client."""
 
     method = ""
+
+    def __init__(self, listener: Listener) -> None:
+        self.listener = listener
 
     @staticmethod
     def opens(data: bytes) -> bool:
@@ -39,8 +57,9 @@ class Protocol:
         """The client's bytes.  Those of an incomplete frame are kept until the rest comes."""
         raise NotImplementedError
 
-    def received(self, data: bytes) -> None:
-        """Read the server's bytes."""
+    def received(self, data: bytes) -> bytes:
+        """Read the server's bytes, and return those for the client."""
+        return data
 
     @staticmethod
     async def send(message: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Response:
@@ -65,3 +84,8 @@ def login_of(message: Request) -> tuple[str, str] | None:
 def refused(status: int, reason: bytes) -> Response:
     """The answer to a message that was not taken."""
     return Response(status, reason, "text/plain")
+
+
+def as_bytes(word: str) -> bytes:
+    """A recording has a character for each byte.  Only a person writes others."""
+    return word.encode("latin-1" if max(word, default="") <= "\xff" else "utf-8")

@@ -12,7 +12,9 @@ from polyarch.own_systems.workload.formats.curl import basic
 from polyarch.own_systems.workload.messages.protocol import (
     ACCEPTED,
     Cut,
+    Listener,
     Protocol,
+    as_bytes,
     login_of,
     refused,
     target_of,
@@ -34,7 +36,8 @@ class Redis(Protocol):
 
     method = "REDIS"
 
-    def __init__(self) -> None:
+    def __init__(self, listener: Listener) -> None:
+        super().__init__(listener)
         self._rest, self._headers = b"", {"content-type": "application/json"}
         self._transaction: list[Command] | None = None
         self._answers: list[asyncio.Future[Response | None]] = []
@@ -54,11 +57,12 @@ class Redis(Protocol):
             self._answers += [answer] if answer else []
             yield Cut(_encoded([command]), message, answer)
 
-    def received(self, data: bytes) -> None:
+    def received(self, data: bytes) -> bytes:
         """Any reply will do.  If the message was refused, its control shows that."""
         while self._answers:
             if not (answer := self._answers.pop()).done():
                 answer.set_result(ACCEPTED)
+        return data
 
     def _completed_by(self, command: Command) -> list[Command]:
         verb, *arguments = command
@@ -125,12 +129,7 @@ def _read(words: Sequence[object]) -> Command:
     flat = list[object]()
     for word in words:
         flat += [part for pair in word.items() for part in pair] if isinstance(word, dict) else [word]
-    return [_as_bytes(word if isinstance(word, str) else json.dumps(word)) for word in flat]
-
-
-def _as_bytes(word: str) -> bytes:
-    """A recording has a character for each byte.  Only a person writes others."""
-    return word.encode("latin-1" if max(word, default="") <= "\xff" else "utf-8")
+    return [as_bytes(word if isinstance(word, str) else json.dumps(word)) for word in flat]
 
 
 def _encoded(commands: Sequence[Command]) -> bytes:

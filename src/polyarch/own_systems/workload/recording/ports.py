@@ -6,18 +6,28 @@ import asyncio
 import contextlib
 import functools
 import re
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any, NamedTuple
 
 from polyarch.core import Response
+from polyarch.own_systems.workload.messages.kafka import Kafka
 from polyarch.own_systems.workload.messages.known import connect, protocol_for
-from polyarch.own_systems.workload.messages.protocol import ACCEPTED, TO_PORT, Cut, Protocol
+from polyarch.own_systems.workload.messages.protocol import (
+    ACCEPTED,
+    TO_PORT,
+    Cut,
+    Listener,
+    Protocol,
+    TurnedAway,
+)
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.relay import Relay
 from polyarch.runtimes.links.call_names import OPAQUE, SESSION, Namer, may_write
 
 _HTTP = re.compile(rb"[A-Z]{3,9} /\S* HTTP/1\.[01]\r\n")
 _CHUNK = 1 << 16
+_OPENING = 14
+"""Bytes of the shortest request to Kafka.  A client may send its size ahead of the rest."""
 _ANSWER = 30.0
 """Seconds after which a call is taken for a subscription."""
 
@@ -32,6 +42,10 @@ class Port(NamedTuple):
     door: Callable[[], Awaitable[str | int]]
     relayed: int = 0
     """The port of the relay that takes its HTTP requests, if it has one."""
+    joins: Callable[[str], None] = lambda _group: None
+    """Gets each consumer group of a test."""
+    advertises: bool = False
+    """Whether it is Kafka's, whose replies would lead out of the run if they passed unread."""
 
 
 class Ports:
@@ -44,6 +58,8 @@ class Ports:
         """The services that have got such writes."""
         self.unanswered: dict[str, None] = {}
         """The calls that have got a stream, or no answer."""
+        self.obstacles: dict[tuple[str, str], None] = {}
+        """Services, each with the reason why a test's client was turned away, or its message is no step."""
         self._servers: list[asyncio.Server] = []
         self._tasks: set[asyncio.Task[Any]] = set()
 
@@ -94,14 +110,30 @@ class _Connection:
                 replies.cancel()
                 server.close()
                 server, _ = await self._connect(self.port.relayed, ending)
-            self.protocol, namer = protocol_for(data), Namer(data)
-            while data:
-                if self.protocol is None and not is_relayed:
-                    await self._before_a_write(namer.request(data, new_turn=True))
-                for cut in self.protocol.sent(data) if self.protocol else [Cut(data)]:
-                    await self._pass_on(cut, server)
-                await server.drain()
-                data = await self.reader.read(_CHUNK)
+            with self._noting_obstacles():
+                await self._pass_all_on(data, server, is_relayed=is_relayed)
+
+    async def _pass_all_on(self, data: bytes, server: asyncio.StreamWriter, *, is_relayed: bool) -> None:
+        while self.port.advertises and len(data) < _OPENING and (more := await self.reader.read(_CHUNK)):
+            data += more
+        listener = Listener(self.writer.get_extra_info("sockname")[1], self.port.joins)
+        self.protocol, namer = protocol_for(data, listener), Namer(data)
+        if data and self.port.advertises and not isinstance(self.protocol, Kafka):
+            raise TurnedAway("only Kafka's protocol without TLS is supported")
+        while data:
+            if self.protocol is None and not is_relayed:
+                await self._before_a_write(namer.request(data, new_turn=True))
+            for cut in self.protocol.sent(data) if self.protocol else [Cut(data)]:
+                await self._pass_on(cut, server)
+            await server.drain()
+            data = await self.reader.read(_CHUNK)
+
+    @contextlib.contextmanager
+    def _noting_obstacles(self) -> Iterator[None]:
+        try:
+            yield
+        except TurnedAway as reason:
+            self.ports.obstacles[self.port.service, f"a client was turned away, because {reason}"] = None
 
     async def _connect(
         self, place: str | int, ending: contextlib.ExitStack
@@ -113,11 +145,9 @@ class _Connection:
         return writer, replies
 
     async def _pass_back(self, server: asyncio.StreamReader) -> None:
-        with contextlib.suppress(Exception):  # its client sees that it ends
+        with contextlib.suppress(Exception), self._noting_obstacles():  # its client sees that it ends
             while data := await server.read(_CHUNK):
-                if self.protocol:
-                    self.protocol.received(data)
-                self.writer.write(data)
+                self.writer.write(self.protocol.received(data) if self.protocol else data)
         self._give_up()
         self.writer.close()
 
@@ -134,6 +164,11 @@ class _Connection:
 
     async def _pass_on(self, cut: Cut, server: asyncio.StreamWriter) -> None:
         """A message waits for its turn.  Its answer may need further frames, so it is awaited elsewhere."""
+        if cut.why_no_step:
+            await self.ports.between_steps()
+            self.ports.obstacles[self.port.service, f"a message is not tested, because {cut.why_no_step}"] = (
+                None
+            )
         if cut.message is None:
             server.write(cut.data)
             return

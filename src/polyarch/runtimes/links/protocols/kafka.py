@@ -105,14 +105,15 @@ class Fields:
             self.take(self.varint())
 
 
-def _request_fields(frame: bytes, flexible: bool) -> Fields:
+def request_fields(frame: bytes, flexible: bool) -> Fields:
+    """Those after the header of a request."""
     client = max(0, int.from_bytes(frame[12:14], signed=True))
     return Fields(frame, flexible, header=14 + client)
 
 
 def _topic(frame: bytes, version: int) -> str:
     """The first topic of a request to Produce; empty if it has only an unknown id."""
-    fields = _request_fields(frame, flexible=version >= 9)
+    fields = request_fields(frame, flexible=version >= 9)
     fields.take((fields.length(2) if version >= 3 else 0) + 6)  # the transaction, acks and timeout
     if not fields.length():
         return ""
@@ -121,7 +122,7 @@ def _topic(frame: bytes, version: int) -> str:
 
 def _member(frame: bytes, key: int, version: int) -> tuple[str, str]:
     """The group and the member that a request names."""
-    fields = _request_fields(frame, flexible=version >= (6 if key == _JOIN_GROUP else 4))
+    fields = request_fields(frame, flexible=version >= (6 if key == _JOIN_GROUP else 4))
     group = fields.text()
     fields.take(8 if key == _JOIN_GROUP and version >= 1 else 4)  # timeouts, or the generation
     return group, fields.text()
