@@ -232,7 +232,8 @@ import sys, confluent_kafka as kafka
 address, topic, codec = sys.argv[1:]
 common = {"bootstrap.servers": address, "enable.metrics.push": False}
 if codec == "read":
-    consumer = kafka.Consumer(common | {"group.id": topic, "auto.offset.reset": "earliest", "check.crcs": True})
+    group = {"group.id": topic, "auto.offset.reset": "earliest", "check.crcs": True}
+    consumer = kafka.Consumer(common | group)
     consumer.subscribe([topic])
     for record in consumer.consume(6, 30):
         print(record.key(), record.value(), record.headers())
@@ -243,7 +244,8 @@ if codec == "transaction":
     producer.init_transactions()
     producer.begin_transaction()
 producer.list_topics(topic)
-producer.produce(topic, b'{"price": 1.10, "note": "%b"}' % (b"tea " * 99), b"\\xff", headers={"a": b"1", "b": None})
+order = b'{"price": 1.10, "note": "%b"}' % (b"tea " * 99)
+producer.produce(topic, order, b"\\xff", headers={"a": b"1", "b": None})
 producer.produce(topic, b"\\0\\x80 plain")
 producer.produce(topic, None, b"deleted")
 sys.exit(producer.commit_transaction() if codec == "transaction" else producer.flush(30))

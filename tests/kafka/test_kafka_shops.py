@@ -15,6 +15,7 @@ pytestmark = pytest.mark.kafka
 SHOP = Path(__file__).with_name("shop")
 BUILT = Path(__file__).parents[2] / ".venv-kafka"
 PROGRAMS = {"java": "shop.jar", "go": "shop"}
+RUNTIME = "docker" if os.environ.get("POLYARCH_TEST_ENGINE") else "local"
 PRODUCE = f"{BUILT.parent}/.venv-systems/bin/python {SHOP}/produce.py"
 
 
@@ -29,7 +30,7 @@ def broken(folder, language, bug, *options, tests=f"{sys.executable} use.py"):
         "break",
         "compose.yaml",
         "--on",
-        "docker" if os.environ.get("POLYARCH_TEST_ENGINE") else "local",
+        RUNTIME,
         "--workers",
         "1",
     ]
@@ -51,7 +52,8 @@ def test_one_call_shows_a_commit_without_its_event(tmp_path):
     call = "POST /orders/spring-sale/cancel: web>db COMMIT of UPDATE orders"
     code, found, answer = broken(tmp_path, "go", "no-event", "--call", call, "--fault-kinds", "mute")
     assert code == 1
-    assert "pgx.BeginFunc" in lines_of(found, "partial")
+    assert [finding.kind for finding in found.findings] == ["partial"]
+    assert ("pgx.BeginFunc" in lines_of(found, "partial")) == (RUNTIME == "local")  # a container is not asked
     assert "a killed consumer is removed from its group" in answer
 
 
