@@ -3,7 +3,8 @@
     python benchmarks/job_libraries.py [--only NAME,…] [--bugs none,twice,lost] [--json FILE|-]
 
 The application is ``tests/systems/projects/gifts``, with the default timeouts of each library.
-``make bench-jobs`` installs them.  The exit code is 1 unless every answer is right.
+``make bench-jobs`` installs them.  ``--only sidekiq`` needs Debian's ruby-sidekiq and ruby-pg instead.
+The exit code is 1 unless every answer is right.
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ LIBRARIES = {
     "celery-rabbitmq": CELERY | RABBITMQ,
     "pika": {"LIBRARY": "with_pika", "WORKER": "python3 with_pika.py"} | RABBITMQ,
 }
+SIDEKIQ = {"WEB": "ruby with_sidekiq.rb", "WORKER": "sidekiq --require ./with_sidekiq.rb --concurrency 1"}
+"""Its free edition keeps no record of a job that a worker has taken, so a kill loses that in any variant."""
 COLUMNS = ("race", "twice", "partial", "lost")
 
 
@@ -51,7 +54,8 @@ def examine(library: str, bug: str, modules: Path | None) -> tuple[list[str], bo
             "--json",
             str(record),
         ]
-        variables = os.environ | LIBRARIES[library] | {"BUG": "" if bug == "none" else bug}
+        variables = os.environ | (LIBRARIES | {"sidekiq": SIDEKIQ})[library]
+        variables["BUG"] = "" if bug == "none" else bug
         began = time.monotonic()
         code = subprocess.run(command, cwd=folder, env=variables, stdout=sys.stderr, check=False).returncode
         seconds = time.monotonic() - began
@@ -61,6 +65,8 @@ def examine(library: str, bug: str, modules: Path | None) -> tuple[list[str], bo
     cells = [found.verdict("POST /gifts", column) for column in COLUMNS]
     kinds = {finding.kind for finding in found.findings or ()}
     is_right = (code, kinds, {*cells}) == (0, set(), {"ok"}) if bug == "none" else code == 1 and bug in kinds
+    if (library, bug) == ("sidekiq", "none"):
+        is_right = kinds == {"lost"} and cells[:3] == ["ok"] * 3
     return [*cells], is_right, seconds
 
 

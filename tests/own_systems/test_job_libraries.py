@@ -144,7 +144,19 @@ def test_the_calls_of_bullmq_and_sidekiq_are_named_after_the_job():
 
 @pytest.mark.parametrize(
     "line",
-    ["LPUSH celery stalk", "HINCRBY unacked ada 1", "HINCRBY rq:job:1 salary 5", "HSET rq:worker:ada wage 5",
+    ["EVALSHA 4f2a 1 retry 1799037838.85", "ZRANGEBYSCORE schedule -inf 1799037838.85 LIMIT 0 1",
+     "SCARD processes", "INCRBY stat:failed 0", "EXPIRE stat:failed:2027-01-04 60",
+     "SADD processes box:17:0123456789ab", "UNLINK box:17:0123456789ab:workers",
+     "RPOP box:17:0123456789ab-signals"],
+)  # fmt: skip
+def test_an_idle_sidekiq_makes_no_calls(line):
+    assert named(line.split())[0] == SESSION
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["ZADD schedule 1799037838.85 dentist", "SADD processes payroll",
+     "LPUSH celery stalk", "HINCRBY unacked ada 1", "HINCRBY rq:job:1 salary 5", "HSET rq:worker:ada wage 5",
      "INCR bull:market:id", "INCR stat:processed", "RPUSH rq:queue:bakery ada", "SET celery-task-meta-x 5"],
 )  # fmt: skip
 def test_a_write_to_a_namesake_stays_the_applications_call(line):

@@ -8,6 +8,7 @@ x-program: &program
     BROKER: ${BROKER:-redis://redis}
     BACKEND: ${BACKEND:-redis://redis/1}
     BUG: ${BUG:-}
+    REDIS_URL: redis://redis
   restart: always
   depends_on: [db, redis]
 services:

@@ -18,7 +18,8 @@ Command = Sequence[bytes]
 
 MAY_BE_OF_A_LIBRARY = re.compile(
     rb'rq:|unacked|_kombu|celery|chord-unlock|\x06\x16|"delivery_tag"|:meta\r|:stalled\r|:marker\r|:events\r'
-    rb'|local rcall = |"jid"|stat:processed|\nprocess(es|_cleanup)\r|\nj\|'
+    rb'|local rcall = |"jid"|stat:(processed|failed)|\nprocess(es|_cleanup)\r|\nj\|'
+    rb"|\n(retry|schedule)\r|:\d+:[0-9a-f]{12}\b"
 )
 """Spares other applications the parsing of their arguments."""
 _MOST_JOBS = 10_000
@@ -52,6 +53,14 @@ _BULL_JOB = re.compile(
 _OF_SIDEKIQ = re.compile(
     rb"(.*:)?(stat:(processed|failed)(:[\d-]+)?|processes|[jh]\|.+|[^:]+:\d+:[0-9a-f]{12}(:work(ers)?|-signals)?)"
 )
+_ONLY_OF_SIDEKIQ = re.compile(
+    rb"(EVALSHA \w+ 1 (retry|schedule)|ZRANGEBYSCORE (retry|schedule) -inf) \d{10}\.\d+( LIMIT)?"
+    rb"|INCRBY stat:(processed|failed) \d+|(INCRBY|EXPIRE) stat:(processed|failed):[\d-]{10} \d+"
+    rb"|(SCARD|SSCAN) processes( 0)?"
+    rb"|\w+ (processes )?[\w.-]+:\d+:[0-9a-f]{12}(:work(ers)?|-signals)?( .*)?",
+    re.DOTALL,
+)
+"""The polls for due jobs, and the commands of a heartbeat, which its client may send one by one."""
 _CLASS = re.compile(rb'"wrapped": ?"([^"]+)"'), re.compile(rb'"class": ?"([^"]+)"')
 
 
@@ -193,7 +202,8 @@ def _sidekiq(commands: Sequence[Command]) -> list[str | None]:
         if verb in (b"LPUSH", b"ZADD") and job and b'"jid"' in last:
             found.append(_finish(b"") if _key(command).endswith((b"retry", b"dead")) else enqueue(job[1]))
         else:
-            is_upkeep = (is_a_heartbeat or has_statistics) and _OF_SIDEKIQ.fullmatch(_key(command))
+            is_in_upkeep = (is_a_heartbeat or has_statistics) and _OF_SIDEKIQ.fullmatch(_key(command))
+            is_upkeep = is_in_upkeep or _ONLY_OF_SIDEKIQ.fullmatch(b" ".join(command[:5]))
             found.append(SESSION if is_upkeep else None)
     if any(name and name.startswith(ENQUEUE) for name in found):
         return [
