@@ -18,7 +18,7 @@ from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.checkers import overtaking
 from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.journeys.controls import skipped_write
-from polyarch.diagnosis.kinds import late_jobs
+from polyarch.diagnosis.kinds import late_jobs, refused_reads
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.record import Diagnosis, Finding, Hop
 from polyarch.diagnosis.usual.requests import Usual
@@ -246,3 +246,63 @@ def test_a_sequence_has_the_writes_of_several_programs_as_text():
     )
     assert "PUT /&lt;b&gt;: arrives late" in sequence_diagram(hops).svg
     assert not sequence_of(SimpleNamespace(usual=usual(*lines)), seen("web db INSERT INTO holds"))
+
+
+def test_outside_hosts_and_mail_are_refused_unless_they_are_ignored():
+    calls = "web pay.example POST /charges", "web post send mail", "web SQLite UPDATE a"
+    assert chosen(REFUSED, *calls) == ["web POST /charges", "web send mail"]
+    ignoring = Usual(replace(CONTEXT, ignored=("pay.example", "post")), [seen(*calls)] * 2)
+    assert not calls_for(REFUSED, ignoring)
+    assert not chosen(LATE, "web post send mail", "post db INSERT INTO mails")
+
+
+def test_a_message_is_refused_although_no_worker_was_seen_to_take_it():
+    assert chosen(REFUSED, "web db INSERT INTO orders", "web redis PUBLISH jobs") == ["web PUBLISH jobs"]
+
+
+def test_a_kill_stands_for_its_whole_transaction_and_skips_reads():
+    job = "SELECT FROM labels", "BEGIN", "UPDATE labels", "UPDATE stock", "COMMIT"
+    killed = chosen(KILLED, *JOB[:2], *(f"worker db {name}" for name in job))
+    assert [name for name in killed if "labels" in name] == []
+    assert "worker UPDATE stock" in killed
+
+
+@pytest.mark.parametrize(("way", "is_erased"), [(KILLED, True), (LOST_REQUEST, False)])
+def test_older_rows_that_vanish_with_a_kill_are_erased(way, is_erased):
+    made = label("red", "2", before=None)
+    left = seen(*JOB[:2], "worker db INSERT INTO labels", changes=made + label(None))
+    storing = usual(*JOB[:2], "worker db INSERT INTO labels", changes=made)
+    found = judge(storing, replace(left, aims=(Aim(left.calls[-1].call, way),)))
+    assert any(item.state == "erased" for item in found.wrong) == is_erased
+
+
+@pytest.mark.parametrize(
+    ("struck", "status", "effect"),
+    [((1, 1), "503", ("fails", 2)), ((1, 1), "200", ("answers", 2)), ((1, 0), "200", ("waits", 1))],
+)
+def test_a_page_that_outlasts_a_refusal_does_not_count_as_answering(struck, status, effect):
+    observed = seen(*["web depot GET /bikes"] * 2, status=status)
+    calls = tuple(replace(timed, struck=bool(one)) for timed, one in zip(observed.calls, struck))
+    page = SimpleNamespace(name="GET /", calls=[calls[0].call])
+    refusal = refused_reads._refusal(
+        page, replace(observed, calls=calls, aims=(Aim(calls[0].call, REFUSED),))
+    )
+    assert (refusal.effect, refusal.attempts) == effect
+
+
+def test_a_refusal_that_was_not_carried_out_says_nothing(monkeypatch):
+    monkeypatch.setattr(refused_reads, "plan_of", mock.Mock())
+    steps = refused_reads._refuse(mock.Mock(), mock.Mock())
+    next(steps)
+    with pytest.raises(StopIteration, match="NEEDLESS"):
+        steps.send(replace(seen(), hit=False))
+
+
+def test_a_service_that_stores_nothing_is_not_made_late():
+    assert not chosen(LATE, "web depot POST /quotes")
+
+
+def test_only_a_restart_is_excused_after_a_refusal():
+    hold, failed = "web depot PUT /holds/*", seen(status="503")
+    aims = (Aim(seen(hold).calls[0].call, REFUSED),)
+    assert judge(usual(hold), replace(failed, aims=aims, recovery=Recovery("none"))).outcome == "stuck"

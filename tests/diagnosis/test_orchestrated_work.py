@@ -10,6 +10,7 @@ from paper_system import PaperSystem
 
 from polyarch.diagnosis.aims import Aim, Call
 from polyarch.diagnosis.checkers.accounting import account
+from polyarch.diagnosis.checkers.sagas import has_turned_back, passes_jobs_on
 from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.journeys.controls import Controls
 from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
@@ -64,6 +65,31 @@ def test_a_saga_whose_payment_fails(steps, changes, outcome):
     assert judge(USUAL, run(steps, *changes, struck="pay INSERT INTO payments")).outcome == outcome
 
 
+@pytest.mark.parametrize(
+    ("steps", "struck"),
+    [
+        ([START, PAY, END], "web INSERT INTO orders"),
+        ([START, PAY, END], "pay delivery"),
+        ([START, "pay INSERT INTO payments", END], "pay INSERT INTO payments"),
+        ([START, "pay Produce done, pay INSERT INTO payments", END], "pay INSERT INTO payments"),
+    ],
+    ids=[
+        "no job has failed",
+        "only a delivery has failed",
+        "it tells nobody",
+        "it has told before its fault",
+    ],
+)
+def test_what_is_no_saga_that_was_called_off(steps, struck):
+    assert not has_turned_back(USUAL, run(steps, *ENDS, struck=struck))
+
+
+def test_a_message_that_never_arrived_has_called_nothing_off():
+    observed = run([START, PAY, END], *ENDS, struck="pay INSERT INTO payments")
+    calls = tuple(replace(timed, arrived=timed.call.caller != "pay") for timed in observed.calls)
+    assert not has_turned_back(USUAL, replace(observed, calls=calls))
+
+
 def test_an_id_that_a_rollback_has_skipped_is_not_doubled_work():
     changes = *ENDS, row("payments", 2, state="failed"), row("holds", units=3)
     found = judge(USUAL, run([START, PAY, RESERVE, END], *changes, struck="pay INSERT INTO payments"))
@@ -95,3 +121,17 @@ def test_a_page_that_was_polled_while_its_server_ended_a_saga(table, is_stubborn
     system.origin.rewind = system.visitor.rewind
     controls = Controls(system.origin, works_later=True, can_go_on=lambda: True)
     assert asyncio.run(controls.rewound(system, [write, page], ())) == [page] * is_stubborn
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        ["web Produce start, boss delivery, stock delivery, stock INSERT INTO holds"],
+        ["web Produce start, boss delivery, boss Produce pay, stock INSERT INTO holds"],
+        ["web Produce start, stock delivery, stock INSERT INTO holds, boss delivery, boss Produce end"],
+        ["web Produce start, boss delivery, boss OffsetCommit, stock delivery, stock INSERT INTO holds"],
+    ],
+    ids=["it sends nothing", "nobody gets its message", "the work came before", "it only acknowledges"],
+)
+def test_a_worker_gets_no_credit_for_the_work_of_others(steps):
+    assert not passes_jobs_on(Usual(CONTEXT, [run(steps, row("holds", units=3))] * 2), "boss")

@@ -2,10 +2,13 @@
 
 import asyncio
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
+from polyarch.own_systems.feeds.kafka import Kafka
 from polyarch.own_systems.kafka import members
+from polyarch.own_systems.kafka.broker import Group
 from polyarch.own_systems.sandbox.operations import Connection
 
 
@@ -32,3 +35,14 @@ def test_only_the_members_of_the_dead_process_are_removed(monkeypatch, shared, e
     asyncio.run(memberships.note(Sandbox(), "a-0"))
     asyncio.run(memberships.end(Sandbox()))
     assert removed == expected
+
+
+def test_nothing_waits_for_a_group_that_only_the_tests_have():
+    feed, partition = Kafka("kafka", "", ("", "")), ("orders", 0)
+    broker = feed.open[""] = mock.Mock(waiting=lambda *_: [(partition, 1)])
+    broker.groups.return_value = {"shipping": Group([], {partition: 1}, False)}
+    assert [*feed._backlog()] == ["shipping"]
+    broker.groups.return_value |= {"tests": Group([], {partition: 1}, False)}
+    for group in "tests", "shipping":
+        feed.leave_out(group)
+    assert [*feed._backlog()] == ["shipping"]
