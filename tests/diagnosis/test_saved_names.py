@@ -5,11 +5,13 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
+from paper_system import PaperSystem
 
 from polyarch.api.saving import with_saved_findings
 from polyarch.diagnosis.damage import BYPASSED
 from polyarch.diagnosis.journeys.saved import read_finding
 from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.own_systems.feeds.feed import Change
 
 SEAT = Finding(
     kind="race", part="db", fault="race", cause="race", service="web", request="POST /seat",
@@ -66,3 +68,12 @@ def test_a_shared_file_remembers_the_bypassed_refusal(commands):
 def test_two_requests_with_one_plain_name_keep_their_own_files(commands):
     visit = replace(SEAT, request="POST /seat/{unique}", other="POST /seat/{unique}")
     assert len({*commands(SEAT, visit)}) == len([*Path().rglob("*.json")]) == 2
+
+
+def test_a_random_key_without_a_digit_is_not_part_of_a_name():
+    system = PaperSystem(lambda *_: None)
+    made = system.show("POST /birds")
+    rows = tuple(Change("db", "birds", "row", key, None, "{}") for key in ("tGswNspwcM", "sparrows"))
+    made.note(replace(made.seen, changes=rows))
+    names = [system.show(f"DELETE /birds/{part}").name for part in ("tGswNspwcM", "sparrows", "markAsSeen")]
+    assert names == ["DELETE /birds/*", "DELETE /birds/sparrows", "DELETE /birds/markAsSeen"]

@@ -35,6 +35,8 @@ from polyarch.runtimes.links.protocols.names import without_values
 _SMALL_ID = re.compile(r"\d{1,4}")
 """Counters hand out the same in every run, so a name may keep it."""
 _RANDOM_LETTERS = re.compile(r"[a-z][A-Z]{2}|[A-Z][a-z]?[A-Z][a-z]?[A-Z]|^[a-f]{8,}$")
+_MIXED_LETTERS = re.compile(r"(?=.+[A-Z])[A-Za-z]{8,}")
+"""Of random ids with ten letters and digits, one in fifty has no digit and looks too much like words."""
 _GENERATED = re.compile(r"(?!\d{4}-\d\d-\d\d)(?=.*\d)(?:[\w:-]{12,}|[a-z]+_\w+|[A-Za-z]+-?\d{3,})")
 """An id such as a UUID, ``evt_7`` or ``RF-1041``, but neither a date nor a small number."""
 _MOST_IDS = 20
@@ -78,6 +80,13 @@ class Journey(Route):
         self.shown.append(shown)
         self.requests.append(shown)
 
+    def has_made(self, text: str) -> bool:
+        """Whether these letters are the key of a row that an earlier request has created."""
+        if not _MIXED_LETTERS.fullmatch(text):
+            return False
+        new = (change for one in reversed(self.shown) for change in one.seen.changes if change.before is None)
+        return any(change.key == text for change in new)
+
     @functools.cached_property
     def first_stored(self) -> dict[str, int]:
         """For each value, the first request that has written it.  The journey must have ended."""
@@ -88,7 +97,7 @@ class Shown(Request):
     """A request as it was sent in this copy."""
 
     def __init__(self, journey: Journey, service: str, sent: HttpRequest, before: State) -> None:
-        line = Template(method=sent.method, target=_without_ids(sent.target), is_literal=True)
+        line = Template(method=sent.method, target=_without_ids(sent.target, journey), is_literal=True)
         super().__init__(journey, len(journey.shown), Step(request=line))
         self.service, self.sent, self.before = service, sent, before
         self.journey = journey
@@ -240,11 +249,14 @@ def _is_same_page(one: str, other: str) -> bool:
     )
 
 
-def _without_ids(target: str) -> str:
+def _without_ids(target: str, journey: Journey | None = None) -> str:
     """A path that is the same in each run and holds no token, with the first field of its query."""
 
+    def is_id(text: str) -> bool:
+        return _is_id(text) or bool(journey and journey.has_made(text))
+
     def masked(path: str) -> str:
-        return "/".join("*" if _is_id(unquote(part)) else part for part in path.split("/"))
+        return "/".join("*" if is_id(unquote(part)) else part for part in path.split("/"))
 
     # Ids go first: a replay knows more secrets than a recording does at this point, and needs the same name.
     path, _, query = target.partition("?")
