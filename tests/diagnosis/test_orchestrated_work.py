@@ -135,3 +135,16 @@ def test_a_page_that_was_polled_while_its_server_ended_a_saga(table, is_stubborn
 )
 def test_a_worker_gets_no_credit_for_the_work_of_others(steps):
     assert not passes_jobs_on(Usual(CONTEXT, [run(steps, row("holds", units=3))] * 2), "boss")
+
+
+BOOKED = "web Produce start, pay delivery, pay INSERT INTO payments"
+
+
+@pytest.mark.parametrize(
+    ("rest", "unconsumed"), [([], ()), (["pay Produce next, stock delivery"], (("bus", "results"),))]
+)
+def test_a_message_without_a_consumer_is_work_of_its_own(rest, unconsumed):
+    paid = row("payments", state="paid")
+    sample = run([BOOKED, "pay Produce results", *rest], paid)
+    usual = Usual(replace(CONTEXT, unconsumed=unconsumed), [sample] * 2)
+    assert judge(usual, run([BOOKED, *rest], paid, struck="pay INSERT INTO payments")).outcome == "partial"

@@ -40,9 +40,11 @@ def test_only_the_members_of_the_dead_process_are_removed(monkeypatch, shared, e
 def test_nothing_waits_for_a_group_that_only_the_tests_have():
     feed, partition = Kafka("kafka", "", ("", "")), ("orders", 0)
     broker = feed.open[""] = mock.Mock(waiting=lambda *_: [(partition, 1)])
+    broker.partitions.return_value = [partition, ("results", 0)]
     broker.groups.return_value = {"shipping": Group([], {partition: 1}, False)}
     assert [*feed._backlog()] == ["shipping"]
-    broker.groups.return_value |= {"tests": Group([], {partition: 1}, False)}
+    broker.groups.return_value |= {"tests": Group([], {("results", 0): 1}, False)}
     for group in "tests", "shipping":
         feed.leave_out(group)
     assert [*feed._backlog()] == ["shipping"]
+    assert feed.unconsumed == ["results"]

@@ -221,3 +221,5 @@ class Context(Record, frozen=True, kw_only=True, omit_defaults=True):
     """What requests change that only read: caches and access logs."""
     cached: tuple[tuple[str, str], ...] = ()
     """The stores and families of keys that a journey has used as a cache; see ``usual.caches``."""
+    unconsumed: tuple[tuple[str, str], ...] = ()
+    """The brokers and topics for which the system has no consumer group."""

@@ -352,7 +352,7 @@ def has_only_consumers(description: Description) -> bool:
     """Whether it publishes a broker, and none of the user's programs declares a port."""
     services = description.services
     has_ports = any(s.ports or s.published for s in services if s.what in ("", *WEB_SERVERS))
-    return not has_ports and any(s.published for s in services if s.what in ("Redis", "RabbitMQ"))
+    return not has_ports and any(s.published for s in services if s.what in ("Redis", "RabbitMQ", "Kafka"))
 
 
 def _has_url_of(service: Service, other: Service) -> bool:

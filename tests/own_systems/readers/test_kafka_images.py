@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from polyarch.own_systems.description import Description, Service, has_only_consumers
 from polyarch.own_systems.products.ports import client_ports
 from polyarch.own_systems.readers.detect import read
 
@@ -85,3 +86,11 @@ def test_without_an_installation_one_line_says_what_to_install(described, tmp_pa
     with pytest.raises(ValueError, match="unpack Apache Kafka 4, and set KAFKA_HOME") as error:
         described(kafka={"image": "apache/kafka"})
     assert "\n" not in str(error.value)
+
+
+def test_a_system_that_publishes_only_kafka_needs_no_front():
+    services = (
+        Service(name="kafka", command=(), folder="/", what="Kafka", published=(9092,)),
+        Service(name="booker", command=(), folder="/"),
+    )
+    assert has_only_consumers(Description(name="", file="", root="/", services=services))

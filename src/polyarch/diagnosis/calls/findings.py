@@ -55,7 +55,10 @@ from polyarch.runtimes.links.call_names import MAIL, may_write
 
 _ADVICE = {
     "retry": "The work is repeated: give each write a key, and ignore a key that was seen before.",
-    "job-taken": "Nothing hands the job to {caller} again: keep it in a queue until its work is stored.",
+    "job-taken": (
+        "{caller} never finishes the job: keep it in a queue until its work is stored, and let a redelivery "
+        "do what is missing."
+    ),
     "swallowed-error": "The failed call is reported as a success: pass the error on, or use an outbox.",
     "not-atomic": (
         "Make these writes one transaction, or record the intent first and let a later step complete or undo "

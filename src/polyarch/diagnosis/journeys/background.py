@@ -121,6 +121,7 @@ class Background:
         visitor.context = replace(visitor.context, of_reads=tuple(cached), hidden=visitor.changes.hidden)
         uses = [Use(request.seen, request.is_read, _cookies_of(request)) for request in self.shown]
         visitor.context = replace(visitor.context, cached=tuple(sorted(caches_in(uses))))
+        visitor.context = replace(visitor.context, unconsumed=visitor.changes.unconsumed)
 
     def _forget_idle_calls(self, request: Shown) -> None:
         """Leave out the calls after its answer that the idle system makes too."""

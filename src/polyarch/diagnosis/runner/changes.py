@@ -192,6 +192,11 @@ class Changes:
     def _topics(self) -> list[Kafka]:
         return [feed for feed in self.feeds.values() if isinstance(feed, Kafka)]
 
+    @property
+    def unconsumed(self) -> tuple[tuple[str, str], ...]:
+        """The brokers with the topics that no group reads, as calls name them."""
+        return tuple((feed.store, topic) for feed in self._topics for topic in feed.unconsumed)
+
     def leave_out_group(self, store: str, group: str) -> None:
         """A test has begun to consume from a broker."""
         if isinstance(feed := self.feeds.get(store), Kafka):

@@ -233,9 +233,22 @@ class Usual:
             return any(one.callee == call.callee and not may_write(one.name) for one in self.writes)
         return may_write(call.name) or call in self.writes
 
+    def _has_no_consumer(self, message: Call) -> bool:
+        """Then the work of its own sender, or of another topic's consumer, must not stand for it."""
+        if (message.callee, message.name.partition(" ")[2]) in self.context.unconsumed:
+            return True
+        sent = self.calls[message].begin
+        since = (timed for timed in self.calls.values() if timed.end >= sent)
+        return not any(not timed.asked or self._is_in_another_job(timed.call, message) for timed in since)
+
+    def _is_in_another_job(self, call: Call, message: Call) -> bool:
+        return call.caller != message.caller and call in self.later
+
     def _is_blind(self, call: Call) -> bool:
         """Whether only the wires show this write."""
         verb, timed = verb_of(call), self.calls[call]
+        if verb in PUBLISHES and verb != ENQUEUE and self._has_no_consumer(call):
+            return True
         if verb in PUBLISHES or (verb in APPENDS and call.callee in self.brokers and self.is_awaited(call)):
             return not any(self.shows_work(one.caller) for one in self.later)
         if call.callee in (SQLITE, *self.context.feeds, *self.brokers):

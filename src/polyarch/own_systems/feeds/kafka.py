@@ -15,6 +15,7 @@ from typing import Any
 from polyarch.own_systems.feeds.feed import WAITING, Change, Difference, Feed, Place
 from polyarch.own_systems.feeds.history import NotRewound
 from polyarch.own_systems.kafka.broker import Broker, Group, Partition
+from polyarch.runtimes.links.call_names import without_values
 
 _COMMIT = 5.5
 """Seconds for which a new record is awaited.  By default, clients commit every five."""
@@ -33,6 +34,8 @@ class Kafka(Feed):
         self._in_vain: set[object] = set()
         """The records that were awaited without success, and the groups that have never committed."""
         self._of_tests: set[str] = set()
+        self.unconsumed: list[str] = []
+        """The topics that none of those groups reads, without the ids in their names."""
 
     def leave_out(self, group: str) -> None:
         """Nothing waits for a group that only the user's tests have, since they have left by then."""
@@ -60,6 +63,8 @@ class Kafka(Feed):
         partitions = self._broker.partitions()
         groups, ends = self._broker.groups(partitions), self._broker.ends(partitions)
         self.groups = {name: group for name, group in groups.items() if name not in self._of_tests}
+        consumed = {without_values(topic) for group in self.groups.values() for topic, _ in group.offsets}
+        self.unconsumed = sorted({without_values(topic) for topic, _ in partitions} - consumed)
         return {name: self._broker.waiting(group, ends) for name, group in self.groups.items()}
 
     async def drain(self) -> None:
