@@ -376,8 +376,9 @@ def test_when_no_server_accepts_the_client_is_cut_off_at_once(local: Any, tmp_pa
         switch = TransportSwitchServer([f"127.0.0.1:{free_port()}"])
         await switch.start(local.janitor, tmp_path)
         try:
-            reader, _ = await asyncio.open_connection("127.0.0.1", switch.port)
             with pytest.raises((ConnectionResetError, asyncio.IncompleteReadError)):
+                # On a busy machine, the reset arrives before the client has seen that it is connected.
+                reader, _ = await asyncio.open_connection("127.0.0.1", switch.port)
                 await asyncio.wait_for(reader.readexactly(1), 2)
         finally:
             await switch.kill()
