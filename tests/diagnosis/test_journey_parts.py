@@ -252,3 +252,17 @@ def test_two_uploads_may_swap_their_ids_although_one_gets_a_random_name(second, 
 
     order = Usual(Context(feeds=("db",)), [uploaded("a.csv", name) for name in ("a_Xyz.csv", "a_Klm.csv")])
     assert judge_race([order], (), uploaded(second, "a.csv")).outcome == outcome
+
+
+@pytest.mark.parametrize(
+    ("values", "renewed", "sent"),
+    [
+        ({"of-the-page": "new-session"}, "of-an-image", "new-session"),
+        ({}, "of-an-image", "of-an-image"),
+        ({"of-the-page": "new-session", "of-an-image": "newer-session"}, "of-an-image", "newer-session"),
+        ({"of-the-page": "new-session"}, "1", "1"),
+    ],
+)
+def test_a_cookie_that_an_asset_has_renewed_gets_the_substitute_of_its_origin(values, renewed, sent):
+    request = Request("GET", "/", headers={"cookie": f"session={renewed}"})
+    assert with_substitutes(request, values, {renewed: "of-the-page"}).headers["cookie"] == f"session={sent}"

@@ -195,7 +195,7 @@ class WriteExamination:
             own = [name for name in self.subject.parts if not self.subject.services[name].what]
             second.tell(Ready(self.subject.sandbox.description.logs, has_several_programs=len(own) > 1))
             self.watcher.after_relaying = lambda shown: second.tell(
-                Relayed(shown.service, shown.person, shown.sent, shown.response, shown.began)
+                Relayed(shown.service, shown.person, shown.sent, shown.response, shown.began, shown.renewed)
             )
 
     # -- the journey --------------------------------------------------------------------------------------

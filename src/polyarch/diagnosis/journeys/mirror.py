@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 
 from msgspec.structs import replace
 
@@ -33,6 +33,7 @@ class Relayed(Record, frozen=True, tag=True):
     response: Response
     began: float
     """On the monotonic clock."""
+    renewed: Mapping[str, str] = {}
 
 
 class Diverged(Exception):
@@ -71,7 +72,7 @@ def remember_secrets(watcher: Watcher) -> None:
 
 async def _sent(watcher: Watcher, step: Relayed, tokens: dict[str, str]) -> Response:
     """Its status is 0 if there is none."""
-    sent = with_substitutes(step.sent, tokens)
+    sent = with_substitutes(step.sent, tokens, step.renewed)
     asked = Exchange(
         sent.method, sent.target, dict(sent.headers), sent.body, Response(0), step.service, sender=step.person
     )

@@ -236,7 +236,7 @@ class Rewound(Origin):
             return Response(0)
 
     async def _exchange(self, shown: Shown) -> Response:
-        request = with_substitutes(shown.sent, self.substitutes)
+        request = with_substitutes(shown.sent, self.substitutes, shown.renewed)
         if cookies := self._notices.pop(shown, ()):
             request = replace(request, headers={**request.headers, "cookie": _jar(request.headers, cookies)})
         return await self.exchange(shown, request)

@@ -103,6 +103,8 @@ class Shown(Request):
         self.journey = journey
         self.began = time.monotonic()
         self.response = Response(0)
+        self.renewed: Mapping[str, str] = {}
+        """The values of its cookies that assets have set; see ``Exchange``."""
         self.seen = Observation()
         """What it did then, until the next request."""
         self.mark = ""

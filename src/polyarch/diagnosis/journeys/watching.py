@@ -157,6 +157,7 @@ class Watcher:
             return
         async with self._watched(asked.service or self.front, sent) as shown:
             self.recorded[asked] = shown
+            shown.renewed = asked.renewed
             yield
             shown.response = asked.response
             shown.person = asked.sender

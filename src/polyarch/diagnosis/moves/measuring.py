@@ -185,7 +185,8 @@ class _Rounds:
     async def send(self, step: Shown) -> bool:
         """Returns whether it has succeeded."""
         try:
-            response = await self.origin.exchange(step, with_substitutes(step.sent, self.origin.substitutes))
+            sent = with_substitutes(step.sent, self.origin.substitutes, step.renewed)
+            response = await self.origin.exchange(step, sent)
         except Failure:
             return False
         if step.accepts(response) or response.status == step.response.status:
@@ -235,7 +236,7 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
     trial, subject = rounds.examination.trial, rounds.examination.subject
 
     async def client(x: Experimenter) -> bool:
-        end, request = x.now + _BURST, with_substitutes(step.sent, rounds.origin.substitutes)
+        end, request = x.now + _BURST, with_substitutes(step.sent, rounds.origin.substitutes, step.renewed)
         try:
             while (await rounds.origin.exchange(step, request)).status == step.response.status:
                 if x.now > end:

@@ -45,7 +45,7 @@ class MoveStage:
         visitor, step = self.visitor, order.step
         await awaited(self.instances.steer(order.instance))
         before = (await awaited(self.watcher.state()))._replace(substitutes=dict(self.origin.substitutes))
-        sent = with_substitutes(step.sent, before.substitutes)
+        sent = with_substitutes(step.sent, before.substitutes, step.renewed)
         if order.edit:
             sent = order.edit(sent)
         if order.headers is not None:

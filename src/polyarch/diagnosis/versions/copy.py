@@ -121,7 +121,8 @@ async def _install(copy: VersionCopy, old: OldInstallation, watcher: Watcher) ->
         until = time.monotonic() + STARTING
         while True:
             with contextlib.suppress(Failure):
-                response = await origin.exchange(step, with_substitutes(step.sent, origin.substitutes))
+                sent = with_substitutes(step.sent, origin.substitutes, step.renewed)
+                response = await origin.exchange(step, sent)
                 origin.substitutes |= stage.substitutes(step.response, response)
                 if response.status == step.response.status or step is not old.installer[-1]:
                     break

@@ -49,6 +49,8 @@ class Exchange:
     """Whether it was seen to."""
     has_effect: bool = False
     """Whether it may have, if only in a session or a cache."""
+    renewed: dict[str, str] = dataclasses.field(default_factory=dict)
+    """For each value of its cookies that assets have set, the value that they have replaced."""
 
     def __str__(self) -> str:
         return f"{self.method} {self.path}"

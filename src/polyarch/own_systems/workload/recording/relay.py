@@ -17,6 +17,7 @@ from aiohttp import web
 from polyarch.core import Failure, Request, Response
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.people import People
+from polyarch.own_systems.workload.recording.renewals import Renewals
 from polyarch.own_systems.workload.sending.connections import Door
 from polyarch.own_systems.workload.statuses import EVENTS
 
@@ -68,6 +69,7 @@ class Relay:
         self._handlers: set[asyncio.Task[object]] = set()
         """Those of streams outlive their browser, and the server forgets them."""
         self._people = People()
+        self._renewals = Renewals()
         self._inward: dict[int, int] = {}
         self._outward: dict[int, int] = {}
 
@@ -117,6 +119,7 @@ class Relay:
         body = _moved(body, self._inward) if _TEXT.search(request.content_type) else body
         target = _moved_text(request.rel_url.raw_path_qs, self._inward)
         asked = Exchange(request.method, target, headers, body, Response(0), service)
+        asked.renewed = self._renewals.in_request(headers)
         try:
             if request.headers.get("upgrade", "").lower() == "websocket":
                 return await self._socket(door, asked, request)
@@ -128,7 +131,10 @@ class Relay:
                     asked.method, door.url(target), headers=headers, data=body or None, allow_redirects=False
                 ) as answer,
             ):
-                return await self._answer(asked, answer, request)
+                response = await self._answer(asked, answer, request)
+                if is_static:
+                    self._renewals.note(headers, asked.response.cookies)
+                return response
         except (Failure, aiohttp.ClientError, OSError, ValueError):
             return web.Response(status=502, text="The application gave no answer.\n")
 

@@ -46,8 +46,16 @@ def substitutes(old: Response, new: Response) -> dict[str, str]:
     return spellings
 
 
-def with_substitutes(request: Request, values: Mapping[str, str]) -> Request:
-    """The request as it would have been sent after the new answers."""
+def with_substitutes(
+    request: Request, values: Mapping[str, str], renewed: Mapping[str, str] | None = None
+) -> Request:
+    """The request as it would have been sent after the new answers.  ``renewed``: see ``Exchange``."""
+    inherited = {
+        value: values[origin]
+        for value, origin in (renewed or {}).items()
+        if origin in values and len(value) >= _SHORTEST
+    }
+    values = {**inherited, **values}
     longest_first = sorted(values, key=len, reverse=True)
 
     def changed(text: str) -> str:
