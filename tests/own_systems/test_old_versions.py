@@ -147,6 +147,11 @@ def test_each_version_starts_only_its_own_services(versions):
             },
             "may import the new code",
         ),
+        (  # the PATH has another python too, which neither version runs
+            {"requirements.txt": "django==5.1\n"},
+            {"requirements.txt": "django==5.2\n", ".venv/bin/python": ""},
+            "requirements.txt has changed",
+        ),
         ({"requirements.txt": "django==5.1\n"}, {"requirements.txt": "django==5.1\nredis\n"}, ""),
         ({"package.json": '{"version": "1"}'}, {"package.json": '{"version": "2"}'}, ""),
         ({"page.ts": "old"}, {"page.ts": "new", "app.py": "new"}, ""),

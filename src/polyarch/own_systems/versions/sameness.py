@@ -96,8 +96,16 @@ class _Pair:
 
     def _program(self, service: Service) -> Path | None:
         folders = map(service.here, service.environment.get("PATH", "").split(os.pathsep))
-        found = shutil.which(service.here(service.command[0]), path=os.pathsep.join(map(str, folders)))
+        path = os.pathsep.join(str(self._lent(folder)) for folder in folders)
+        found = shutil.which(service.here(service.command[0]), path=path)
         return Path(found) if found else None
+
+    def _lent(self, folder: Path) -> Path:
+        """The project's own folder, if the old version only borrows it."""
+        older = self.older
+        if any(folder.is_relative_to(older.tree / borrowed) for borrowed in older.borrowed):
+            return older.new_tree / folder.relative_to(older.tree)
+        return folder
 
     def _shared_base(self) -> Iterator[str]:
         built = {
