@@ -6,6 +6,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from polyarch.own_systems.workload.recording.substitutes import name_and_value
+
 
 class Renewals:
     """The values that assets have given to cookies so far."""
@@ -17,8 +19,7 @@ class Renewals:
     def note(self, headers: Mapping[str, str], cookies: Iterable[str]) -> None:
         """Take in the headers of an asset's request, and the ``Set-Cookie`` lines of its answer."""
         sent = dict(_cookies_in(headers))
-        for line in cookies:
-            name, value = _pair(line.partition(";")[0])
+        for name, value in map(name_and_value, cookies):
             if name in sent and sent[name] != value:
                 self._origins[name, value] = self._origins.get((name, sent[name]), sent[name])
 
@@ -29,9 +30,4 @@ class Renewals:
 
 
 def _cookies_in(headers: Mapping[str, str]) -> list[tuple[str, str]]:
-    return [_pair(text) for text in headers.get("cookie", "").split(";")]
-
-
-def _pair(text: str) -> tuple[str, str]:
-    name, _, value = text.strip().partition("=")
-    return name, value
+    return [name_and_value(text) for text in headers.get("cookie", "").split(";")]

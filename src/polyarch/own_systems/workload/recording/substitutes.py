@@ -35,8 +35,8 @@ def substitutes(old: Response, new: Response) -> dict[str, str]:
             for place, value in _by_place(before, common, context).items():
                 if place in arrived:
                     found[value] = arrived[place]
-    cookies = dict(map(_cookie, new.cookies))
-    found |= {value: cookies[name] for name, value in map(_cookie, old.cookies) if name in cookies}
+    cookies = dict(map(name_and_value, new.cookies))
+    found |= {value: cookies[name] for name, value in map(name_and_value, old.cookies) if name in cookies}
     spellings = {}
     for value, other in found.items():
         if len(value) >= _SHORTEST and value != other:
@@ -73,8 +73,9 @@ def _text(response: Response) -> str:
     return " ".join([*headers, response.body.decode(errors="replace")])
 
 
-def _cookie(line: str) -> tuple[str, str]:
-    name, _, value = line.partition(";")[0].partition("=")
+def name_and_value(cookie: str) -> tuple[str, str]:
+    """Of a ``Set-Cookie`` line, or of one cookie of a request."""
+    name, _, value = cookie.partition(";")[0].strip().partition("=")
     return name, value
 
 
