@@ -12,7 +12,7 @@ from polyarch.diagnosis.aims import RACE, SQLITE, Aim, Call
 from polyarch.diagnosis.checkers.work import is_a_token
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.runner.plans import Plan, Sent, leading_to
-from polyarch.diagnosis.usual.facts import TIME, Place
+from polyarch.diagnosis.usual.facts import TIME, Place, place_of
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.diagnosis.usual.sent import verb_of
 from polyarch.runtimes.links.call_names import may_write
@@ -178,7 +178,7 @@ def _near(request: Request) -> list[Request]:
 def _rivals(request: Request) -> list[Request]:
     """The requests of a journey whose reads and writes meet its own, the likeliest first, and one of each
     kind.  One that was refused shows no writes, but may succeed if it comes earlier."""
-    others = [one for one in _near(request) if not one.usual.is_read]
+    others = [one for one in _near(request) if not one.usual.is_read or _changes_a_row_of(one, request)]
     everywhere = Counter(row for one in others for row in _shared_rows(one))
     is_short = len(request.calls) <= _SHORT
     ranked: dict[object, tuple[int, Request]] = {}
@@ -193,7 +193,9 @@ def _rivals(request: Request) -> list[Request]:
             ranked.setdefault(kind, (0, other))
         elif rows := _shared_rows(request) & _shared_rows(other):
             # All of a user's writes may touch the session, so a rare row says more.
-            ranked.setdefault(kind, (min(everywhere[row] for row in rows), other))
+            rank = min(everywhere[row] for row in rows)
+            # Pages that change the same rows, as by counting their views, are of one kind.
+            ranked.setdefault(frozenset(rows) if other.usual.is_read else kind, (rank, other))
         elif (
             is_refused
             or (request.usual.is_read and not _fills_a_cache(request))
@@ -208,6 +210,14 @@ def _rivals(request: Request) -> list[Request]:
         elif _may_read_any_table(request, other):
             ranked.setdefault(other.at > request.at, (len(others) + 3, other))
     return [other for _, other in sorted(ranked.values(), key=lambda one: one[0])]
+
+
+def _changes_a_row_of(page: Request, request: Request) -> bool:
+    """Whether a GET changes a row that the request changes too, and that is no cache or log."""
+    usual, rows = page.usual, _shared_rows(page) & _shared_rows(request)
+    places = {place_of(one) for one in page.samples[0].changes if (one.store, one.table, one.key) in rows}
+    work = [one for one in usual.effect.patterns if one.kind.place in places]
+    return any(not usual.is_optional(one) and not usual.is_doubtful(one) for one in work)
 
 
 def _may_read_any_table(request: Request, other: Request) -> bool:
