@@ -31,7 +31,7 @@ class Origin(abc.ABC):
         self, x: Experimenter, plan: Plan, patience: Patience = no_patience, sequel: Sequel = no_sequel
     ) -> Observation:
         """Perform a plan.  Whatever keeps that from happening becomes the observation's ``gap``."""
-        unsteady = len(self.stage.unsteady)
+        unsteady, crashes = len(self.stage.unsteady), len(self.visitor.ended)
         try:
             seen = await self._performed(x, plan, patience, sequel)
             if len(self.stage.unsteady) > unsteady:  # its call is now sought by its number
@@ -41,7 +41,16 @@ class Origin(abc.ABC):
         await awaited(self.visitor.rest())
         if plan.was_turned_away(seen) and not seen.gap:
             return replace(seen, gap=f"it was refused ({seen.answers[0].status}), even after a new login")
+        ended = self.visitor.ended[crashes:]
+        if ended and all(aim.way == RACE for aim in plan.aims):
+            return replace(seen, caveat=self._crash_without_a_fault(ended[0], seen))
         return seen
+
+    def _crash_without_a_fault(self, service: str, seen: Observation) -> str:
+        """The answers and the rows may be right all the same, as when a worker dies of a surplus job."""
+        when = "after the repeat" if seen.is_double_click else "without any fault"
+        cause = self.visitor.last_words[service].rstrip(".") or "it printed nothing"
+        return f"{service} ended {when} ({cause})"
 
     async def suspects(self, x: Experimenter, request: Request) -> list[Plan]:
         """The faults of a request that had no control of their own, if one may have wedged the system."""

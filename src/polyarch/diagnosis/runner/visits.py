@@ -69,6 +69,8 @@ class Visitor:
         """The time of the latest message."""
         self.ended: list[str] = []
         """The services that have ended by themselves, once for each time."""
+        self.last_words: dict[str, str] = {}
+        """By service, the error with which it has last ended."""
         self.left_down: dict[str, str] = {}
         """Those that no restart policy would have started again in this experiment, with their errors."""
 
@@ -140,6 +142,7 @@ class Visitor:
             ended.clear()
         for process, end in ended.items():
             self.ended.append(service_of(process))
+            self.last_words[service_of(process)] = end.cause
             if not self.subject.services[service_of(process)].returns_after(end.status):
                 self.left_down[self.services[process]] = end.cause
             with contextlib.suppress(ComponentError):
