@@ -18,9 +18,10 @@ from polyarch.diagnosis.calls.sequence import sequence_of
 from polyarch.diagnosis.checkers import overtaking
 from polyarch.diagnosis.checkers.work import judge
 from polyarch.diagnosis.journeys.controls import skipped_write
-from polyarch.diagnosis.kinds import late_jobs, refused_reads
+from polyarch.diagnosis.kinds import late_jobs, races, refused_reads
 from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.record import Diagnosis, Finding, Hop
+from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.report.own_system.sequence_diagram import sequence_diagram
@@ -151,6 +152,18 @@ def test_a_job_is_held_at_the_write_that_a_service_makes_for_it():
         ("depot", "INSERT INTO labels")
     ]
     assert [contest.edit.new for contest in overtaking.contests(job, usual(*DELEGATED))] == [False]
+
+
+def test_a_race_also_holds_a_saga_at_its_last_call_to_what_the_other_request_changes():
+    calls = "worker db INSERT INTO parcels", "depot db SELECT FROM labels", "worker db UPDATE parcels"
+    parcel = Change("db", "parcels", "row", "1", None, '{"state": "returned"}')
+    saga = usual("web redis XADD jobs", "worker redis <XREADGROUP", *calls, changes=(parcel,))
+    saga.workers = {"worker", "depot"}
+    painting = usual("web db UPDATE labels", changes=label("red"))
+    other = SimpleNamespace(request=SimpleNamespace(usual=painting, samples=painting.samples))
+    pair = SimpleNamespace(first=SimpleNamespace(usual=saga), second=other, holds_worker=True)
+    points = [call.name for call in races._points(Scope(quick=True), pair)]
+    assert points == ["INSERT INTO parcels", "UPDATE parcels", "SELECT FROM labels"]
 
 
 @pytest.mark.parametrize(

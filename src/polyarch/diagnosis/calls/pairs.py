@@ -323,6 +323,17 @@ def points_of(pair: Pair, *, quick: bool) -> list[Call]:
     return [*dict.fromkeys([*likely, *sorted(calls[1:], key=lambda call: not may_write(call.name))])][:_MOST]
 
 
+def contested_calls(pair: Pair) -> list[Call]:
+    """The calls of its workers to a table in which the other request changes a row.  They may lie in the
+    middle of a saga, and may only read: a compensation that finds the row unchanged writes nothing."""
+    if pair.second is None:
+        return []
+    usual = pair.first.usual
+    changed = {Place(store, table) for store, table, _ in _shared_rows(pair.second.request)}
+    own = (call for call in usual.calls if call.caller in usual.workers and verb_of(call) != "COMMIT")
+    return [call for call in own if any(place.is_named_by(call) for place in changed)]
+
+
 def _writes_only_a_session(usual: Usual, call: Call) -> bool:
     """Whether its request writes nothing but times and new rows of random values, which overlap alike
     at each point."""

@@ -16,6 +16,7 @@ from polyarch.diagnosis.calls.pairs import (
     FARTHEST,
     OF_ANOTHER_USER,
     Pair,
+    contested_calls,
     pairs_of,
     pairs_of_readers,
     points_of,
@@ -63,6 +64,8 @@ def inquiries(notes: Notes) -> Iterator[Inquiry]:
 
 def _points(scope: Scope, pair: Pair) -> list[Call]:
     points = points_of(pair, quick=scope.quick and not scope.call)
+    if pair.holds_worker:  # before the last, all that the job has read of those tables can become outdated
+        points += [call for call in contested_calls(pair)[-1:] if call not in points]
     if scope.pair:
         if not scope.is_the_pair([sent.request.name for sent in pair.sent]):
             return []
