@@ -213,7 +213,7 @@ def _rivals(request: Request) -> list[Request]:
 
 
 def _changes_a_row_of(page: Request, request: Request) -> bool:
-    """Whether a GET changes a row that the request changes too, and that is no cache or log."""
+    """Whether a GET and the request change the same row.  Caches and logs do not count."""
     usual, rows = page.usual, _shared_rows(page) & _shared_rows(request)
     places = {place_of(one) for one in page.samples[0].changes if (one.store, one.table, one.key) in rows}
     work = [one for one in usual.effect.patterns if one.kind.place in places]

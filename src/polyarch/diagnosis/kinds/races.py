@@ -64,7 +64,7 @@ def inquiries(notes: Notes) -> Iterator[Inquiry]:
 
 def _points(scope: Scope, pair: Pair) -> list[Call]:
     points = points_of(pair, quick=scope.quick and not scope.call)
-    if pair.holds_worker:  # before the last, all that the job has read of those tables can become outdated
+    if pair.holds_worker:  # a hold at the last such call lets the job's earlier reads go stale
         points += [call for call in contested_calls(pair)[-1:] if call not in points]
     if scope.pair:
         if not scope.is_the_pair([sent.request.name for sent in pair.sent]):
