@@ -9,11 +9,11 @@ continues from there.  The exit code is 1 unless nine in ten unsafe runs lose wr
 These results are from Redis 7.0, PostgreSQL 15 and NATS 2.15 on ``local``, on two busy cores:
 
     setting                      runs  lost writes  passed  median bytes dropped per cut
-    Redis, appendfsync no        10    10           0       2,692
+    Redis, appendfsync no        10    10           0       3,030
     Redis, appendfsync always    30    0            30      0
-    PostgreSQL, fsync off        10    10           0       17,194
-    PostgreSQL, fsync on         30    0            30      311
-    NATS, default interval       10    10           0       3,384
+    PostgreSQL, fsync off        10    10           0       32,560
+    PostgreSQL, fsync on         30    0            30      308
+    NATS, default interval       10    10           0       4,144
     NATS, sync_interval: always  30    0            30      0
 """
 
