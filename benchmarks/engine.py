@@ -5,15 +5,15 @@ It needs an engine with the images of ``tests/engine/images.py``, or with the pu
 
     python benchmarks/engine.py [--json FILE|-] [--runs N] [--quick]
 
-These are medians of five runs with cached images and Docker 20.10, on a quiet virtual machine with two cores.
+These are medians of three runs with cached images and Docker 20.10, on a quiet virtual machine with two cores.
 The round trip varies most, because it waits for idle cores to wake up.
 
     what                                                                             Compose  Polyarch
-    start of the shop, seven services (up --wait; Polyarch: until the first answer)  6.1 s    7.4 s
-    start of four small services                                                     2.1 s    3.0 s
-    a round trip to Redis                                                            56 µs    143 µs
-    --quick for those four services                                                           29 s
-    removing the shop after SIGTERM                                                           1.1 s
+    start of the shop, seven services (up --wait; Polyarch: until the first answer)  4.6 s    6.7 s
+    start of four small services                                                     1.9 s    2.9 s
+    a round trip to Redis                                                            37 µs    110 µs
+    --quick for those four services                                                           32 s
+    removing the shop after SIGTERM                                                           0.9 s
 """
 
 from __future__ import annotations

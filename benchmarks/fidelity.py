@@ -13,12 +13,12 @@ The model was developed without ``quorum`` and ``session_store``.  These are the
 machine with two AMD EPYC cores.  Throughput is that of 32 clients, and latency is measured at 30 % of it.
 
     calibrated                predicted  figure          simulated  live     error  runs differ  stated
-    quorum, 5 servers         3 servers  throughput      1,498/s    1,719/s  -13 %  6 %          27 %
-                                         median latency  5.19 ms    5.18 ms  0 %    27 %         42 %
-                              9 servers  throughput      1,108/s    795/s    +39 %  21 %         27 %
-                                         median latency  5.03 ms    4.73 ms  +6 %   12 %         42 %
-    session_store, 3 servers  6 servers  throughput      1,130/s    997/s    +13 %  13 %         24 %
-                                         median latency  8.55 ms    7.54 ms  +13 %  13 %         43 %
+    quorum, 5 servers         3 servers  throughput      3,874/s    4,288/s  -10 %  1 %          12 %
+                                         median latency  1.78 ms    1.45 ms  +23 %  1 %          21 %
+                              9 servers  throughput      2,737/s    2,368/s  +16 %  3 %          12 %
+                                         median latency  1.60 ms    1.35 ms  +19 %  6 %          21 %
+    session_store, 3 servers  6 servers  throughput      2,830/s    2,623/s  +8 %   0 %          13 %
+                                         median latency  1.78 ms    1.68 ms  +6 %   9 %          18 %
 """
 
 from __future__ import annotations
