@@ -5,7 +5,7 @@ It needs an engine with the images of ``tests/engine/images.py``, or with the pu
 
     python benchmarks/engine.py [--json FILE|-] [--runs N] [--quick]
 
-These are medians of three runs with cached images and Docker 20.10, on a quiet virtual machine with two cores.
+These are medians of three runs with cached images and Docker 20.10, on two quiet virtual cores.
 The round trip varies most, because it waits for idle cores to wake up.
 
     what                                                                             Compose  Polyarch
