@@ -26,6 +26,9 @@ RECORDS = {
     "comparison.json": pa.Comparison,
     "diagnosis.json": pa.Diagnosis,
     "marked/record-2.json": pa.RunRecord,
+    "dca4b5b4/records/as.json": pa.Diagnosis,
+    "dca4b5b4/records/checkout.json": pa.Diagnosis,
+    "dca4b5b4/records/since.json": pa.Diagnosis,
 }
 
 NEWEST = {

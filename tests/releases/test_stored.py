@@ -85,7 +85,7 @@ def test_a_program_runs(python, program):
 
 
 @pytest.mark.systems
-@pytest.mark.parametrize("release", ["43c6957", "fac4880", "3ebcbcd", "975eb9f"])
+@pytest.mark.parametrize("release", ["43c6957", "fac4880", "3ebcbcd", "975eb9f", "dca4b5b4"])
 def test_the_files_and_programs_of_a_release_work(release):
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     done = subprocess.run(
