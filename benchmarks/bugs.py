@@ -42,9 +42,13 @@ from corpus.unseen import ASIDE, KINDS, SEEN, WITNESSED
 from polyarch.compiled import kernel
 from waiting import checked_out
 
-with warnings.catch_warnings(action="ignore"):  # the names of 2f39abb, which every later commit has too
-    from polyarch.experiment.explore import check, explore
-    from polyarch.experiment.schedule import Setting
+try:
+    from polyarch.checking.loop.search import check, explore
+    from polyarch.checking.simulated.schedule import Setting
+except ModuleNotFoundError:  # the commit of --earlier has another layout
+    with warnings.catch_warnings(action="ignore"):
+        from polyarch.experiment.explore import check, explore
+        from polyarch.experiment.schedule import Setting
 
 PROTOCOLS = (Raft, Register, Synod, Journal, Failover, Commit, Cached, Chain, *SEEN, *ASIDE)
 BUGS = [(kind, bug) for kind in PROTOCOLS for bug in kind.bugs]

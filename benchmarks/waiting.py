@@ -47,9 +47,14 @@ session.close()
 FIND = """
 import statistics, sys, time
 from polyarch.experiment import catalogue
-from polyarch.experiment.explore import explore
-from polyarch.experiment.schedule import Setting
 from polyarch.jobs.kv import Kv
+
+try:
+    from polyarch.checking.loop.search import explore
+    from polyarch.checking.simulated.schedule import Setting
+except ModuleNotFoundError:  # the earlier commit has another layout
+    from polyarch.experiment.explore import explore
+    from polyarch.experiment.schedule import Setting
 
 took = []
 for safeguard in sys.argv[1:]:
@@ -64,7 +69,7 @@ print(statistics.geometric_mean(took))
 """
 AS_THEN = """
 from polyarch.__main__ import main
-from polyarch.experiment.studies import compare
+from polyarch.choosing.studies import compare
 
 for name, nothing in ("rematches", ()), ("contenders", ()), ("silenced", None):
     assert hasattr(compare, name)

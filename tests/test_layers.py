@@ -12,15 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.moved import MOVED, relocated
-
 SOURCE = Path(__file__).parent.parent / "src" / "polyarch"
 
 LAYERS = [
     "cli", "evidence", "api", "report", "diagnosis", "choosing", "checking", "experiment", "own_systems",
     "catalogue", "runtimes", "jobs", "core",
 ]  # fmt: skip
-"""Each package imports only those after it.  ``moved`` stands beside them."""
+"""Each package imports only those after it."""
 
 EXPERIMENT = [
     f"experiment.{name}"
@@ -29,9 +27,8 @@ EXPERIMENT = [
 """The same within ``experiment``."""
 
 BELOW_EXPERIMENT = [
-    "core", "jobs", "runtimes", "moved", "catalogue.architectures", "catalogue.course", "experiment.measure",
-    "experiment.catalogue", "experiment.entry_points", "experiment.errors", "experiment.interrupts",
-    "experiment.prescan",
+    "core", "jobs", "runtimes", "catalogue.architectures", "catalogue.course", "experiment.measure",
+    "experiment.catalogue", "experiment.errors", "experiment.interrupts", "experiment.prescan",
 ]  # fmt: skip
 
 UPWARDS = {
@@ -46,8 +43,7 @@ UPWARDS = {
 
 MAY_IMPORT = {
     **{name: LAYERS[at:] for at, name in enumerate(LAYERS)},
-    "runtimes.loading": ["core", "moved", "runtimes"],
-    "moved.adapters": [*LAYERS[LAYERS.index("diagnosis") :], "moved.adapters"],
+    "runtimes.loading": ["core", "runtimes"],
     # The rest are narrower than the order.
     "experiment": BELOW_EXPERIMENT,
     **{name: [*EXPERIMENT[at:], *BELOW_EXPERIMENT] for at, name in enumerate(EXPERIMENT)},
@@ -91,7 +87,6 @@ MAY_IMPORT = {
     "experiment.measure": ["experiment.measure"],
     "jobs.consistency": ["core", "jobs.consistency"],
     "jobs.pay_per_use": ["core"],
-    "moved": ["moved"],
     "runtimes.faults": ["core", "runtimes.faults"],
     "runtimes.links": ["core", "runtimes.component", "runtimes.links", "runtimes.supervise"],
     "runtimes.local": [
@@ -209,16 +204,6 @@ def test_no_rule_allows_more_than_the_order() -> None:
             assert not [name for name in allowed if name.partition(".")[0] in above], package
 
 
-def test_nothing_imports_a_module_by_its_old_name() -> None:
-    wrong = [
-        f"{path}:{line}: there is no module {name}; moved/table.py says where it is now"
-        for _, path in modules()
-        for line, name in imports_of(path)
-        if ((old := f"polyarch.{name}") in MOVED or relocated(old) != old) and not is_module(old)
-    ]
-    assert not wrong, "\n".join(wrong)
-
-
 def test_a_cycle_is_found() -> None:
     assert cycle_in({"a": {"b"}, "b": {"c"}, "c": {"a"}, "d": {"a"}}).count("is imported by") == 3
 
@@ -239,7 +224,6 @@ def test_a_cycle_is_found() -> None:
         ("choosing.studies.compare", "from polyarch.diagnosis import diagnose"),
         ("diagnosis.diagnose", "from polyarch.report.deploy import plan"),
         ("api", "from polyarch.evidence import claims"),
-        ("moved", "from polyarch.core import Record"),
     ],
 )
 def test_an_import_that_points_upwards_is_found(tmp_path: Path, module: str, line: str) -> None:

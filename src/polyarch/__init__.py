@@ -9,7 +9,7 @@ The functions are those of ``polyarch.api``.  The other names are those needed t
 architecture, from ``polyarch.core``.  Both modules are imported at their first use.
 """
 
-from polyarch import compiled, moved  # noqa: F401  (before the modules that they stand for)
+from polyarch import compiled  # noqa: F401  (before the modules that it stands for)
 
 TYPE_CHECKING = (
     False  # type checkers set it to true; importing typing would take longer than the rest of this file

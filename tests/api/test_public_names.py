@@ -21,13 +21,4 @@ def test_nothing_is_imported_before_it_is_used() -> None:
         "polyarch.Node; print('polyarch.experiment' in sys.modules)"
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    assert done.stdout.split() == [
-        "polyarch",
-        "polyarch.compiled",
-        "polyarch.moved",
-        "polyarch.moved.first_release",
-        "polyarch.moved.members",
-        "polyarch.moved.restored",
-        "polyarch.moved.table",
-        "False",
-    ]
+    assert done.stdout.split() == ["polyarch", "polyarch.compiled", "False"]

@@ -383,7 +383,7 @@ def test_early(polyarch_check):
     def pytest_(anywhere: bool, first: int) -> tuple[int, str]:
         test.write_text(text.replace("ANYWHERE", str(anywhere)).replace("FIRST", str(first)))
         installed = any(e.name == "polyarch" for e in entry_points(group="pytest11"))
-        plugin = [] if installed else ["-p", "polyarch.cli.plugin"]
+        plugin = [] if installed else ["-p", "pytest_polyarch"]
         command = [sys.executable, "-m", "pytest", *plugin, "-p", "no:cacheprovider", "-s", "-q", str(test)]
         done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)
         return done.returncode, done.stdout

@@ -1,4 +1,4 @@
-"""A user's own classes: their mistakes show their line, and their parameters keep their names."""
+"""A user's own classes: their mistakes show their line, and their parameters can be set."""
 
 import json
 import re
@@ -44,25 +44,11 @@ def test_a_bug_of_polyarch_is_not_blamed_on_the_user(polyarch, monkeypatch, tmp_
     assert "matrix(" in (Path(catalogue.__file__).parents[1] / file).read_text().splitlines()[int(number) - 1]
 
 
-@pytest.fixture
-def clashing(store):
-    more = '    view: int = parameter(1, "its own")\n    record: str = parameter("", "its own")\n'
+def test_a_parameter_with_the_name_of_an_option_is_set_after_its_file(polyarch, store):
+    more = '    view: int = parameter(1, "its own")\n'
     store.write_text(store.read_text().replace("    source = ", more + "    source = "))
-    return store
-
-
-def test_a_parameter_wins_over_a_later_option(polyarch, clashing, tmp_path):
-    for command in ("run", "--duration", 0.1), ("check", "--seeds", 1, "--duration", 0.1):
-        _, out, err = polyarch(command[0], *command[1:], clashing, "--view", 7, "--record=all", "--json", "-")
-        assert json.loads(out or err)["parameters"].items() >= {"view": 7, "record": "all"}.items()
-    assert not (tmp_path / "all").exists()
-    _, out, _ = polyarch("run", clashing, "--duration", 0.1, "--json", "-")
-    assert json.loads(out)["parameters"]["view"] == 1
-
-
-def test_a_parameter_wins_over_a_later_keyword(polyarch, clashing):
-    for given in clashing, catalogue.architecture(str(clashing)):
-        assert pa.run(given, duration=0.1, view=7).parameters["view"] == 7
+    _, out, err = polyarch("run", f"{store}:view=7", "--duration", 0.1, "--json", "-")
+    assert json.loads(out or err)["parameters"]["view"] == 7
 
 
 def test_an_instance_is_checked_without_the_safeguard_that_it_lacks(tmp_path):

@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-import zipfile
 
 import pytest
 
@@ -112,25 +111,6 @@ def test_what_is_remembered_is_found_again_after_a_change_or_damage(tmp_path, mo
     assert remembered.remembered("x", lambda: 3) == 3
     next(tmp_path.rglob("x-*.json")).write_bytes(b"[0, \xff")
     assert remembered.remembered("x", lambda: 4) == 4
-
-
-def test_a_plugin_that_was_installed_later_is_found(tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    remembered.remembered("x", lambda: 1)
-    (info := tmp_path / "mine-1.dist-info").mkdir()
-    (info / "METADATA").write_text("Name: mine\nVersion: 1\n")
-    (info / "entry_points.txt").write_text("[polyarch.architectures]\nmine = mine\n")
-    monkeypatch.syspath_prepend(tmp_path)
-    assert [entry.name for entry in catalogue.plugins()["polyarch.architectures"]] == ["mine"]
-    assert remembered.remembered("x", lambda: 2) == 2
-
-
-def test_a_plugin_in_an_archive_is_found(tmp_path, monkeypatch):
-    with zipfile.ZipFile(tmp_path / "mine.zip", "w") as archive:
-        archive.writestr("mine-1.dist-info/METADATA", "Name: mine\nVersion: 1\n")
-        archive.writestr("mine-1.dist-info/entry_points.txt", "[polyarch.jobs]\nmine = mine\n")
-    monkeypatch.syspath_prepend(tmp_path / "mine.zip")
-    assert [entry.name for entry in catalogue.plugins()["polyarch.jobs"]] == ["mine"]
 
 
 def test_an_architecture_in_its_own_file_is_that_of_the_catalogue():

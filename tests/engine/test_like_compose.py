@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from polyarch.own_systems import read
+from polyarch.own_systems.readers.detect import read
 from polyarch.own_systems.sandbox.engine.connection import compose_program
 
 pytestmark = pytest.mark.docker

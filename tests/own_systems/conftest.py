@@ -9,8 +9,8 @@ import pytest
 from labs import Here
 
 from polyarch.core.listing import compact
-from polyarch.own_systems import read
 from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.readers.detect import read
 
 PROGRAMS = (
     "uvicorn",

@@ -5,9 +5,9 @@ import shlex
 from pathlib import Path
 
 import pytest
-from polyarch.experiment.check.loop import search
 
 import polyarch as pa
+from polyarch.checking.loop import search
 from polyarch.cli.main import performed
 from polyarch.experiment.trial.trial import Trial
 from polyarch.runtimes import open_session
@@ -18,8 +18,6 @@ LOADS = [
     for line in (FIRST / "commands.txt").read_text().splitlines()
     if line.startswith(("run", "compare", "scale", "check")) and "traefik" not in line and ".csv" not in line
 ]
-
-pytestmark = pytest.mark.filterwarnings("ignore:.* has moved to :DeprecationWarning")
 
 
 class Begun(BaseException):
@@ -37,10 +35,6 @@ def test_a_command_is_accepted(line, monkeypatch, tmp_path):
     here = [] if line.startswith("run") or "compare shop --report" in line else ["--workers", "1"]
     with pytest.raises(Begun):
         performed([*shlex.split(line.replace("100000", "1000")), *here])
-
-
-def test_its_architecture_runs():
-    assert pa.run(FIRST / "three_tiers.py", "shop", on="sim", duration=1, servers=2).operations.ok > 0
 
 
 def test_its_node_counts():

@@ -1,6 +1,7 @@
 """Every stored format has a version: older files open whole, and newer ones are refused by name."""
 
 import gzip
+import importlib
 import json
 import shutil
 from pathlib import Path
@@ -13,6 +14,7 @@ from polyarch.diagnosis.journeys.saved import read_finding
 from polyarch.experiment import catalogue
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results import profile, run, stored
+from polyarch.runtimes import saved_modules
 
 STORED = Path(__file__).with_name("stored")
 
@@ -100,3 +102,11 @@ def test_a_new_schedule_of_an_own_file_moves_with_its_project(tmp_path):
     there = (tmp_path / "here").rename(tmp_path / "there")
     assert search.load(there / "failing" / file.name).schedule.architecture.file == str(there / own.name)
     assert pa.replay(there / "failing" / file.name, there / own.name).exact
+
+
+def test_a_stored_file_may_name_the_module_that_a_class_had_then():
+    assert len(saved_modules._MODULES) == 54
+    for saved in saved_modules._MODULES:
+        module = importlib.import_module(saved_modules.present_module(f"polyarch.{saved}"))
+        assert catalogue.defined_in(module, pa.Architecture), saved
+    assert saved_modules.present_module("architectures.raft") == "architectures.raft"

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from polyarch.own_systems import read
+from polyarch.own_systems.readers.detect import read
 from polyarch.own_systems.sandbox.client import Lab
 from polyarch.own_systems.setups import change
 from polyarch.runtimes.supervise.guardian import Janitor

@@ -140,12 +140,7 @@ def _offered(name: str) -> Any:
         from polyarch.api.background import awaitable
 
         found = awaitable(_offered("break_" if name == "abreak" else name.removeprefix("a")))
-    elif name in _WITH_PARAMETERS:
-        from polyarch.api.failed_runs import with_errors_in_junit
-        from polyarch.experiment.settings.own_parameters import own_parameters_first
-
-        found = own_parameters_first(remembering_options(with_errors_in_junit(_defined(name))))
-    elif name == "break_":
+    elif name in (*_WITH_PARAMETERS, "break_"):
         from polyarch.api.failed_runs import with_errors_in_junit
 
         found = remembering_options(with_errors_in_junit(_defined(name)))

@@ -34,7 +34,6 @@ from polyarch.experiment.catalogue import UnknownName
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import never_lost
 from polyarch.experiment.results.base import write_text
-from polyarch.experiment.settings.own_parameters import classes_in, own_options_first
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.reserved import RESERVED, options_of, reserve
 from polyarch.runtimes.base import SessionError
@@ -193,7 +192,7 @@ def _run(tokens: list[str]) -> int:
         at = tokens.index("--")
         first = 2 if tokens[0] == "replay" else 1
         tokens = [*tokens[:first], f"$ {shlex.join(tokens[at + 1 :])}", *tokens[first:at]]
-    code = _with_switches(own_options_first(tokens, _options_of))
+    code = _with_switches(tokens)
     if code == 0 and "-" not in tokens and any(token.endswith((".py", ".md")) for token in given):
         from polyarch.cli.lesson import solved
 
@@ -210,15 +209,28 @@ def _with_switches(tokens: list[str]) -> int:
     try:
         return performed(tokens)
     except cyclopts.MissingArgumentError:
-        kinds = [*_named(tokens), *classes_in(tokens[1:])]
+        kinds = [*_named(tokens), *_in_own_files(tokens[1:])]
         flags = {p.option for kind in kinds for p in kind.parameters.values() if p.type is bool}
         flags |= {"resend"} if tokens[:1] == ["replay"] else set()
         meant = {f"--no-{flag}": f"--{flag}=false" for flag in flags if f"no-{flag}" not in RESERVED}
-        meant |= {f"--{flag}{own}": f"--{flag}{own}=true" for flag in flags for own in ("", "_")}
+        meant |= {f"--{flag}": f"--{flag}=true" for flag in flags}
         bare = [meant.get(a, a) if b.startswith("--") else a for a, b in zip(tokens, [*tokens[1:], "--"])]
         if bare == tokens:
             raise
     return performed(bare)
+
+
+def _in_own_files(tokens: list[str]) -> list[Any]:
+    """The architectures and jobs of the Python files in a command line."""
+    kinds: list[Any] = []
+    for token in tokens:
+        for file in re.findall(r"([^,]+?\.py)(?=$|[,:])", token):
+            with contextlib.suppress(ValueError):  # the command itself reports that
+                architecture = catalogue.architecture(file)
+                kinds += [architecture, *architecture.jobs]
+            with contextlib.suppress(ValueError):
+                kinds.append(catalogue.job(file))
+    return kinds
 
 
 def _help_on_parameters(tokens: list[str]) -> None:

@@ -1,7 +1,6 @@
 """Facts about the whole catalogue, kept in the user's cache folder: finding them imports every module.
 
-They are found again when a file of Polyarch has changed.  With plugins, whose files are unknown, nothing is
-kept.
+They are found again when a file of Polyarch has changed.
 """
 
 from __future__ import annotations
@@ -17,8 +16,6 @@ from zlib import crc32
 
 import msgspec
 
-from polyarch.experiment import catalogue
-
 T = TypeVar("T")
 
 _SOURCE = str(Path(__file__).parent.parent)
@@ -26,8 +23,6 @@ _SOURCE = str(Path(__file__).parent.parent)
 
 def remembered(name: str, find: Callable[[], T]) -> T:
     """What ``find`` returns, which must consist of JSON's types."""
-    if catalogue.plugins():
-        return find()
     cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     file = Path(cache, "polyarch", "catalogue", f"{name}-{crc32(os.fsencode(_SOURCE)):08x}.json")
     with contextlib.suppress(OSError, ValueError, TypeError, msgspec.DecodeError):

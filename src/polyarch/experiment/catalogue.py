@@ -1,8 +1,7 @@
 """The catalogue: all available jobs and architectures, and which of them fit together.
 
 They are discovered, not listed: the catalogue contains the modules in ``catalogue/architectures`` and
-``jobs``, those that other distributions register in the entry-point groups ``polyarch.architectures`` and
-``polyarch.jobs``, and a user's own files, given by path.
+``jobs``, and a user's own files, given by path.
 """
 
 from __future__ import annotations
@@ -19,19 +18,14 @@ from functools import cache
 from importlib.machinery import PathFinder
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 import polyarch.catalogue.architectures
 import polyarch.catalogue.course
 import polyarch.jobs
 from polyarch.core import Architecture, Job
-from polyarch.experiment.entry_points import may_have_entry_points
 from polyarch.experiment.prescan import imports_a_neighbour, may_define
-from polyarch.moved import relocated
 from polyarch.runtimes.loading import file_of, load_file
-
-if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
 
 T = TypeVar("T")
 
@@ -133,7 +127,7 @@ def imported(base: type[T], also: str = "") -> dict[str, type[T]]:
     """The architectures or the jobs of the catalogue that have been imported, which this gives their names.
     ``also``: the name of one to import first, if there is one."""
     everything: Callable[[], Any] = jobs if base is Job else architectures
-    if plugins() or (also and not _in_its_file(also, base)):
+    if also and not _in_its_file(also, base):
         return cast("dict[str, type[T]]", everything())
     return _loaded(base)
 
@@ -188,8 +182,6 @@ def own_file(kind: Any, base: type[T]) -> str:
     module = sys.modules.get(kind.__module__)
     if module is None or kind.__module__.startswith("polyarch."):
         return ""
-    if plugins() and any(known.__module__ == kind.__module__ for known in imported(base).values()):
-        return ""
     return file_of(module).removeprefix(os.path.join(os.getcwd(), ""))
 
 
@@ -239,37 +231,10 @@ def near(name: str, known: Iterable[str]) -> str:
     return next(iter(difflib.get_close_matches(name, list(known), 1, 0.6)), "")
 
 
-def plugins() -> dict[str, list[EntryPoint]]:
-    """The entry points of other distributions, by the package that they add to."""
-    return _plugins(tuple(sys.path))
-
-
-@cache
-def _plugins(path: tuple[str, ...]) -> dict[str, list[EntryPoint]]:
-    found: dict[str, list[EntryPoint]] = {}
-    if not may_have_entry_points("polyarch."):
-        return found
-    from importlib.metadata import distributions
-
-    for distribution in distributions():
-        if "[polyarch." in (distribution.read_text("entry_points.txt") or ""):  # parsing all takes longer
-            for entry in distribution.entry_points:
-                if entry.group.startswith("polyarch.") and entry not in found.setdefault(entry.group, []):
-                    found[entry.group].append(entry)
-    return found
-
-
 def defining_modules(package: ModuleType) -> list[ModuleType]:
-    """The modules of a package, and those registered by other distributions under its entry point."""
+    """The modules of a package."""
     names = [m.name for m in pkgutil.iter_modules(package.__path__)]
-    modules = [importlib.import_module(f"{package.__name__}.{name}") for name in names]
-    groups = (group for group in plugins() if relocated(group) == package.__name__)  # they keep their names
-    for entry in (entry for group in groups for entry in plugins()[group]):
-        try:
-            modules.append(entry.load())
-        except Exception as error:  # a broken plugin must not disable the catalogue
-            sys.stderr.write(f"polyarch: the plugin {entry.name} cannot be loaded: {error}\n")
-    return modules
+    return [importlib.import_module(f"{package.__name__}.{name}") for name in names]
 
 
 def discover(modules: Iterable[ModuleType], base: type[T]) -> dict[str, type[T]]:
@@ -309,7 +274,7 @@ def _in_its_file(name: str, base: type[T]) -> type[T] | None:
 
 
 def _loaded(base: Any) -> dict[str, Any]:
-    """Like ``imported``, without plugins."""
+    """The architectures or the jobs of the catalogue's modules that are already imported."""
     package, depth = (polyarch.jobs, 2) if base is Job else (polyarch.catalogue.architectures, 4)
     inside = f"{package.__name__}."
     modules = [m for n, m in list(sys.modules.items()) if n.startswith(inside) and n.count(".") == depth]
@@ -324,7 +289,7 @@ def _name_imported() -> None:
 def _find(name: str, what: str, base: type[T], all_: Callable[[], dict[str, type[T]]]) -> type[T]:
     if is_path(name):
         return _load(Path(name), what, base)
-    if not (base is Job and plugins()) and (alone := _in_its_file(name, base)):
+    if alone := _in_its_file(name, base):
         return alone
     known = all_()
     if name in known:

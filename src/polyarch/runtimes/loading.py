@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from polyarch.core import Architecture, Job, Node, Record
-from polyarch.moved import current
+from polyarch.runtimes.saved_modules import present_module
 
 T = TypeVar("T")
 
@@ -38,11 +38,7 @@ class ImportPath(Record):
 
     def __post_init__(self) -> None:
         """Translate the path that an earlier release wrote."""
-        outer, dot, inner = self.name.partition(".")
-        with contextlib.suppress(ImportError):  # it was removed, which ``make`` reports
-            module, outer = current(self.module, outer)
-            msgspec.structs.force_setattr(self, "module", module)
-            msgspec.structs.force_setattr(self, "name", outer + dot + inner)
+        msgspec.structs.force_setattr(self, "module", present_module(self.module))
 
     @classmethod
     def of(cls, instance: Any, values: dict[str, Any]) -> ImportPath:

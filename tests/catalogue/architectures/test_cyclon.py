@@ -248,7 +248,7 @@ def test_in_a_small_overlay_everybody_knows_everybody_and_hears_everything(
 
 def test_the_size_of_the_view_keeps_its_former_name() -> None:
     overlay = CyclonOverlay(view=10)
-    assert overlay.view == overlay.view_size == overlay.values["view_size"] == 10
+    assert overlay.view_size == overlay.values["view_size"] == 10
 
 
 def test_what_does_not_fit_is_refused_and_changes_nothing() -> None:

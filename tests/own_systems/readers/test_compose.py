@@ -8,8 +8,8 @@ import sys
 import msgspec
 import pytest
 
-from polyarch.own_systems import is_system_file
 from polyarch.own_systems.description import Health, Volume, front_of
+from polyarch.own_systems.readers.detect import is_system_file
 
 SHOP = """
 services:

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from polyarch.own_systems import read
+from polyarch.own_systems.readers.detect import read
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.project import read_project
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from polyarch.own_systems import read_command
+from polyarch.own_systems.readers.detect import read_command
 
 
 def test_each_process_gets_a_port_as_with_foreman(project) -> None:

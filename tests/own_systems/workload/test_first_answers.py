@@ -132,21 +132,6 @@ def test_users_slow_down_for_a_rate_limit_or_else_there_is_no_verdict(tmp_path):
     assert caveats.spoilt == {("web", "crash"): "a rate limit refused requests (429)"}
 
 
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_the_released_prover_and_breaker_still_work(tmp_path):
-    from polyarch.diagnosis.breaking import Breaker
-    from polyarch.diagnosis.proof import Prover
-
-    from polyarch.diagnosis.stores import Stores
-
-    with started(system(tmp_path, web="def answer(*_): return 200, 'tea'\n" + SERVER), "GET /") as trial:
-        prover = Prover(trial, Scripted(trial))
-        assert (prover.costs, prover.calm, prover.members) == ([], [], ["web"])
-        assert prover.run().asked[0].reaches == ("web",)
-        assert ([*prover.usual], prover.never, prover.hindrance, prover.failing(0)) == (["GET /"], {}, "", "")
-        assert Breaker(prover, Stores(prover.subject)).broken("web", "crash").outage.dead == ["GET /"]
-
-
 def test_a_service_that_ends_after_opening_its_port_is_named_and_no_part_is_blamed(tmp_path):
     mailer = """
 import os, socket, time

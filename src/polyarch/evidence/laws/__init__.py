@@ -1,8 +1,7 @@
 """Laws: published numbers and exact values that the architectures must reproduce, one file a family.
 
-Discovered, never listed: every ``Law`` in a module of this package, or in one that another distribution
-names under the entry point ``polyarch.evidence.laws``.  A module's ``ABSENT`` says which it does not have,
-and why.
+Discovered, never listed: every ``Law`` in a module of this package.  A module's ``ABSENT`` says which it does
+not have, and why.
 
 A law (``engine``) declares what a paper or a formula predicts, the tolerance, and the measurement, which
 is usually a run or an experiment of ``simulations``.  Its figures are means over several seeds; an exact

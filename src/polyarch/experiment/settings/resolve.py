@@ -205,7 +205,7 @@ def values_of(
     given: Mapping[str, Any], chosen: Sequence[Chosen[Architecture]], job: Chosen[Job], on: str | None = None
 ) -> tuple[list[dict[str, Any]], dict[str, Any]]:
     """Separate the remaining options into the parameters of each architecture and of the job."""
-    values = {field_of(name.rstrip("_-")): value for name, value in given.items()}  # see own_parameters.py
+    values = {field_of(name): value for name, value in given.items()}
     if _is_own_kind(chosen[0].kind):
         from polyarch.own_systems.system import settled
 

@@ -244,11 +244,6 @@ class CyclonOverlay(ViewsOverlay):
     formation: Literal["joined", "converged"] = parameter("joined", "join one by one, or start at random")
     arrival: float = parameter(0.02, "time between joins", least=0, unit="s")
 
-    @property
-    def view(self) -> int:
-        """The former name of ``view_size``."""
-        return self.view_size
-
     def not_guaranteed(self, faults: Sequence[str] = ()) -> tuple[str, ...]:
         """Coverage is probabilistic."""
         return COVERAGE
