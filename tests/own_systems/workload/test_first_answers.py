@@ -1,6 +1,7 @@
 """What a diagnosis makes of requests: guessed writes, rate limits, and systems that fail by themselves."""
 
 import contextlib
+import dataclasses
 import sys
 
 import pytest
@@ -12,7 +13,7 @@ from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.runner.control import ControlRun
 from polyarch.diagnosis.series import Experiment
 from polyarch.diagnosis.subject import Subject
-from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
@@ -158,3 +159,21 @@ while True:
         users = Scripted(trial)
         (done,) = trial.perform(lambda x: users.visit(x, users.scripts[0]))
     assert "--ask 'tcp: …'" in done.detail
+
+
+def test_headers_and_cookies_are_utf_8_under_load(tmp_path):
+    web = """
+def answer(request, body, headers):
+    spelt = "José €".encode().decode("latin-1")
+    if request == "GET /login":
+        return 200, "in", ("set-cookie", f"name={spelt}")
+    is_right = (headers["x-name"], headers["x-city"], headers["cookie"]) == (spelt, "KÃ¶ln", f"name={spelt}")
+    return 200 if is_right else 500, "tea"
+"""
+    file = system(tmp_path, web=web + SERVER)
+    (tmp_path / "polyarch.yaml").write_text("setup: [GET /login]")
+    with started(file, "GET /tea -H 'x-name: José €' -H 'x-city: Köln'") as trial:
+        trial.load(load_of(dataclasses.replace(trial.question, rate=20, duration=0.5)))
+        outcomes = [done.outcome for done in trial.history()]
+    assert len(outcomes) > 5
+    assert set(outcomes) == {"ok"}

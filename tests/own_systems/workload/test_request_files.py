@@ -219,7 +219,7 @@ def test_recorded_requests_can_be_sent_or_are_counted(tmp_path):
     (made,) = requests("a.har", tmp_path, notes := [])
     assert [note.text[:23] for note in notes] == ["1 requests are left out"]
     sent = Session().request(made.method, made.target, made.headers, made.body)
-    assert (sent.target, sent.headers["x-cost"].encode("latin-1")) == ("/?q=a+b", "€".encode())
+    assert (sent.target, sent.headers["x-cost"]) == ("/?q=a+b", "€")
     with pytest.raises(ValueError, match="a header is written"):
         requests("GET / -H 'my id: 1'", tmp_path)
 

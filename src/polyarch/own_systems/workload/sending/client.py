@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -137,6 +137,7 @@ class Client:
             raise Unreachable(f"{service} has no port for users")
         may_be_plain = self.measures and request.method in _PLAIN and _SPECIAL.isdisjoint(headers)
         may_be_plain = may_be_plain and request.target.isascii() and self._is_plain.get(kind, True)
+        may_be_plain = may_be_plain and _are_ascii(headers.values())
         if may_be_plain and kind in self._is_plain:
             self._process.http_hosts[address] = doors.main.host
             try:
@@ -157,7 +158,7 @@ class Client:
             is_special = (
                 doors.main.tls or response.content_type == EVENTS or "content-encoding" in response.headers
             )
-            self._is_plain[kind] = not is_special
+            self._is_plain[kind] = not is_special and _are_ascii(response.headers.values(), response.cookies)
         return response
 
     async def _recorded(self, address: str, doors: Doors, request: Request, until: Until) -> Response:
@@ -173,3 +174,8 @@ class Client:
             raise
         observer.http_answered(task, token, response)
         return response
+
+
+def _are_ascii(*values: Iterable[str]) -> bool:
+    """Headers are sent and read in UTF-8, as by curl, but the fast client knows only Latin-1."""
+    return all(map(str.isascii, itertools.chain(*values)))

@@ -174,7 +174,7 @@ class Door:
         )
 
     async def _attempt(self, request: Request, until: Until) -> Response:
-        headers = {n: _as_text(v) for n, v in request.headers.items() if n not in _OF_THE_CONNECTION}
+        headers = {n: v for n, v in request.headers.items() if n not in _OF_THE_CONNECTION}
         client = self.client(headers.setdefault("host", self.host))
         try:
             async with asyncio.timeout(float(request.headers.get(TIMEOUT, PATIENCE))):
@@ -250,16 +250,11 @@ class Door:
             await client.close()
 
 
-def _as_text(value: str) -> str:
-    """aiohttp sends headers in UTF-8, which a session has spelt in Latin-1."""
-    try:
-        return value.encode("latin-1").decode()
-    except UnicodeError:
-        return value
-
-
 async def _response(answer: aiohttp.ClientResponse, until: Until) -> Response:
-    lines = [(name.decode("latin-1").lower(), value.decode("latin-1")) for name, value in answer.raw_headers]
+    lines = [
+        (name.decode(errors="replace").lower(), value.decode(errors="replace"))
+        for name, value in answer.raw_headers
+    ]
     cookies, headers = tuple(value for name, value in lines if name == "set-cookie"), dict(lines)
     for listed in {"cache-control", "vary"} & headers.keys():  # each middleware may add a line of its own
         headers[listed] = ", ".join(value for name, value in lines if name == listed)

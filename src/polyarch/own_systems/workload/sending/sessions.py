@@ -60,7 +60,7 @@ class Session:
         self, method: str, target: str, headers: Mapping[str, str], body: str, form: Sequence[Field] = ()
     ) -> Request:
         """A request with the cookies, and with values in place of their names."""
-        sent = {name.lower(): _in_header(self._filled(value, str)) for name, value in headers.items()}
+        sent = {name.lower(): self._filled(value, str) for name, value in headers.items()}
         if body[:1] in ("{", "["):
             sent.setdefault("content-type", "application/json")
         elif _FORM.fullmatch(body):
@@ -232,10 +232,3 @@ def check_capture(where: str, field: str = "capture") -> None:
         re.compile(key.strip() if source in ("regex", "location") else "")
     except re.error as error:
         raise ValueError(f"{field}: {key!r} is not a regular expression: {error}") from None
-
-
-def _in_header(value: str) -> str:
-    """Headers are sent in Latin-1; a value with other characters is sent in UTF-8, as curl does."""
-    return (
-        value if value.isascii() or max(value) <= "\xff" else value.encode(errors="replace").decode("latin-1")
-    )
