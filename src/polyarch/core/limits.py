@@ -7,6 +7,7 @@ Every reader of a user's file goes through the ``Limit`` of its kind: ``COMPOSE.
 
 from __future__ import annotations
 
+import codecs
 import io
 import os
 import re
@@ -17,7 +18,7 @@ from functools import partial
 from itertools import accumulate, chain
 from typing import NamedTuple
 
-from polyarch.core.text import encoding_of
+from polyarch.core.text import UTF_8, decoded, unicode_encoding
 
 File = str | os.PathLike[str]
 
@@ -86,8 +87,9 @@ class Limit(NamedTuple):
     def json(self, file: File) -> bytes:
         """The content of a JSON file in UTF-8, which a parser can safely be given."""
         data = self.read(file)
-        if encoding_of(data[:4]) != "utf-8":
+        if unicode_encoding(data) != UTF_8:
             data = decoded(data, file).encode()
+        data = data.removeprefix(codecs.BOM_UTF8)
         self.check_json(data, file)
         return data
 
@@ -141,16 +143,6 @@ class Limit(NamedTuple):
                 self.check_size(size, place)
         except yaml.YAMLError:
             return
-
-
-def decoded(data: bytes, where: object, errors: str = "strict") -> str:
-    """Bytes as text, in whichever Unicode encoding they were saved."""
-    encoding = encoding_of(data[:4])
-    try:
-        return data.decode(encoding, errors)
-    except UnicodeDecodeError as error:
-        line, name = data.count(b"\n", 0, error.start) + 1, "-".join(encoding.upper().split("-")[:2])
-        raise ValueError(f"{where}:{line}: this is not {name} text; save the file as UTF-8") from None
 
 
 def _unpacked(pieces: Iterator[bytes], where: object) -> Iterator[bytes]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
 import re
@@ -12,7 +11,7 @@ from itertools import chain, islice
 from operator import itemgetter
 
 from polyarch.core.limits import TRACE, File, Limit, PastLimit
-from polyarch.core.text import encoding_of
+from polyarch.core.text import decoded_pieces
 
 _LONGEST_LINE = 1_000_000
 _ABOVE = 20
@@ -22,23 +21,12 @@ _TYPED = str.maketrans({"\u2212": "-", "£": None, " ": None, "\xa0": None, "\u2
 _THOUSANDS = re.compile(r",\d{3}(?!\d)")
 
 
-def _windows(error: UnicodeError) -> tuple[str, int]:
-    """Decode bytes that are not UTF-8 with the Windows code page."""
-    assert isinstance(error, UnicodeDecodeError)
-    return error.object[error.start : error.end].decode("cp1252", "replace"), error.end
-
-
-_WINDOWS = "polyarch-windows"
-codecs.register_error(_WINDOWS, _windows)
-
-
 def text_lines(file: File, limit: Limit = TRACE) -> Iterator[str]:
     """The lines of a file, with their ends.  It may be compressed, in any Unicode encoding or in the Windows
     code page, and is never in memory as a whole."""
-    decoder, begun, number = None, "", 1
-    for piece in chain(filter(None, limit.pieces(file)), [b""]):
-        decoder = decoder or codecs.getincrementaldecoder(encoding_of(piece[:4]))(_WINDOWS)
-        lines = io.StringIO(begun + decoder.decode(piece, not piece), newline="").readlines()
+    begun, number = "", 1
+    for piece in chain(filter(None, decoded_pieces(limit.pieces(file))), [""]):
+        lines = io.StringIO(begun + piece, newline="").readlines()
         if max(map(len, lines), default=0) > _LONGEST_LINE:
             number += lines.index(max(lines, key=len))
             raise PastLimit(f"{file}, line {number}: too long: the limit is {_LONGEST_LINE:,} characters")

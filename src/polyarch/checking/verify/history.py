@@ -15,7 +15,6 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.core.limits import HISTORY
-from polyarch.core.text import encoding_of
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.jobs.consistency.calls import Call
 from polyarch.jobs.consistency.histories import (
@@ -57,19 +56,16 @@ def verify(
     """Read and check a history: a file, or its lines as objects.  If no model is given, it is inferred from
     the operations.  ``initial``: the value before the first write.  ``ValueError`` if it cannot be read."""
     if isinstance(given, Path):
-        path, content = str(given), HISTORY.read(given)
+        path = str(given)
+        text = HISTORY.text(given)
     else:
         path = "history"
         try:
-            content = "\n".join(json.dumps(msgspec.to_builtins(one)) for one in given).encode()
+            text = "\n".join(json.dumps(msgspec.to_builtins(one)) for one in given)
         except (TypeError, RecursionError) as error:  # no operations, or a value that no file can contain
             raise ValueError(f"{path}: {error}") from None
     try:
-        text = content.decode(encoding_of(content))
         history = read_history(text, model, initial)
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise ValueError(f"{path}, line {line}: this is not UTF-8 or UTF-16") from None
     except ValueError as error:
         raise ValueError(f"{path}: {error}") from None
     calls = history.calls

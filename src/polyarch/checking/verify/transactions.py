@@ -11,7 +11,7 @@ from typing import Any, Literal
 import msgspec
 
 from polyarch.core.limits import HISTORY
-from polyarch.core.text import encoding_of
+from polyarch.core.text import decoded
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.jobs.consistency.append_histories import has_transactions, read_transactions
 from polyarch.jobs.consistency.list_append import LEVELS, Anomaly, Outcome, check
@@ -52,7 +52,7 @@ def is_of_transactions(given: object) -> bool:
     if not isinstance(given, Path) or not given.is_file():  # a pipe can be read only once
         return False
     first = next(filter(None, HISTORY.pieces(given)), b"")
-    return has_transactions(first.decode(encoding_of(first[:4]), "replace"))
+    return has_transactions(decoded(first, given, "replace"))
 
 
 def verify_transactions(given: Path | Iterable[Any], promise: str | None = None) -> VerifiedTransactions:

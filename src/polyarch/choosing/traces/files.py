@@ -14,7 +14,7 @@ from msgspec import DecodeError, Raw, msgpack
 from polyarch.choosing.traces.formats import DAMAGED, spans_in
 from polyarch.choosing.traces.spans import Span
 from polyarch.core.limits import SPANS, PastLimit
-from polyarch.core.text import encoding_of
+from polyarch.core.text import unicode_encoding
 
 MOST_SPANS = 2_000_000
 _NAME = re.compile(r"(?i)[^.].*\.(json|jsonl|ndjson)(\.gz)?")
@@ -91,7 +91,7 @@ def _documents(file: Path, found: Collected) -> Iterator[bytearray]:
     """A line that begins with a bracket begins a new document, unless JSON expects a value there."""
     pieces = SPANS.pieces(file)
     first, pending = next(pieces, b""), bytearray()
-    for text in codecs.iterdecode(itertools.chain([first], pieces), encoding_of(first[:4]), "replace"):
+    for text in codecs.iterdecode(itertools.chain([first], pieces), unicode_encoding(first), "replace"):
         piece = text.encode()
         found.size += len(piece)
         SPANS.check_size(found.size, file)

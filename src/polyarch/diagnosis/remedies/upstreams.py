@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from polyarch.own_systems.readers.container_paths import Files
+from polyarch.own_systems.readers.container_paths import CONFIGURATION, Files
 from polyarch.own_systems.readers.dockerfile import read_dockerfile
 from polyarch.own_systems.readers.located_yaml import Notes
 
@@ -34,8 +34,8 @@ def eager_files(definitions: Sequence[Mapping[str, Any]], root: Path) -> dict[st
     each Compose file says about the service."""
     changed = {}
     for name, path in _files(definitions, root).below(_FOLDER):
-        with contextlib.suppress(OSError, UnicodeDecodeError):
-            text = path.read_text()
+        with contextlib.suppress(OSError, ValueError):
+            text = CONFIGURATION.text(path, "replace").replace("\r\n", "\n")
             if with_short_timeouts(text) != text:
                 changed[f"{_FOLDER}/{name}"] = with_short_timeouts(text)
     return changed

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from polyarch.core.limits import decoded
+from polyarch.core.text import decoded
 from polyarch.own_systems.description import Description, Note
 from polyarch.own_systems.masking import remember_secrets
 

@@ -39,7 +39,17 @@ from polyarch.runtimes.local.deployed import (
 Target = Literal["compose", "kubernetes"]
 """Purpose of the files."""
 
-_NEEDED = ("asyncpg", "httptools", "msgspec", "nats-py", "psutil", "pynacl", "uvloop", "wasmtime")
+_NEEDED = (
+    "asyncpg",
+    "charset-normalizer",
+    "httptools",
+    "msgspec",
+    "nats-py",
+    "psutil",
+    "pynacl",
+    "uvloop",
+    "wasmtime",
+)
 """Packages that node processes import."""
 _LEFT_OUT = {"__pycache__", "cli", "laws", "report"}
 _NOBODY = 65534

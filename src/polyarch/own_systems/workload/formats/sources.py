@@ -8,8 +8,9 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from polyarch.core.limits import HAR, LOG, OPENAPI, decoded
+from polyarch.core.limits import HAR, LOG, OPENAPI
 from polyarch.core.log_lines import FORMATS, logged
+from polyarch.core.text import decoded
 from polyarch.own_systems.description import Note
 from polyarch.own_systems.workload.formats.documents import parsed
 from polyarch.own_systems.workload.formats.har_and_logs import (
