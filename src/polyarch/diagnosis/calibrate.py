@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from polyarch.core.placement import Placement
 from polyarch.diagnosis.limits import loading
 from polyarch.diagnosis.limits.figures import capacity_in, delay_of, median_in, throughput_in
-from polyarch.diagnosis.limits.loading import threads_watched as threads_watched
 from polyarch.diagnosis.limits.loading import warm_up as warm_up
 from polyarch.diagnosis.limits.naming import spans_of
 from polyarch.diagnosis.limits.survey import Survey, doubled, survey

@@ -14,7 +14,6 @@ from polyarch.diagnosis.key_names import queue_name
 from polyarch.diagnosis.outages import Loss, counted, held
 from polyarch.diagnosis.subject import Subject
 from polyarch.diagnosis.usual.facts import Place
-from polyarch.own_systems.description import Inspection, Service
 from polyarch.own_systems.feeds.feed import Feed
 from polyarch.own_systems.feeds.known import FEEDS
 from polyarch.own_systems.feeds.triggers import LOG
@@ -27,7 +26,7 @@ from polyarch.own_systems.system import as_started
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.runtimes.component import ComponentError
 
-__all__ = ["Contents", "Loss", "Stores", "counted", "held", "is_in_a_volume", "loss_of"]
+__all__ = ["Contents", "Loss", "Stores", "counted", "held", "loss_of"]
 
 
 class Stores:
@@ -161,10 +160,3 @@ class Stores:
 def loss_of(before: Contents, after: Contents, volatile: Collection[str]) -> Loss | None:
     """What is gone by now."""
     return loss_at(time.monotonic(), before, after, volatile)
-
-
-def is_in_a_volume(service: Service, folder: str) -> bool:
-    """Whether a store's folder outlives its container."""
-    mounts = {volume.target: bool(volume.name or volume.source) for volume in service.volumes}
-    declared = Inspection(entrypoint=(), command=(), inherits_command=True, mounts=mounts)
-    return not (service.inspection or declared).missing_volume(folder)

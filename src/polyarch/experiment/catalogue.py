@@ -177,7 +177,7 @@ def is_path(name: str) -> bool:
     return name.endswith(".py") or ".py:" in name or "/" in name
 
 
-def own_file(kind: Any, base: type[T]) -> str:
+def own_file(kind: Any) -> str:
     """The file that defines a user's class; empty for a class of the catalogue or of a notebook."""
     module = sys.modules.get(kind.__module__)
     if module is None or kind.__module__.startswith("polyarch."):

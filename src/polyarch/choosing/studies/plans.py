@@ -86,7 +86,7 @@ def _offering(job: type[Job]) -> list[Chosen[Architecture]]:
         order = {name: i for i, name in enumerate(_SIMPLEST_FIRST)}
         ordered = sorted(kinds, key=lambda k: order.get(k.name, len(order)))
         return [Chosen(catalogue.variant(kind, job)) for kind in ordered]
-    file = catalogue.own_file(job, Job)  # type: ignore[type-abstract]
+    file = catalogue.own_file(job)
     if beside := catalogue.offering_in(sys.modules[job.__module__], file, job):
         return [Chosen(kind, file=path) for path, kind in beside.items()]
     raise BadUse(f"no architecture offers the job {job.name}; name the file with yours after the job")

@@ -25,9 +25,6 @@ from polyarch.runtimes.processors import BUSY
 _STARTS = 40.0
 """Maximum seconds for the start of a process: a session waits for 30."""
 
-_HOPE = 3.0
-"""Seconds after which a system that has not recovered may be given up."""
-
 _LULL = 1.0
 """Seconds of normal operation after which another slow operation is not attributed to the fault."""
 
@@ -40,7 +37,6 @@ _TRIES = 3
 _PROMPT = 0.9
 """The share of a control's operations that must succeed in time.  Any machine delays a few."""
 
-Hopeless = Callable[[], Awaitable[bool]]
 Repair = Callable[[], Awaitable[None]]
 
 
@@ -181,19 +177,16 @@ def broken(
     pace: Pace,
     usual: dict[str, float],
     way: str = "crash",
-    ignored: Collection[str] = (),
-    hopeless: Hopeless | None = None,
     common: Collection[str] = (),
     opening: Collection[str] = (),
 ) -> BlastRadius:
-    """Break a process under load with a kind of fault, repair it, and measure the effect.  ``ignored``: the
-    kinds of operation that never succeed anyway.  ``hopeless`` returns whether the system cannot recover by
-    itself.  The ``common`` kinds must have been tried before it counts as harmless; those of them that are
-    ``opening`` a visit, also before it counts as the end of everything."""
+    """Break a process under load with a kind of fault, repair it, and measure the effect.  The ``common``
+    kinds must have been tried before it counts as harmless; those of them that are ``opening`` a visit, also
+    before it counts as the end of everything."""
     q = trial.question
     rate = pace.load * (q.rate if q.rate is not None else q.job.rate)
     trial.whole_again()  # remove the effects of the last kill
-    outage = _outage(trial, process, rate, pace, usual, way, ignored, hopeless)
+    outage = _outage(trial, process, rate, pace, usual, way)
     kinds = outage.kinds
     untried = not outage.dead and any(name not in kinds for name in common)
     untried |= not any(kinds.values()) and any(name not in kinds for name in common if name in opening)
@@ -206,14 +199,14 @@ def broken(
         longer = dataclasses.replace(pace, down=pace.long or pace.down)
         if q.runtime == "sim":  # live, broken connections would be blamed on the next kill
             longer = dataclasses.replace(longer, after=0.1, patience=0.0)
-        again = _outage(trial, process, rate, longer, usual, way, ignored, hopeless)
+        again = _outage(trial, process, rate, longer, usual, way)
         kinds = {name: works for name, works in kinds.items() if name not in chance}
         kinds = dict(sorted((kinds | again.kinds).items()))
         partly |= again.hindered(or_waiting=q.runtime == "sim")
     doubted = {name for name, works in kinds.items() if not works and q.runtime != "sim"}
     if doubted and trial.nodes().get(role, 1) > 1:
         longer = dataclasses.replace(pace, down=pace.down + _CONFIRMING)
-        again = _outage(trial, process, rate, longer, usual, way, ignored, hopeless)
+        again = _outage(trial, process, rate, longer, usual, way)
         kinds |= {name: True for name in doubted if again.kinds.get(name)}
         doubted = {name for name in doubted if not kinds[name]}
         is_busy = (trial.elsewhere.percent or 0.0) > BUSY
@@ -303,8 +296,6 @@ def _outage(
     pace: Pace,
     usual: dict[str, float],
     way: str,
-    ignored: Collection[str],
-    hopeless: Hopeless | None,
 ) -> Outage:
     """Put the system under load, break a process, repair it, and continue until everything works as
     before."""
@@ -329,19 +320,17 @@ def _outage(
         while not settled and x.now < outage.back + max(pace.after, pace.patience):
             since = x.now - (pace.after - step)
             await x.sleep(step)
-            recent = [d for d in await clients.since(since) if d.name not in ignored]
+            recent = await clients.since(since)
             failing -= {d.name for d in recent}
             failing |= {d.name for d in recent if not outage.succeeded(d)}
             settled, step = outage.settled(recent) and not failing, min(pace.after, pace.glance)
-            if hopeless is not None and x.now > outage.back + _HOPE and await hopeless():
-                break
         outage.end = x.now
         await clients.finish()
         result: LoadResult = await task
         return result
 
     result = trial.perform(experiment)
-    history = [d for d in trial.history(result.first) if d.name not in ignored]
+    history = trial.history(result.first)
     outage.hit = sorted((d for d in history if d.end >= outage.kill), key=lambda d: d.intended)
     return outage
 

@@ -164,7 +164,7 @@ def _object(given: Any, base: type[K], such_as: str) -> Chosen[K]:
         raise BadUse(f"{given!r} is not {a_what}: give a name such as {such_as!r}, a class or an instance")
     catalogue.called(kind)
     if kind is given:
-        return Chosen(kind, file=catalogue.own_file(kind, base))
+        return Chosen(kind, file=catalogue.own_file(kind))
     values = given.values  # its parameters, and what else it is made with, such as ``without``
     settings = {n: v for n, v in vars(given).items() if n in values}
     if isinstance(given, Architecture) and (others := sorted(vars(given).keys() - values.keys() - {"name"})):
@@ -177,7 +177,7 @@ def _object(given: Any, base: type[K], such_as: str) -> Chosen[K]:
                 and getattr(again, name, None) != value
             ):
                 say(f"{kind.name}: {name}={value!r} is not a parameter, so it is ignored")
-    return Chosen(kind, settings, catalogue.own_file(kind, base))
+    return Chosen(kind, settings, catalogue.own_file(kind))
 
 
 def job_of(kind: type[Architecture], given: Any = None) -> Chosen[Job]:

@@ -8,11 +8,6 @@ from polyarch.core.durations import parse_duration, split_range
 from polyarch.runtimes.base import Rates
 from polyarch.runtimes.sim.network import Constant, Exponential, Latency, LogNormal, Regional, Uniform
 
-HANDLER_COST = 2e-6
-"""Core seconds for handling a message at best; ``costs`` has the defaults.  Measured: the processor time
-of a server process for each call on the local runtime, with 32 and 256 in flight, is 1.7 to 2.1 us (the
-system of benchmarks/rpc.py, 2026-11-20).  The handler's own work is added: ``self.work``."""
-
 
 def parse_seconds(word: str, what: str) -> float:
     """``250us``, ``1.5ms``, ``0.2s`` or plain seconds; ``ValueError`` describes the valid formats."""
