@@ -6,10 +6,10 @@ inputs:
     description: A Compose file, a Procfile, or the folder that has one.
     default: .
   baseline:
-    description: A record from polyarch break --json. With it, only new findings fail the job.
+    description: A record from polyarch break --json. The errors and the open questions that it has do not fail the job.
     default: ""
   fail-on:
-    description: error or warning. By default, a finding that does users no lasting harm does not fail the job.
+    description: error or warning. By default, a warning does not fail the job.
     default: ""
   tests:
     description: A command that uses the application at $POLYARCH_URL. By default, polyarch.yaml has the requests.
@@ -35,7 +35,7 @@ inputs:
 
 outputs:
   exit-code:
-    description: 0 if all is well, 1 for an error, 2 for bad use, and 3 if the run was incomplete.
+    description: 0 if all was judged and there is no error, 1 for an error, 2 for bad use, and 3 if anything was not judged.
     value: ${{ steps.break.outputs.exit-code }}
   results:
     description: The folder with the page, the record, the saved findings, and the files in SARIF and JUnit XML.

@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -123,6 +124,11 @@ def describes(finding: dict[str, Any], report: kit.Report) -> bool:
     return finding["kind"] in report.kinds and bool(re.search(report.at, where))
 
 
+def blames(finding: dict[str, Any], kinds: Sequence[str]) -> bool:
+    """A second order rightly takes stock again, so the warning about a plain repeat blames no twin."""
+    return finding["kind"] in (*kinds, "stuck") and finding.get("cause") != "repeated-amount"
+
+
 def measure(folder: Path, report: kit.Report, fixed: bool) -> str:
     kinds = report.kinds
     if fixed:
@@ -132,6 +138,8 @@ def measure(folder: Path, report: kit.Report, fixed: bool) -> str:
         outcome = "did not run"
     elif fixed:
         outcome = {0: "cleared", 1: "blamed"}.get(code, "not tested")
+        if code == 1 and not any(blames(finding, kinds) for finding in record.get("findings", [])):
+            outcome = "not tested" if record.get("unjudged") or record.get("undecided") else "cleared"
     elif code == 1 and any(describes(finding, report) for finding in record.get("findings", [])):
         outcome = "found"
     else:

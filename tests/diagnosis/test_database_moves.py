@@ -119,13 +119,16 @@ def test_using_the_primary_for_a_while_after_a_write_is_not_blamed():
         age = request.memory["age"] = 0 if request.line == "POST /notes" else request.memory["age"] + 1
         return notes(db, request) or " ".join(request.rows if age < 2 else db.standby)
 
-    assert Database(pinned, "POST /notes", "GET /a", "GET /b").result("read-replica") == ("yes", {})
+    assert Database(pinned, "POST /notes", "GET /a", "GET /b").result("read-replica") == ("if", {})
 
 
 def test_without_routing_the_pages_that_need_the_primary_are_listed():
     db = Database(notes, "POST /notes", "GET /notes", "GET /about", "GET /counted", is_routed=False)
     expected = {"primary-always": ("GET /counted",), "primary-after-a-write": ("GET /notes",)}
-    assert db.result("read-replica") == ("yes", expected)
+    assert db.result("read-replica") == ("if", expected)
+    assert db.verdict("read-replica").record.because == (
+        "the primary always serves GET /counted, and the primary serves GET /notes after a write"
+    )
 
 
 def test_the_age_of_a_row_is_no_difference():

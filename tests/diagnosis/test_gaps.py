@@ -243,6 +243,7 @@ def test_a_run_that_ends_before_any_experiment_is_undecided(monkeypatch):
     system.plan(seconds=0.0)
     found, system.visitor.users = system.results, mock.Mock()
     found.subject, found.playing.shown = mock.MagicMock(), []
+    found.playing.steps = []
     found.invariants.configure_mock(findings=list, recorded=lambda record: record)
     monkeypatch.setattr(results, "record_of", mock.Mock())
     monkeypatch.setattr(

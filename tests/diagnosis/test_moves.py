@@ -3,6 +3,7 @@
 import itertools
 import secrets
 
+import paper_moves
 import pytest
 from msgspec.structs import replace
 from paper_moves import PaperMoves
@@ -15,6 +16,7 @@ from polyarch.diagnosis.moves.baselines import beside, is_ruled_out
 from polyarch.diagnosis.moves.http_caching import Reuse, reuse_of
 from polyarch.diagnosis.record import Diagnosis
 from polyarch.experiment.errors import BadUse
+from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.workload.recording.substitutes import substitutes
 
 AROUND_A_WRITE = "GET /note", "POST /note", "GET /note"
@@ -72,7 +74,8 @@ def test_the_place_of_local_state_is_found(move, place, path, because):
 @BOTH
 def test_only_a_volume_that_is_needed_is_named(move):
     row = PaperMoves(keeping("mounted", "/data/note"), *AROUND_A_WRITE).verdict(move).record
-    assert (row.works, row.shared) == ("yes", ("/data",))
+    assert (row.works, row.shared) == ("if", ("/data",))
+    assert row.because == "all instances share the volume /data, which GET /note needs"
     unread = PaperMoves(keeping("mounted", "/data/note"), "POST /note", "POST /note").verdict(move).record
     assert (unread.works, unread.shared) == ("yes", ())
 
@@ -181,6 +184,36 @@ def test_a_stored_page_must_vary_by_what_it_depends_on(header, journey):
     assert not verdict(cache_control="private, max-age=9").findings
 
 
+@pytest.mark.parametrize(
+    ("headers", "works", "because"),
+    [
+        ({"cache_control": "max-age=9", "vary": "Cookie"}, "if", "the CDN obeys Vary: Cookie for GET /home"),
+        ({}, "if", "the CDN adds no lifetime of its own"),
+        ({"cache_control": "private", "vary": "Cookie"}, "yes", "0 of 1 page may be cached"),
+    ],
+)
+def test_a_personal_page_that_a_cdn_may_store_is_a_condition(headers, works, because):
+    row = PaperMoves(greeting("cookie", **headers), "POST /login", "GET /home").verdict("cdn").record
+    assert (row.works, row.because) == (works, because)
+
+
+def test_an_undecided_race_leaves_the_verdict_open():
+    paper = PaperMoves(lambda request: request.rows.append("a"), "POST /note")
+    paper.crossed = steps.Crossed(1, (), ["POST /note"])
+    assert paper.verdict("replicas").record.works == "unknown"
+
+
+@BOTH
+@pytest.mark.parametrize(("store", "works"), [("web", "no"), ("db", "if")])
+def test_sqlite_that_the_journey_writes_to_cannot_be_shared(move, store, works, monkeypatch):
+    monkeypatch.setattr(paper_moves, "Change", lambda _, *rest: Change(store, *rest))
+    paper = PaperMoves(lambda request: request.rows.append("a"), "POST /note")
+    paper.known.databases = ["app.db"]
+    row = paper.verdict(move).record
+    assert row.works == works
+    assert row.because.endswith("SQLite (app.db)")
+
+
 def test_only_a_page_that_is_the_same_for_a_stranger_is_proposed():
     def handle(request):
         if request.line == "POST /login":
@@ -203,7 +236,7 @@ def test_a_script_can_leak_too():
     assert PaperMoves(handle, "POST /login", "GET /home").verdict("cdn").record.works == "no"
 
 
-@pytest.mark.parametrize(("value", "works"), [(secrets.token_hex, "no"), (lambda: "dark", "yes")])
+@pytest.mark.parametrize(("value", "works"), [(secrets.token_hex, "no"), (lambda: "dark", "if")])
 def test_a_stored_cookie_must_be_the_same_for_all(value, works):
     def handle(request):
         request.out, request.cookies = {"cache-control": "public", "vary": "cookie"}, [f"a={value()}"]

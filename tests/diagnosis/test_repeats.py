@@ -1,9 +1,12 @@
 """No name clears a request that does its work again."""
 
 import pytest
+from msgspec.structs import replace
 from paper_system import PaperSystem
 
+from polyarch.diagnosis.baseline import is_new, judged
 from polyarch.diagnosis.kinds import repeats
+from polyarch.diagnosis.repairs import is_gone
 from polyarch.diagnosis.request_names import is_listed
 
 
@@ -12,6 +15,37 @@ def verdict(serve, line, fields=None, once=(), **headers):
     system.show("POST /")
     write = system.show(line, fields, **headers)
     return system.test().record.verdict(write.name, *repeats.KIND.decides)
+
+
+def repeated(serve):
+    system = PaperSystem(serve)
+    system.show("POST /gifts")
+    return system.test().record
+
+
+def gives(**row):
+    return lambda system, *_: system.write("gifts", **row)
+
+
+def raises_the_balance(system, *_):
+    system.write("purses", "ada", balance=20 + sum(row["balance"] for row in system.table("purses")))
+
+
+@pytest.mark.parametrize("serve", [gives(worth=12.5), gives(amount=5), raises_the_balance])
+def test_a_repeat_that_moves_an_amount_is_a_warning_and_misses_its_target(serve):
+    found = replace(repeated(serve), is_gate=True)
+    (warning,) = found.findings
+    assert (warning.kind, warning.severity, found.fails_for(warning)) == ("twice", "warning", False)
+    assert found.verdict("POST /gifts", "twice") == "again"
+    assert judged(["twice=0"], found.findings)[0].met is False
+    assert not is_new(warning, False, replace(found, findings=()))
+    assert is_gone(replace(warning, cause="retry", severity="error"), found)
+    assert not is_gone(warning, found)
+
+
+@pytest.mark.parametrize("serve", [gives(text="hello"), gives(price_id=5)])
+def test_a_second_post_is_no_warning(serve):
+    assert repeated(serve).findings == ()
 
 
 def order(system):

@@ -91,13 +91,16 @@ def test_a_journey_is_checked_before_a_comparison(
     (tmp_path / "polyarch.yaml").write_text("journey: [GET /]" if has_journey else "ask: GET /")
     lost = finding((), cause="own-files", title="Files are lost", evidence="", advice="", service="web")
     examined = SimpleNamespace(moves=(), findings=[msgspec.structs.replace(lost, move="replicas")])
+    examined.unjudged = {}
     monkeypatch.setattr(setups, "examine_moves", lambda *_: examined)
+    monkeypatch.setattr(setups, "gated", lambda found, _: found)
     monkeypatch.setattr("polyarch.diagnosis.unchanged.judge_by_unchanged", lambda _: None)
     system = OwnSystem(file=str(file), setup="replicas")
     checked = Setups([Question(system, Requests(file=str(file)), "local")])
     runs = (msgspec.structs.replace(run_with(), parameters=system.values),)
     found = Comparison(job="requests", runtime="local", runs=runs, blast_radius=(), gaps={}, placement="")
     assert checked.in_comparison(found).runs[0].correct != has_journey
+    assert checked.in_comparison(found).exit_code == (1 if has_journey else 0)
     assert ("files are lost" if has_journey else "not checked: there is no journey") in checked.sentences[0]
 
 

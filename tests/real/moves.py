@@ -15,8 +15,10 @@ from rich.console import Console
 from rich.table import Table
 from yardstick import polyarch, record_in
 
+from polyarch.diagnosis.moves.local_state import SHARED_SQLITE
+
 USERS = {"wagtail": "wagtail_with_an_upload", "gitea-ha": "installed_gitea"}
-CELLS = {"yes": "yes", "no": "NO", "unknown": "?", "untried": "-"}
+CELLS = {"yes": "yes", "if": "if", "no": "NO", "unknown": "?", "untried": "-"}
 
 
 def measure(name, moves, keep):
@@ -47,7 +49,9 @@ def main():
         cells = (f"{CELLS[row.works]} ({row.seconds:.0f} s)" for row in record.moves)
         table.add_row(name, *cells, f"{record.calls.seconds:.0f}")
         for row in record.moves:
-            if (row.works == "no") != ((name, row.name) in BROKEN):
+            causes = {finding.cause for finding in record.findings if finding.move == row.name}
+            is_refused = row.works == "no" and causes != {SHARED_SQLITE}  # that needs no reproduction
+            if is_refused != ((name, row.name) in BROKEN):
                 failed.append(f"{name} as {row.name}")
     Console(markup=False, width=110).print(table)
     applicable = [row.works for record in records.values() for row in record.moves if row.works != "untried"]

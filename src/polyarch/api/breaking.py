@@ -61,8 +61,8 @@ def break_(
     the outages and events of ``run``, which also explains the other keywords.  ``confirmed`` is called with
     each finding as soon as it has been repeated.
 
-    Without ``expect`` and ``baseline``, the ``exit_code`` is 1 if work is lost, done twice or half done, or
-    if there is a race.  Otherwise it is 3 if the run was incomplete, as when ``tests`` fails.  A finding that
+    The ``exit_code`` is 1 for an error that the ``baseline`` lacks, or for a missed target of ``expect``.
+    Otherwise it is 3 if anything is ``unjudged`` or ``undecided``, as when ``tests`` fails.  A finding that
     was shown to do users no lasting harm is a warning, and counts only with ``fail_on="warning"``.
     """
     from polyarch.api.examining import Examination, system_in
@@ -103,7 +103,7 @@ def break_(
             raise BadUse(f"--expect {of_a_load[0]} is about a load, so it requires --all")
         shown = tests or (until_enter if browse is True else browse)
         showing = Showing(question, shown, "--tests", resends=resend) if shown else None
-        writes = WriteTests(showing, confirmed, only=not all, is_gate=not (expect or baseline))
+        writes = WriteTests(showing, confirmed, only=not all)
 
         def examined(tell: Progress | None) -> Diagnosis:
             with old_version_of(question, since) as older:

@@ -25,6 +25,7 @@ from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
 from polyarch.diagnosis.checkers.findings import REPLACE
 from polyarch.diagnosis.copies.shares import MOST
 from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
+from polyarch.diagnosis.gate import gated, without_ignored_gaps
 from polyarch.diagnosis.journeys.locating import with_hooks
 from polyarch.diagnosis.moves.examination import ALL
 from polyarch.diagnosis.moves.move import all_moves
@@ -161,14 +162,15 @@ class Examination(DiagnosisOptions):
             return self._with_fix(found, loaded, left)
 
         def completed(found: Diagnosis) -> Diagnosis:
-            expected = judged(
-                of_findings, found.findings or (), unmeasured(found), None if found.moves else found.calls
-            )
+            ignored = ignored_in(cast("OwnSystem", question.architecture).description)
+            calls = None if found.moves else without_ignored_gaps(found.calls, ignored)
+            expected = judged(of_findings, found.findings or (), unmeasured(found), calls)
             found = msgspec.structs.replace(found, expected=expected, baseline=str(self.baseline or ""))
-            found = msgspec.structs.replace(found, fallback=FALLBACK.get(), is_gate=writes.is_gate)
+            found = msgspec.structs.replace(found, fallback=FALLBACK.get())
             found = msgspec.structs.replace(
                 found, repaired=repaired(found, scope), fail_on=self.fail_on or "error"
             )
+            found = gated(found, ignored, scope.baseline)
             found = diagnosed(held_against(targets, found, is_named=is_named))
             if self.junit:
                 write_file(self.junit, junit_xml(shown(found)))

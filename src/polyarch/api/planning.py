@@ -21,6 +21,7 @@ from polyarch.choosing.applications.drafts import draft
 from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import remembering_options, suggested
+from polyarch.diagnosis.gate import gated
 from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.moves.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.moves.findings import some
@@ -138,6 +139,7 @@ def plan(
                 copy.verdicts = [verdict for verdict in copy.verdicts if verdict.move.name in wanted]
                 copy.try_each()
                 found = _saved(copy.record(), question, showing, resend=use.resend)
+                found = gated(found, copy.known.context.ignored)
             again = suggested("choose", file, only=(*_OF_THE_CHOICE, *others))
             remarks = [f"{_ASSUMED[0]} Edit the description, and run: {again}", *doubts]
             return with_obstacles(choice, found, [*remarks, *filter(None, [FALLBACK.get()])], effort)

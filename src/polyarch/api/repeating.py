@@ -17,6 +17,7 @@ from polyarch.api.writes import examination_for
 from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.aims import AT_A_CALL, RACE
 from polyarch.diagnosis.diagnose import diagnose
+from polyarch.diagnosis.gate import gated
 from polyarch.diagnosis.invariants import CAUSE as INVARIANT
 from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.journeys.locating import with_hooks
@@ -34,6 +35,7 @@ from polyarch.experiment.results.stored import cached_finding, is_name_of_a_find
 from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
+from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.readers.detect import is_system
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
@@ -60,6 +62,8 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
         }
     command = suggested("replay", given, *own)
 
+    ignored: list[str] = []
+
     def examined(tell: Progress | None) -> Diagnosis:
         with resolve.one_line():
             question = reporting([resolve.question(target, None, Conditions(**values), parameters)], tell)[0]
@@ -70,6 +74,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
             uploads = root / SECRETS.parent if is_name_of_a_finding(given) else given.absolute().parent
             journey = job.journey_of(saved.journey, uploads) if saved.journey else job.journey
             secrets_for([repr(journey)], root)
+            ignored[:] = ignored_in(cast("OwnSystem", question.architecture).description)
         if saved.rewinds:
             source = Source(journey=None if job.ask else journey, resends=resends)
             with old_version_of(question, None if since is None else str(since)) as older:
@@ -83,8 +88,8 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
 
     def rounds(tell: Progress | None) -> Diagnosis:
         for _ in range(_ROUNDS if saved.parts and saved.kind in OF_WRITES and not saved.rewinds else 1):
-            found = in_words(lambda: examined(tell), lambda one: _judged(one, saved, command))
-            if found.exit_code:
+            found = in_words(lambda: examined(tell), lambda one: _judged(one, saved, command, ignored))
+            if found.exit_code == 1 or not found.expected[0].met:
                 break
         return found
 
@@ -135,7 +140,7 @@ def _scope(saved: SavedFinding, traffic: str) -> Scope:
     )
 
 
-def _judged(found: Diagnosis, saved: SavedFinding, command: str) -> Diagnosis:
+def _judged(found: Diagnosis, saved: SavedFinding, command: str, ignored: Sequence[str] = ()) -> Diagnosis:
     same, target = recurrences(saved.finding, found), f"findings.{saved.kind}=0"
     if same or is_gone(saved.finding, found):
         verdict = Judged(target, not same, float(len(same)), reason=_other_cause(saved, same))
@@ -147,7 +152,7 @@ def _judged(found: Diagnosis, saved: SavedFinding, command: str) -> Diagnosis:
     else:
         verdict = Judged(target, None, reason=f"{saved.request or saved.part} could not be tested again")
     findings = tuple(replace(one, repeat=command if one in same else "") for one in found.findings or ())
-    return diagnosed(replace(found, findings=findings, expected=(verdict,), is_replay=True))
+    return diagnosed(gated(replace(found, findings=findings, expected=(verdict,), is_replay=True), ignored))
 
 
 def _other_cause(saved: SavedFinding, same: Sequence[Finding]) -> str:

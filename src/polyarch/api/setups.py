@@ -10,7 +10,7 @@ from polyarch.choosing.studies.sweep import Sweep
 from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.experiment.settings.resolve import is_own
 from polyarch.experiment.trial.spec import Question
-from polyarch.report.own_system.setups import with_breakage
+from polyarch.report.own_system.setups import with_breakage, with_open_question
 
 
 class Setups:
@@ -19,6 +19,7 @@ class Setups:
     def __init__(self, questions: Sequence[Question]) -> None:
         self.doubts: list[str] = []
         self._breakages: dict[tuple[str, str], str] = {}
+        self._open: dict[tuple[str, str], str] = {}
         if any(is_own(question.architecture) for question in questions):
             from polyarch.diagnosis.moves.setups import check_questions, doubts_in
             from polyarch.diagnosis.unchanged import judge_by_unchanged
@@ -26,6 +27,7 @@ class Setups:
             checked = check_questions(questions)
             self.doubts = doubts_in({setup: found for (_, setup), found in checked.items() if found.doubt})
             self._breakages = {key: found.breakage for key, found in checked.items() if found.breakage}
+            self._open = {key: found.doubt for key, found in checked.items() if found.is_open}
             judge_by_unchanged(questions)
 
     def in_comparison(self, found: Comparison) -> Comparison:
@@ -46,10 +48,12 @@ class Setups:
         return [*broken, *self.doubts]
 
     def _in_run(self, run: RunRecord) -> RunRecord:
-        if not self._breakages:
+        if not self._breakages and not self._open:
             return run
         from polyarch.diagnosis.moves.setups import setups_in
 
         for setup in setups_in(run.parameters):
-            run = with_breakage(run, self._breakages.get((run.parameters["file"], setup), ""))
+            key = run.parameters["file"], setup
+            run = with_breakage(run, self._breakages.get(key, ""))
+            run = with_open_question(run, self._open.get(key, ""))
         return run

@@ -114,6 +114,8 @@ class Showing:
         self.project = Path(cast("OwnSystem", question.architecture).description.root)
         self.exchanges: list[Exchange] = []
         self.notes: list[str] = []
+        self.dropped: dict[str, str] = {}
+        """By service or call whose messages became no steps: the reason."""
         self.error = ""
         """What services have logged, if requests failed."""
         self.has_failed = False
@@ -151,6 +153,8 @@ class Showing:
             await relay.close()
         Privacy({one: slots_of(one) for one in watcher.recorded}).remember()
         self.notes += [f"At the port of {name or front}, {what}" for name, what in ports.obstacles]
+        self.dropped = {name or front: what for name, what in ports.obstacles}
+        self.dropped |= dict.fromkeys(ports.unanswered, "it got a stream or no answer")
         if not relay.exchanges:
             for end in await subject.sandbox.ended():
                 if end.status:

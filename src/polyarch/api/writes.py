@@ -41,7 +41,6 @@ class WriteTests:
     confirmed: Callable[[Finding], None] | None = None
     only: bool = False
     """Whether no part is broken as a whole."""
-    is_gate: bool = False
 
     @property
     def steps(self) -> list[dict[str, Any]]:
@@ -120,6 +119,7 @@ class WriteTests:
         showing, steps = self.showing, list[dict[str, Any]]()
         if showing:
             found = replace(found, remarks=(*showing.notes, *filter(None, [showing.error]), *found.remarks))
+            found = replace(found, dropped=found.dropped | showing.dropped)
         if showing and showing.has_failed:
             found = replace(found, undecided=(_FAILED_TESTS, *found.undecided))
         try:

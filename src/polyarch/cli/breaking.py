@@ -87,7 +87,7 @@ def break_(
     a retry, and in races.  Without --browse or --tests, the requests are those of polyarch.yaml, or guessed.
     --ask, --front, --allow, --parts and --fault-kinds work as in polyarch run.
 
-    Exit code 1: a finding is an error, and not just a warning; 3: the run was incomplete.
+    Exit code 1: an error that the baseline lacks, or a missed target; 3: something was not judged.
     """
     if ask:
         parameters["ask"] = "\n".join(ask)

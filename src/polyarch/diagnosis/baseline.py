@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, REFUSED, parse_call
 from polyarch.diagnosis.call_records import UNJUDGED, Calls, Struck
-from polyarch.diagnosis.record import KINDS, RACE_ERROR, Diagnosis, Finding, Need, Wait
+from polyarch.diagnosis.record import KINDS, RACE_ERROR, REPEATED_AMOUNT, Diagnosis, Finding, Need, Wait
 from polyarch.diagnosis.request_names import is_called
 from polyarch.diagnosis.ways import EVENTS
 from polyarch.experiment.results.run import load
@@ -49,6 +49,8 @@ def read_baseline(file: str | Path) -> Diagnosis:
 def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) -> bool:
     """Whether the baseline has nothing as bad for this part and fault.  ``stopped``: whether some kind of
     request did not work at all.  ``lost``: the number of confirmed writes that the experiment lost."""
+    if finding.cause == REPEATED_AMOUNT and baseline.calls:
+        return not any(_same(name, finding.request) for name in baseline.calls.done_again)
     if finding.damage and knows_damage(baseline):
         return not _is_accepted(finding, baseline)
     if finding.cause == "race" and _damages_other_tables(finding, baseline):

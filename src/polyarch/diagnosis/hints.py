@@ -46,6 +46,7 @@ KEY_FIELD = re.compile(rb"(?i)idempot|dedup|request.?id|client.?token")
 HISTORY = re.compile(
     r"(?i)(?<![a-z])logs?\b|logentry|histor|audit|activit|attempt|tries|version|revision|hook|inbox|events"
 )
+MONEY = re.compile(r"(?i)amount|balance|cents|credit|debit|price|(?<![a-z])(fees?|sum|total)(?![a-z])")
 VERSION = re.compile("(?i)version")
 COUNTS_ATTEMPTS = re.compile(r"(?i)attempt|tries|retry|version")
 """If such a column rises by 2 instead of 1, the verdict is withheld."""

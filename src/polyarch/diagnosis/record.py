@@ -37,6 +37,8 @@ OF_WRITES: tuple[Kind, ...] = ("race", "twice", "partial", "lost")
 """The columns of the table of writes."""
 RACE_ERROR = "race-error"
 """The cause of a race that leaves the data right, but a user with an error."""
+REPEATED_AMOUNT = "repeated-amount"
+"""The cause of the warning that a plain repeat moves an amount, or calls a partner, again."""
 OF_A_SERVICE = ("crash-at-call", "no-restart-policy", "no-reconnect")
 """The causes by which one failed call stops a whole service."""
 Severity = Literal["error", "warning"]
@@ -204,6 +206,11 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
         return self.kind in OF_WRITES or (bool(self.call) and has_stopped)
 
     @property
+    def is_harm(self) -> bool:
+        """Whether it is damage that stays.  Other findings describe what an outage does while it lasts."""
+        return self.is_about_a_write or self.kind == "stuck" or bool(self.move)
+
+    @property
     def surprises(self) -> bool:
         """Whether it says more than that requests need the part."""
         return bool(self.new) or self.cause not in _EXPECTED
@@ -227,13 +234,14 @@ class Moved(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Whether a journey works in an architecture."""
 
     name: str
-    works: Literal["yes", "no", "unknown", "untried"]
+    works: Literal["yes", "if", "no", "unknown", "untried"]
     because: str
+    """After ``if``: the conditions."""
     gaps: tuple[str, ...] = ()
     """What could not be tested."""
     remarks: tuple[str, ...] = ()
     shared: tuple[str, ...] = ()
-    """The volumes and the files of SQLite that its instances had to share."""
+    """The volumes that its instances had to share."""
     seconds: float = 0.0
 
 
@@ -340,7 +348,15 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     copies: int = 1
     """The number of copies of the system that shared the experiments."""
     is_gate: bool = False
-    """Whether any error in a write fails it, as in ``break`` without targets or a baseline."""
+    """Whether every error fails it.  Before 0.6.0, only ``break`` without targets or a baseline did that."""
+    dropped: dict[str, str] = {}
+    """By step that was shown, and that no table has: why it was not tested."""
+    unreached: tuple[str, ...] = ()
+    """The user's programs that took no part in any request or message."""
+    unjudged: dict[str, str] = {}
+    """The requests, programs, architectures and stages that keep it from passing, each with a reason."""
+    accepted: tuple[str, ...] = ()
+    """Those that were not judged either, but that ``ignore`` names or the baseline has too."""
     only_writes: bool = False
     """Whether there was no load, and no part was broken as a whole."""
     repaired: tuple[Finding, ...] = ()
@@ -354,7 +370,7 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     since: str = ""
     """The old version, if ``moves`` has the stages of an upgrade."""
     is_replay: bool = False
-    """Whether it repeats a saved finding, which alone decides the exit code."""
+    """Whether it repeats a saved finding, whose absence is its target."""
     fail_on: Severity = "error"
     """The mildest severity that fails the run.  Targets count both."""
 
@@ -362,12 +378,15 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
         """Whether a finding fails the run, apart from any target."""
         if finding.severity == "warning" and self.fail_on == "error":
             return False
-        return bool(finding.new) or (self.is_gate and (finding.is_about_a_write or bool(finding.move)))
+        if finding.new is not None:
+            return finding.new
+        return self.is_gate and finding.is_harm
 
     def verdict(self, request: str, kind: str) -> Literal["found", "open", "again", "ok", "untried"]:
         """What is known about one kind of finding in a write.  ``again``: a repeat does its work again."""
         calls = self.calls or Calls()
-        if any(one.kind == kind and request in (one.request, one.other) for one in self.findings or ()):
+        findings = (finding for finding in self.findings or () if finding.cause != REPEATED_AMOUNT)
+        if any(one.kind == kind and request in (one.request, one.other) for one in findings):
             return "found"
         if any(gap.request == request and kind in gap.kinds for gap in calls.gaps):
             return "open"
@@ -383,18 +402,17 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def exit_code(self) -> int:
-        """1 for a failure of the steady load, lost work, a missed target or a new error;
-        3 if the experiment proves too little.  Other effects of faults are the purpose of the diagnosis."""
+        """1 for an error that the baseline lacks, a missed target or a failure of the steady load.
+        Otherwise 3 if anything was not judged."""
         if self.interrupted:
             return 130
-        if self.is_replay:
-            return decided(self.expected)
         if any(map(self.fails_for, self.findings or ())):
             return 1
         of_the_load = (
             int(any(one.broken for one in self.run.verdicts)) if self.only_writes else self.run.exit_code
         )
-        return worst((of_the_load, decided(self.expected), 3 * bool(self.undecided)))
+        of_the_coverage = 3 if self.undecided or self.unjudged else 0
+        return worst((of_the_load, decided(self.expected), of_the_coverage))
 
     @property
     def lost(self) -> int:

@@ -10,7 +10,7 @@ from polyarch.diagnosis.checkers.findings import REPLACE
 from polyarch.diagnosis.damage import BYPASSED
 from polyarch.diagnosis.invariants import CAUSE as INVARIANT
 from polyarch.diagnosis.moves.baselines import is_ruled_out, with_the_same_cause
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
+from polyarch.diagnosis.record import OF_WRITES, REPEATED_AMOUNT, Diagnosis, Finding
 from polyarch.diagnosis.request_names import is_called
 from polyarch.diagnosis.scope import Scope
 
@@ -31,6 +31,8 @@ def _is_same(old: Finding, new: Finding) -> bool:
     has_its_cause = (old.cause, old.service) == (new.cause, new.service)
     if old.cause == INVARIANT:
         return new.cause == INVARIANT
+    if new.cause == REPEATED_AMOUNT != old.cause:  # a repaired retry leaves a plain repeat as it is
+        return False
     if old.call and old.kind in OF_WRITES:
         return old.kind == new.kind and _is_about(old, new.request)
     if old.call:  # an older record names a service's crash for only one of its requests

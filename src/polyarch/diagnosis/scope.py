@@ -71,6 +71,10 @@ class Scope:
         """Whether there is time to compare the later pages even for what is an error anyway."""
         return not self.quick or bool(self.pair)
 
+    def must_reach(self, program: str) -> bool:
+        """Whether a run that never reaches this program has left something unjudged."""
+        return not self.call and (not self.parts or program in self.parts)
+
     def is_the_call(self, name: str) -> bool:
         """Whether ``call`` means this one."""
         return bool(self.call) and is_called(name, str(parse_call(self.call)))

@@ -11,9 +11,11 @@ from msgspec.structs import replace
 from polyarch.core import Done, Failure, Verdict
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.baseline import judged
+from polyarch.diagnosis.call_records import PROMISED, Gap
 from polyarch.diagnosis.calls.coverage import accounted
 from polyarch.diagnosis.checkers.outside import gaps_outside
 from polyarch.diagnosis.checkers.verdicts import verdict_on
+from polyarch.diagnosis.gate import accepting, is_ignored
 from polyarch.diagnosis.invariants import Invariants
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.record import Finding, Kind
@@ -70,19 +72,26 @@ class OwnTrial(Trial):
         totals, found = loads.totals, {one.name: one for one in verdicts}
         breaches, (writes, gaps) = totals.breaches(0), accounted(loads.learner)
         gaps += gaps_outside(self.hosts, loads.visitor.stores.ignored)
-        doubts = [totals.doubt(one.usual, [0]) for one in loads.learner.requests]
-        doubts += ["one wrong total may hide another"] if breaches else []
+        for request in loads.learner.requests:
+            if doubt := totals.doubt(request.usual, [0]):
+                gaps.append(Gap(request.name, PROMISED, doubt))
+        doubts = ["one wrong total may hide another"] if breaches else []
         for kind, name in _VERDICTS.items():
             known = found.get(name)
             if known and (known.broken or known.undecided):
                 continue
-            reasons = [*(one.reason for one in gaps if kind in one.kinds), *doubts]
+            own = [gap for gap in gaps if kind in gap.kinds]
+            reasons = [*(gap.reason for gap in own), *doubts]
             verdict = verdict_on(
                 name,
                 breaches=(one.evidence for one in breaches if one.kind == kind),
                 gaps=(one.rstrip(".") for one in reasons if one),
                 evidence=[writes.words],
             )
+            names = [gap.request for gap in own if not is_ignored(gap.request, loads.visitor.stores.ignored)]
+            if names and verdict.holds is None and self.question.faults:
+                detail = f"{verdict.detail}; to accept that, set {accepting(names)}"
+                verdict = Verdict(name, None, detail, undecided=True)
             is_read_back = known and known.holds and kind == "lost"
             if verdict.broken or not is_read_back:
                 found[name] = verdict

@@ -67,7 +67,14 @@ class Summary:
         undecided = [*self.agenda.undecided, *self._doubts(exercised), *found.undecided]
         if self.scope.baseline and not self.share.number:
             undecided += weaker_than(found, self.scope.baseline)
-        return self.caveats.applied(msgspec.structs.replace(found, undecided=tuple(dict.fromkeys(undecided))))
+        idle = (part.name for part in found.parts if not part.exercised and not part.what)
+        programs = (name for name in idle if not is_dashboard(self.subject.services[name]))
+        found = msgspec.structs.replace(
+            found,
+            undecided=tuple(dict.fromkeys(undecided)),
+            unreached=tuple(filter(self.scope.must_reach, programs)),
+        )
+        return self.caveats.applied(found)
 
     def _findings(self, work: dict[int, Counter[str]], checked: int) -> list[Finding]:
         judge = self.judge
@@ -183,8 +190,8 @@ class Summary:
         verdicts = [Verdict(ACCEPTED, bool(usual.durations) or None, refused)]
         if checked is not None:
             total = sum(work.values(), Counter[str]())
-            lost, outside = [one for one in findings if one.kind == "lost"], self.outside.stand_ins
-            known = all((self.scope.baseline or one.part in outside) and not one.new for one in lost)
+            lost = [finding for finding in findings if finding.kind == "lost"]
+            known = bool(lost and self.scope.baseline) and not any(finding.new for finding in lost)
             said = f"{total['lost']} of {checked} confirmed writes are missing"
             breaches = [said] if total["lost"] else []
             verdicts.append(verdict_on(CONFIRMED, breaches=breaches, evidence=[said], excused=known))

@@ -21,7 +21,7 @@ from polyarch.experiment.results.run import (
     never,
     why_inconclusive,
 )
-from polyarch.experiment.results.targets import Judged
+from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, fullest, in_words
 from polyarch.report import silence
 from polyarch.report.figures import (
@@ -80,12 +80,15 @@ def answer(comparison: Comparison) -> tuple[str, ...]:
 
 def inconclusive(name: str, runs: Sequence[RunRecord]) -> list[str]:
     """The reason for exit code 3, if these rounds have it.  Targets state their own reasons."""
-    why = any(run.exit_code == 3 and not run.targets for run in runs) and why_inconclusive(*evidence_of(runs))
+    is_open = any(run.exit_code == 3 and not decided(run.targets) for run in runs)
+    why = why_inconclusive(*evidence_of(runs)) if is_open else ""
     return [f"The result of {name} is inconclusive: {why}."] if why else []
 
 
 def _broken(run: RunRecord) -> list[str]:
-    return [f"violated: {verdict.name}" for verdict in run.verdicts if verdict.broken]
+    return [
+        f"violated: {verdict.name}" for verdict in run.verdicts if verdict.broken and verdict.name != WORKS
+    ]
 
 
 def targets(judged: Mapping[str, Sequence[Judged]]) -> list[str]:

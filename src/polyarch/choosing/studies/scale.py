@@ -186,14 +186,19 @@ class Scale(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """How ``replicas of web`` or ``workers of web`` break the application's journey."""
     unchecked: tuple[str, ...] = ()
     """Sentences on the changes for which that is not known."""
+    unjudged: tuple[str, ...] = ()
+    """Those of these changes for which a journey was played, and left a ``?``."""
 
     @property
     def exit_code(self) -> int:
-        """0 if some size meets all targets, or if there are none; 130 if it was interrupted."""
+        """0 if some size meets all targets, or if there are none; 130 if it was interrupted.  A change that
+        breaks the user's application gives 1, and one that is ``unjudged`` gives 3."""
         if self.interrupted:
             return 130
-        codes = [decided(point.targets) for point in self.points]
-        return 0 if 0 in codes else min(codes, default=0)
+        if self.breakages:
+            return 1
+        of_targets = min((decided(point.targets) for point in self.points), default=0)
+        return of_targets or (3 if self.unjudged else 0)
 
     def _rows(self) -> Iterable[dict[str, Any]]:
         about = {"architecture": self.architecture, "job": self.job, "runtime": self.runtime}

@@ -16,9 +16,10 @@ from polyarch.diagnosis.calls.results import Result
 from polyarch.diagnosis.checkers.accounting import Write, account
 from polyarch.diagnosis.checkers.loads import LoadChecker
 from polyarch.diagnosis.checkers.work import differences
+from polyarch.diagnosis.gate import ACCEPTS
 from polyarch.diagnosis.loop.notes import Notes
 from polyarch.diagnosis.observation import Context, Observation
-from polyarch.diagnosis.record import CONFIRMED, Diagnosis
+from polyarch.diagnosis.record import CONFIRMED, REPEATED_AMOUNT, Diagnosis
 from polyarch.diagnosis.request_names import is_listed
 from polyarch.diagnosis.runner.learning import Learner, Request
 from polyarch.diagnosis.runner.perform import Runner, VisitRunner
@@ -68,7 +69,8 @@ def with_call_verdicts(found: Diagnosis, learner: Learner, notes: Notes) -> Diag
         )
         if not any(one.name == CONFIRMED and one.broken for one in verdicts):
             verdicts = [*(one for one in verdicts if one.name != CONFIRMED), verdict]
-    if twice := next((one for one in found.findings or () if one.kind == "twice"), None):
+    certain = (finding for finding in found.findings or () if finding.cause != REPEATED_AMOUNT)
+    if twice := next((finding for finding in certain if finding.kind == "twice"), None):
         repeated = Verdict(ONCE, False, twice.evidence, promised=False)
         verdicts = [repeated if one.name == ONCE and one.holds else one for one in verdicts]
     if found.calls and (gap := found.calls.unknown("twice")):
@@ -161,7 +163,7 @@ def unmatched(learner: Learner, results: Sequence[Result]) -> Iterator[str]:
             names |= {(fact.kind.place, name) for name in (fact.kind.column, *(c for c, _ in fact.cells))}
         for row in (one for one in seen.changes if one.unit == "row" and one.after):
             names |= {(Place(row.store, row.table), name) for name in json.loads(row.after or "{}")}
-    for entry in visitor.context.ignored:
+    for entry in (entry for entry in visitor.context.ignored if not entry.startswith(ACCEPTS)):
         if not any(p.matches(entry, c) or p.matches(entry.partition("=")[0].strip(), c) for p, c in names):
             yield f"the entry {entry!r} {UNMATCHED}"
 

@@ -46,7 +46,7 @@ from polyarch.diagnosis.checkers.work import Item, differences
 from polyarch.diagnosis.damage import BYPASSED, MIXED_UP, SERVER_ERROR, UNNOTICED, damage_of
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.observation import Observation
-from polyarch.diagnosis.record import RACE_ERROR, Finding, Kind, Moment
+from polyarch.diagnosis.record import RACE_ERROR, REPEATED_AMOUNT, Finding, Kind, Moment
 from polyarch.diagnosis.runner.learning import Request
 from polyarch.diagnosis.stores import counted
 from polyarch.diagnosis.usual.facts import place_of
@@ -253,6 +253,19 @@ def repeat_finding(request: Request, found: HalfRepeat, repeat: Repeat) -> Findi
         story=(Moment(actor=call.caller, call=call, result="again"),),
         advice=f"{advice}{_silenced_by(request, found.repeated)}{NOT_TRIED}",
         damage=damage_of(found.repeated),
+    )
+
+
+def repeat_warning(request: Request, moved: list[Item], repeat: Repeat) -> Finding:
+    """The finding of a repeat that moves an amount again, which may be meant."""
+    found = HalfRepeat([], moved, True, "Only you know whether that is meant.")
+    return replace(
+        repeat_finding(request, found, repeat),
+        cause=REPEATED_AMOUNT,
+        severity="warning",
+        title="A repeat charges or counts again",
+        advice=f"If {request.name} must work only once, list it under once in polyarch.yaml, and let it "
+        "recognise a repeat by a unique key.",
     )
 
 

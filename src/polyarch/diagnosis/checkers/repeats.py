@@ -107,6 +107,24 @@ def doubled_work(once: Usual, twice: Observation) -> list[Item]:
     return found
 
 
+def amounts_moved_again(once: Usual, twice: Observation) -> list[Item]:
+    """The amounts that a repeat moves again, and its further calls to partners.  A second mail is neither."""
+    if once.is_read:
+        return []
+    kinds = {work.kind for work in once.effect.patterns if _is_an_amount(work) or _names_an_amount(work)}
+    kinds -= {kind for kind in kinds if kind.unit == "call" and kind.place.table.startswith("MAIL")}
+    return [item for item in work_done_again(once, twice) if item.kind in kinds]
+
+
+def _names_an_amount(work: Pattern) -> bool:
+    """A sum of money may be as small as an id or a count, so its column's name raises the suspicion."""
+    if work.kind.verb == "rise":
+        return bool(hints.MONEY.search(name_of(work.kind)))
+    numbers = (column for column, value in work.cells if isinstance(value, float) and value)
+    columns = (column for column in numbers if not hints.REFERENCE.search(column))
+    return work.kind.verb == "insert" and any(map(hints.MONEY.search, columns))
+
+
 def may_be_a_history(kind: Kind) -> bool:
     """Whether it is named like a record of attempts, in which a repeat rightly appears again."""
     return kind.unit != "call" and bool(hints.HISTORY.search(name_of(kind)))

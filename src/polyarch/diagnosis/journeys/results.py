@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from polyarch.core.redaction import redacted
 from polyarch.diagnosis.aims import AT_CALLS, RACE
 from polyarch.diagnosis.baseline import is_new, knows_damage, predates, was_examined, weaker_than
 from polyarch.diagnosis.call_records import Calls, Gap, Tested, Writes
@@ -81,6 +82,7 @@ class Results:
         undecided += [*self.of_the_second.undecided, *self._why_cut_short()]
         if not any(one.faults or one.races for one in calls.tested):
             undecided.append(NO_WRITE)
+        unreached = self._unreached()
         found = Diagnosis(
             system=question.called,
             front=subject.system.front_service,
@@ -92,7 +94,7 @@ class Results:
                 *self.remarks,
                 *self.playing.watcher.visitor.changes.remarks,
                 *self._about_other_requests(calls),
-                *self._about_unreached(),
+                *_about_unreached(unreached),
             ),
             notes=(*notes, *subject.sandbox.limits),
             runtime=question.runtime,
@@ -103,6 +105,8 @@ class Results:
             copies=2 if self.of_the_second.names else 1,
             only_writes=True,
             undecided=tuple(undecided),
+            dropped=dict(self._dropped(calls)),
+            unreached=tuple(filter(scope.must_reach, unreached)),
         )
         found = self.invariants.recorded(found)
         return _beside(found, scope.baseline) if scope.baseline else found
@@ -193,7 +197,19 @@ class Results:
                 if not any(loop.ledger.has_judged(kind, name) for loop in self.loops):
                     yield not_fully_tested(name, kind.decides, "it makes no call that can be broken or held")
 
-    def _about_unreached(self) -> Iterator[str]:
+    def _dropped(self, calls: Calls) -> Iterator[tuple[str, str]]:
+        """The steps that have failed without any fault, and that the table of writes lacks."""
+        in_the_table = {route_of(write.request) for write in calls.tested}
+        for number, played in enumerate(self.playing.steps, 1):
+            if played.problem and route_of(played.shown.name) not in in_the_table:
+                yield played.shown.name, redacted(f"step {number} of the journey {played.problem}")
+        working = {step.name for step in self.playing.shown if step.seen.answers[0].accepted}
+        for step in self.playing.shown:
+            is_known = step.name in working or route_of(step.name) in in_the_table
+            if step.response.status >= 500 and not step.is_read and not is_known:
+                yield step.name, f"it gets {step.response.status} even without a fault"
+
+    def _unreached(self) -> list[str]:
         """The user's programs that took no part in any step, such as a consumer that got no message."""
         subject, visitor = self.subject, self.playing.watcher.visitor
         steps = *self.playing.shown, *self.tested_requests()
@@ -211,10 +227,9 @@ class Results:
             for name in subject.parts
             if not subject.services[name].what and not is_dashboard(subject.services[name])
         )
-        unreached = [name for name in own if not {name, visitor.services[f"{name}-0"]} & reached]
-        if unreached and not self.scope.pair:
-            verb, pronoun = ("are", "them") if unreached[1:] else ("is", "it")
-            yield f"{', '.join(unreached)} {verb} untested: no request or message reached {pronoun}"
+        if self.scope.pair:
+            return []
+        return [name for name in own if not {name, visitor.services[f"{name}-0"]} & reached]
 
     def _about_other_requests(self, calls: Calls) -> Iterator[str]:
         """Those whose methods suggest a write, and that are none."""
@@ -233,6 +248,12 @@ class Results:
             more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
             if names:
                 yield f"these {what}, so they were not tested: {', '.join([*names][:_NAMED])}{more}"
+
+
+def _about_unreached(programs: Sequence[str]) -> Iterator[str]:
+    if programs:
+        verb, pronoun = ("are", "them") if programs[1:] else ("is", "it")
+        yield f"{', '.join(programs)} {verb} untested: no request or message reached {pronoun}"
 
 
 def _with_faults(calls: Calls, second: Calls) -> Calls:
@@ -322,5 +343,7 @@ def joined(whole: Diagnosis, writes: Diagnosis) -> Diagnosis:
         run=replace(whole.run, verdicts=tuple(combined([*whole.run.verdicts, *broken]))),
         remarks=tuple(dict.fromkeys((*whole.remarks, *writes.remarks))),
         undecided=tuple(dict.fromkeys((*whole.undecided, *undecided))),
+        dropped=whole.dropped | writes.dropped,
+        unreached=tuple(name for name in whole.unreached if name in writes.unreached),
         interrupted=whole.interrupted or writes.interrupted,
     )

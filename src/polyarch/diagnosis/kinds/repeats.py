@@ -1,7 +1,8 @@
 """Sends a write twice, without any fault.
 
-Rows cannot tell a second post from a second charge.  So work that is done again shows as ``again``, and is a
-finding only if a page then fails, if the request is meant once, or if a part of the repeat is recognised."""
+Rows cannot tell a second post from a second charge.  So work that is done again shows as ``again``.  It is an
+error only if a page then fails, if the request is meant once, or if a part of the repeat is recognised.
+Otherwise it is a warning if it moves an amount or calls a partner."""
 
 from __future__ import annotations
 
@@ -15,11 +16,17 @@ from polyarch.diagnosis import hints
 from polyarch.diagnosis.aims import LOST_REPLY
 from polyarch.diagnosis.baseline import recognised_a_repeat
 from polyarch.diagnosis.call_records import Calls, Gap
-from polyarch.diagnosis.calls.findings import repeat_finding
+from polyarch.diagnosis.calls.findings import repeat_finding, repeat_warning
 from polyarch.diagnosis.calls.pairs import twice
 from polyarch.diagnosis.calls.stories import afterwards
 from polyarch.diagnosis.checkers.promises import judge_own_id, judge_promise
-from polyarch.diagnosis.checkers.repeats import HalfRepeat, doubled_work, judge_repeat, work_done_again
+from polyarch.diagnosis.checkers.repeats import (
+    HalfRepeat,
+    amounts_moved_again,
+    doubled_work,
+    judge_repeat,
+    work_done_again,
+)
 from polyarch.diagnosis.loop.kind import Ending, ExperimentKind, Inquiry
 from polyarch.diagnosis.loop.ledger import not_fully_tested
 from polyarch.diagnosis.loop.notes import Notes
@@ -64,6 +71,7 @@ def _send_twice(notes: Notes, write: Request) -> Steps[Ending]:
     first = repeated.samples[0]
     if work_done_again(write.usual, first):
         yield Note(_DoneAgain(write.name))
+    moved = amounts_moved_again(write.usual, first)
 
     def judge(seen: Observation) -> Steps[Finding | None]:
         if not seen.is_valid:
@@ -76,15 +84,17 @@ def _send_twice(notes: Notes, write: Request) -> Steps[Ending]:
                 found = HalfRepeat([], work, True, "A page cannot cope with that.")
                 harm = afterwards(replace(seen, failing=broken))
         if found is None:
-            return None
+            again = amounts_moved_again(write.usual, seen) if moved else []
+            return repeat_warning(write, again, notes.scope.repeat) if again else None
         if found.why and not found.is_certain:
             yield Doubt([_may_be_a_history(write, found)])
         return replace(repeat_finding(write, found, notes.scope.repeat), afterwards=harm)
 
     suspicion = _judged(notes, write, repeated)
-    if suspicion or first.failing:
+    if suspicion or moved or first.failing:
         unrepeated = not_fully_tested(write.name, _TWICE, "its work was done twice, but not each time")
-        yield Confirm(twice(write), judge, [unrepeated] if suspicion and suspicion.is_certain else [])
+        is_serious = moved or (suspicion and suspicion.is_certain)
+        yield Confirm(twice(write), judge, [unrepeated] if is_serious else [])
     return Ending.JUDGED
 
 

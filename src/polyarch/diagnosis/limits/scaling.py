@@ -97,6 +97,7 @@ class Scaling:
             found,
             breakages={change: result.breakage for change, result in checked.items() if result.breakage},
             unchecked=tuple(doubts_in({f"more {change}": result for change, result in checked.items()})),
+            unjudged=tuple(change for change, result in checked.items() if result.is_open),
         )
 
     def _ask(self, size: int) -> Question:

@@ -7,6 +7,8 @@ from msgspec.structs import replace
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.request_names import is_called
 
+_DECIDED = ("yes", "if", "no")
+
 
 def with_the_same_cause(old: Finding, found: Diagnosis) -> list[Finding]:
     """Those of a later run."""
@@ -15,9 +17,7 @@ def with_the_same_cause(old: Finding, found: Diagnosis) -> list[Finding]:
 
 def is_ruled_out(old: Finding, found: Diagnosis) -> bool:
     """Whether all experiments of its architecture were made again, with its pages, and did not show it."""
-    is_complete = any(
-        row.name == old.move and row.works in ("yes", "no") and not row.gaps for row in found.moves
-    )
+    is_complete = any(row.name == old.move and row.works in _DECIDED and not row.gaps for row in found.moves)
     wanted = old.pages or [*filter(None, [old.request])]
     were_sent = all(any(is_called(name, page) for name in found.compared) for page in wanted)
     # The same page may now fail for another reason.
@@ -40,7 +40,7 @@ def beside(found: Diagnosis, baseline: Diagnosis) -> Diagnosis:
         pages = [page for old in olds for page in old.pages]
         return bool(olds) and all(any(is_called(name, page) for page in pages) for name in new.pages)
 
-    before = {row.name: row for row in baseline.moves if row.works in ("yes", "no")}
+    before = {row.name: row for row in baseline.moves if row.works in _DECIDED}
     weaker = [
         f"{row.name} was tested further in the baseline"
         for row in found.moves

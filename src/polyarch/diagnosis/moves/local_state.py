@@ -19,8 +19,8 @@ from polyarch.diagnosis.moves.steps import (
     SECOND,
     Outcome,
     OwnFiles,
-    Remark,
     Report,
+    Require,
     Restart,
     Restore,
     RestoreFolder,
@@ -31,6 +31,7 @@ from polyarch.diagnosis.moves.steps import (
 from polyarch.diagnosis.moves.unchanged import Difference, Unchanged
 
 CREDENTIALS = ("cookie", "authorization")
+SHARED_SQLITE = "shared-sqlite"
 _TRIES = 3
 """The steps of one cause that are tried for its confirmation.  Each costs a run of the journey."""
 _SHARE_FILES = (
@@ -168,12 +169,9 @@ def _is_like_a_stranger(difference: Difference) -> Steps[bool]:
 # -- mounted folders --------------------------------------------------------------------------------------
 
 
-def try_without_files(
-    known: Unchanged, run: Run, affected: Collection[Shown], place: str
-) -> Steps[list[str]]:
+def try_without_files(known: Unchanged, run: Run, affected: Collection[Shown], place: str) -> Steps[None]:
     """Hide from the second instance what the first has written to each mount.  A volume may be shared, so it
-    is only named, and returned.  The folder with the code stands for the image, which is not shared."""
-    shared = []
+    is a condition.  The folder with the code stands for the image, which is not shared."""
     for (folder, is_code), writer in _written_folders(known, run).items():
         later = [step for step in distinct(known) if step.at > writer.at and step not in affected]
         if not (differences := (yield from _needing(known, run, later, folder, is_code))):
@@ -188,15 +186,30 @@ def try_without_files(
                 finding(differences, cause=cause, title=title, evidence=evidence, advice=_SHARE_FILES)
             )
         else:
-            shared.append(folder)
             page = differences[0].step.name
-            yield Remark(
-                f"Several machines would have to share the volume {folder}: {page} needs it.", [folder]
-            )
+            yield Require(f"all instances share the volume {folder}, which {page} needs", [folder])
     if known.databases:
-        names = some(known.databases)
-        yield Remark(f"Instances on several machines cannot share SQLite ({names}).", known.databases)
-    return [*shared, *known.databases]
+        yield from _judge_sqlite(known, run)
+
+
+def _judge_sqlite(known: Unchanged, run: Run) -> Steps[None]:
+    """Rows in the files of a program, and not in a store's service, are those of SQLite."""
+    names = some(known.databases)
+    for step, outcome in run.items():
+        stores = (change.store for change in outcome.seen.changes if change.unit == "row")
+        if writers := [name for store in stores for name in store.split("+") if name in known.programs]:
+            yield Report(
+                finding(
+                    (),
+                    cause=SHARED_SQLITE,
+                    service=writers[0],
+                    title=f"The data lies in SQLite ({names})",
+                    evidence=f"{step.name} writes to SQLite, which several machines cannot share.",
+                    advice="Move this data to a database server, such as PostgreSQL.",
+                )
+            )
+            return
+    yield Require(f"no instance writes to SQLite ({names})")
 
 
 def _needing(

@@ -20,7 +20,7 @@ class Move(NamedTuple):
     rank: int
     """Its place in the table."""
     experiments: Callable[[Unchanged], Steps[str]]
-    """Returns the clause that stands in the table unless there is an error or a gap."""
+    """Returns the clause that stands in the table unless there is an error, a gap or a condition."""
     needs_spares: bool = False
     includes: str = ""
     """An earlier architecture, some of whose bad cases happen in this one too."""

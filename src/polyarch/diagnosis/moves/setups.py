@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, cast
 
+from polyarch.diagnosis.gate import accepting, gated
 from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.moves.examination import examine_moves
 from polyarch.diagnosis.moves.findings import some
 from polyarch.diagnosis.moves.local_state import CREDENTIALS, Cause
-from polyarch.diagnosis.record import Finding, Moved
+from polyarch.diagnosis.record import Diagnosis, Finding, Moved
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.unchanged import as_it_is, is_changed
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 from polyarch.runtimes.base import SessionError
@@ -25,6 +27,8 @@ class Checked(NamedTuple):
 
     breakage: str = ""
     doubt: str = ""
+    is_open: bool = False
+    """Whether the doubt is an open question of a journey that was played, so that the run cannot pass."""
 
 
 def _is_an_error(finding: Finding) -> bool:
@@ -81,7 +85,18 @@ def check_setups(question: Question, setups: Sequence[str], services: Sequence[s
         raise KeyboardInterrupt from None
     except (SessionError, ComponentError) as error:
         return checked | dict.fromkeys(known, Checked(doubt=" ".join(str(error).split())))
-    return checked | {setup: verdict_of(setup, found.moves, found.findings or ()) for setup in known}
+    found = gated(found, ignored_in(system.description))
+    return checked | {setup: _with_open_questions(setup, found) for setup in known}
+
+
+def _with_open_questions(setup: str, found: Diagnosis) -> Checked:
+    checked = verdict_of(setup, found.moves, found.findings or ())
+    other_moves = {row.name for row in found.moves} - {_MOVES[setup][0]}
+    names = [name for name in found.unjudged if name not in other_moves]
+    if checked.breakage or not names:
+        return checked
+    reason = checked.doubt or f"{names[0]}: {found.unjudged[names[0]]}"
+    return Checked(doubt=f"{reason}; to accept that, set {accepting(names)}", is_open=True)
 
 
 def check_questions(questions: Sequence[Question]) -> dict[tuple[str, str], Checked]:

@@ -173,8 +173,16 @@ class Withhold(Step[None]):
 
 @dataclass(frozen=True)
 class Remark(Step[None]):
-    """Tell the user of a limit or a condition."""
+    """Tell the user of a limit."""
 
     sentence: str
+
+
+@dataclass(frozen=True)
+class Require(Step[None]):
+    """Make the verdict ``if`` in place of ``yes``."""
+
+    condition: str
+    """A clause that follows the word "if"."""
     shared: Sequence[str] = ()
-    """The volumes and files that instances must share, if it is about those."""
+    """The volumes that instances must share, if it is about those."""

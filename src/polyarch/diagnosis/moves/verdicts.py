@@ -1,4 +1,5 @@
-"""Follows the steps of one architecture, and gives it its verdict.  ``yes`` needs evidence."""
+"""Follows the steps of one architecture, and gives it its verdict.  ``yes`` needs evidence, and has no
+conditions."""
 
 from __future__ import annotations
 
@@ -47,6 +48,7 @@ class Verdict:
     findings: list[Finding] = dataclasses.field(default_factory=list)
     gaps: list[str] = dataclasses.field(default_factory=list)
     remarks: list[steps.Remark] = dataclasses.field(default_factory=list)
+    conditions: list[steps.Require] = dataclasses.field(default_factory=list)
     because: str = ""
     """Empty unless its experiments have reached their end."""
     is_untried: bool = False
@@ -63,6 +65,8 @@ class Verdict:
                     self.gaps.append(reason)
                 case steps.Remark():
                     self.remarks.append(step)
+                case steps.Require():
+                    self.conditions.append(step)
                 case _:
                     result = perform(step)
                     refuse_a_gap(known, result)
@@ -92,7 +96,7 @@ class Verdict:
         found = Moved(
             name=self.move.name, works="yes", because=self.because, seconds=round(self.seconds, 1),
             gaps=tuple(dict.fromkeys(self.gaps)), remarks=tuple(remark.sentence for remark in self.remarks),
-            shared=tuple(path for remark in self.remarks for path in remark.shared),
+            shared=tuple(path for required in self.conditions for path in required.shared),
         )  # fmt: skip
         if errors:
             return replace(found, works="no", because=errors)
@@ -100,6 +104,9 @@ class Verdict:
             return replace(found, works="untried", gaps=())
         if self.gaps or not self.because:
             return replace(found, works="unknown", because=next(iter(self.gaps), "the run ended early"))
+        if self.conditions:
+            clauses = dict.fromkeys(required.condition for required in self.conditions)
+            return replace(found, works="if", because=", and ".join(clauses))
         return found
 
 

@@ -305,6 +305,8 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """The part of the object store's monthly price that is charged for each write."""
     checked: dict[str, str] = {}
     """For the user's own system: the verdict of each name of ``--as`` that the winner needs."""
+    conditions: dict[str, str] = {}
+    """For each of those whose verdict is ``if``: what it depends on."""
     obstacles: tuple[str, ...] = ()
     """What must change in that system first."""
     undecided: tuple[str, ...] = ()

@@ -400,9 +400,11 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     @property
     def exit_code(self) -> int:
         """As ``exit_code``; 130 if it was interrupted.  If there are targets, they determine the code, but
-        wrong results meet no target."""
+        wrong results meet no target.  For a user's own system, targets only add to the code."""
         if self.interrupted:
             return 130
+        if self.job == "requests" and self.runtime != "sim":
+            return worst((decided(self.targets), exit_code(self.verdicts, self.operations_by_kind)))
         if self.targets and not any(verdict.broken for verdict in self.verdicts):
             return decided(self.targets)
         if self.predicted and self.predicted.refused:

@@ -95,8 +95,8 @@ def _unchanged(document: Document) -> None:
 
 
 RECORD = Format("record", limits.RECORD, (_count_latencies,))
-DIAGNOSIS = RECORD._replace(migrations=(*RECORD.migrations, _unchanged))
-"""Version 3 has findings of the kind ``race``."""
+DIAGNOSIS = RECORD._replace(migrations=(*RECORD.migrations, _unchanged, _unchanged))
+"""Version 3 has findings of the kind ``race``, and version 4 has the verdict ``if``."""
 PROFILE = Format("profile", limits.PROFILE)
 RECORDING = Format("recording", limits.RECORDING)
 SCHEDULE = Format("check", limits.SCHEDULE, (_unchanged,))

@@ -9,6 +9,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
+from polyarch.diagnosis.gate import accepting
+from polyarch.diagnosis.moves.local_state import SHARED_SQLITE
 from polyarch.diagnosis.record import Diagnosis
 from polyarch.experiment.results.choice import Choice
 from polyarch.report.choice.advice import application_answer
@@ -32,17 +34,19 @@ def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], eff
     obstacles = [row.because for row in found.moves if row.works == "no"]
     details = [f"{f.title} ({f.request or f.part}). {f.advice} See: {f.repeat}" for f in errors]
     for path in dict.fromkeys(path for row in found.moves for path in row.shared):
-        if path.startswith("/"):
-            details.append(f"All servers must share the volume {path}, which the price leaves out.")
-        else:
-            obstacles.append(f"the data lies in SQLite ({path})")
-            details.append("The price lacks a database server. Move the data to one, and choose again.")
+        details.append(f"All servers must share the volume {path}, which the price leaves out.")
+    if any(finding.cause == SHARED_SQLITE for finding in errors):
+        details.append("The price lacks a database server. Move the data to one, and choose again.")
+    unjudged = [f"{name}: {reason}" for name, reason in found.unjudged.items()]
+    if unjudged and not obstacles:
+        details.append(f"To accept what was not judged, add to polyarch.yaml: {accepting(found.unjudged)}")
     untried = (f"{row.name}: {row.because}" for row in found.moves if row.works == "untried")
     choice = replace(
         choice,
         checked={row.name: row.works for row in found.moves},
+        conditions={row.name: redacted(row.because) for row in found.moves if row.works == "if"},
         obstacles=tuple(map(redacted, obstacles)),
-        undecided=tuple(dict.fromkeys(map(redacted, (*found.undecided, *untried)))),
+        undecided=tuple(dict.fromkeys(map(redacted, (*found.undecided, *untried, *unjudged)))),
         one_process_per_s={name: round(1 / s, 1) for name, s in effort.on_one_core.items() if s},
     )
     said = (*details, *_processes(choice), *remarks, *choice.remarks)
@@ -77,4 +81,7 @@ def _verdict(choice: Choice, core_seconds: float) -> str:
         return f"First this must change: {'; '.join(choice.obstacles)}. {today}."
     if choice.undecided:
         return f"It is unknown whether your application works there ({choice.undecided[0]})."
-    return f"Your journey works with {several(choice.checked)}." if choice.checked else ""
+    plain = [name for name, works in choice.checked.items() if works == "yes"]
+    clauses = [f"with {several(plain)}"] if plain else []
+    clauses += (f"with {name} if {condition}" for name, condition in choice.conditions.items())
+    return f"Your journey works {', and '.join(clauses)}." if clauses else ""

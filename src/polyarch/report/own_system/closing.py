@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+
+from rich.console import RenderableType
+from rich.text import Text
 
 from polyarch.diagnosis.call_records import Calls
 from polyarch.diagnosis.record import OF_WRITES, Diagnosis
 from polyarch.report.figures import counted, several
+from polyarch.report.own_system.exit_code import exit_sentences
 from polyarch.report.own_system.findings import by_cause
 from polyarch.report.own_system.moves import moves_sentence, upgrade_sentence
+from polyarch.report.table import Command
 from polyarch.report.verdict import targets
 
 INTERRUPTED = "The run was interrupted, so some experiments are missing."
@@ -17,7 +22,7 @@ REASONS = 2
 
 
 def closing(found: Diagnosis) -> Iterator[str]:
-    """At most three sentences: what was found, what was not tested, and what decides the exit code."""
+    """What was found, what was not tested, and why the exit code is what it is."""
     calls = found.calls or Calls()
     if found.interrupted:
         yield INTERRUPTED
@@ -28,6 +33,14 @@ def closing(found: Diagnosis) -> Iterator[str]:
         yield _of_a_replay(found)
     elif verdicts := [*_of_targets(found, calls), *_of_promises(found), *_of_the_baseline(found)]:
         yield f"{'; '.join(verdicts)}."
+    yield from exit_sentences(found)
+
+
+def closing_lines(sentences: Sequence[str]) -> Iterator[RenderableType]:
+    """The paragraph in a terminal.  An entry for ``polyarch.yaml`` gets a line that can be copied."""
+    entries = [sentence for sentence in sentences if sentence.startswith("ignore: [")]
+    yield Text(" ".join(sentence for sentence in sentences if sentence not in entries), style="bold")
+    yield from (Command(f"  {entry}") for entry in entries)
 
 
 def _count(found: Diagnosis, calls: Calls) -> Iterator[str]:

@@ -17,8 +17,9 @@ from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
 from polyarch.report.own_system.calls import account_sentences, call_grids, coverage_sentences
-from polyarch.report.own_system.closing import INTERRUPTED, REASONS, closing
+from polyarch.report.own_system.closing import INTERRUPTED, REASONS, closing, closing_lines
 from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid
+from polyarch.report.own_system.exit_code import exit_sentences
 from polyarch.report.own_system.findings import findings_lines, indented, surprises_first
 from polyarch.report.own_system.service_map import service_map
 from polyarch.report.own_system.services import service_sentences
@@ -51,10 +52,15 @@ def diagnosis_sentences(found: Diagnosis) -> tuple[str, ...]:
 
 
 def conclusion(found: Diagnosis) -> Iterator[str]:
-    """The worst finding, and the limits of the experiment."""
+    """The worst finding, the limits of the experiment, and the reason for the exit code."""
     if found.only_writes:
         yield from closing(found)
-        return
+    else:
+        yield from _of_outages(found)
+        yield from exit_sentences(found)
+
+
+def _of_outages(found: Diagnosis) -> Iterator[str]:
     if found.interrupted:
         yield INTERRUPTED
     if found.fallback:
@@ -196,17 +202,21 @@ def costs_document(found: Costs) -> Document:
 def diagnosis_lines(found: Diagnosis, width: int, *, full: bool) -> Iterator[RenderableType]:
     """The whole answer of ``run`` in a terminal."""
     document = dataclasses.replace(diagnosis_document(found), title="")
+    ending = [*exit_sentences(found)]
+    document = dataclasses.replace(document, answer=[text for text in document.answer if text not in ending])
     findings, gaps = findings_lines(found, width, full=full)[:-1], gap_lines(found, width, full=full)
     gaps += (Text(indented(sentence, width, "! ")) for sentence in repeat_sentences(found))
     gaps += (Text(indented(sentence, width, "! ")) for sentence in service_sentences(found, full=full))
     if not full:
-        document = shortened(document, width, LINES - height([*findings, *gaps, ""], width))
+        room = LINES - height([*findings, *gaps, "", *(closing_lines(ending) if ending else ())], width)
+        document = shortened(document, width, room)
     yield from findings
     yield from shown(dataclasses.replace(document, answer=()), width, full=full)
     if gaps:
         yield ""
         yield from gaps
-    yield from ("", Text(" ".join(document.answer), style="bold"))
+    yield ""
+    yield from closing_lines([*document.answer, *ending])
 
 
 def diagnosis_document(found: Diagnosis) -> Document:

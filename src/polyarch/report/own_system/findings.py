@@ -11,7 +11,7 @@ from rich.text import Text
 from polyarch.diagnosis.call_records import without_ignoring
 from polyarch.diagnosis.calls.pairs import route_of
 from polyarch.diagnosis.checkers.findings import NOT_TRIED
-from polyarch.diagnosis.record import OF_A_SERVICE, RACE_ERROR, Diagnosis, Finding, Location
+from polyarch.diagnosis.record import OF_A_SERVICE, RACE_ERROR, REPEATED_AMOUNT, Diagnosis, Finding, Location
 from polyarch.diagnosis.ways import LATE_START, WAYS
 from polyarch.report.figures import counted
 from polyarch.report.own_system.two_screens import cut, height
@@ -206,9 +206,15 @@ def findings_lines(found: Diagnosis, width: int, *, full: bool) -> list[Renderab
             if found.only_writes and first.repeat:  # far quicker than showing the journey again
                 lines.append(Command(f"  {first.repeat}"))
         lines.append("")
-    if warnings:
-        lines.append("Users saw no lasting harm from these; --full explains them:")
-        lines += (*(_warning(group[0], width) for group in warnings), "")
+    repeats = [group for group in warnings if group[0].cause == REPEATED_AMOUNT]
+    harmless = [group for group in warnings if group not in repeats]
+    for heading, listed in (
+        ("Only you know whether these are meant", repeats),
+        ("Users saw no lasting harm from these", harmless),
+    ):
+        if listed:
+            lines.append(f"{heading}; --full explains them:")
+            lines += (*(_warning(group[0], width) for group in listed), "")
     return lines
 
 

@@ -39,9 +39,9 @@ def junit_xml(found: Diagnosis) -> str:
         cases.append(Case(*place, state, " ".join(failing) or cell.text, text or cell.text))
     cases += _of_writes(found)
     for row in (row for row in found.moves if row.works != "no"):  # findings have their cases already
-        cases.append(
-            Case(found.system, row.name, "" if row.works == "yes" else "skipped", row.because, row.because)
-        )
+        state = "" if row.works in ("yes", "if") else "skipped"
+        text = f"if {row.because}" if row.works == "if" else row.because
+        cases.append(Case(found.system, row.name, state, text, text))
     cases += untested_images(found.system, [found.fallback])
     said = " ".join(conclusion(found))
     cases.append(whole_run(found.system, found.exit_code, said, said))
@@ -59,11 +59,7 @@ def _of_writes(found: Diagnosis) -> Iterator[Case]:
 
 def _fails(finding: Finding, found: Diagnosis) -> bool:
     missed = [re.split("[<=]", one.target)[0] for one in found.expected if not one.met]
-    if found.fails_for(finding) or {"findings", f"findings.{finding.kind}"} & {*missed}:
-        return True
-    cards = (card for card in found.experiments if (card.role, card.way) == (finding.part, finding.fault))
-    read_back = any(card.consequences and card.consequences.lost for card in cards)
-    return finding.kind == "lost" and not found.baseline and read_back
+    return found.fails_for(finding) or not {"findings", f"findings.{finding.kind}"}.isdisjoint(missed)
 
 
 def markdown(found: Diagnosis) -> str:

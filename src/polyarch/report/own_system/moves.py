@@ -16,11 +16,12 @@ from polyarch.report.own_system.findings import indented
 
 _CELLS = {
     "yes": Cell("yes", "good"),
+    "if": Cell("if"),
     "no": Cell("NO", "bad"),
     "unknown": Cell("?"),
     "untried": Cell("-", "quiet"),
 }
-_STYLES = {"yes": "green", "no": "bold red", "unknown": "yellow", "untried": "dim"}
+_STYLES = {"yes": "green", "if": "yellow", "no": "bold red", "unknown": "yellow", "untried": "dim"}
 _STAGES = {"old-code": "old code, new schema", "both-versions": "both versions"}
 
 
@@ -103,8 +104,11 @@ def moves_sentence(found: Diagnosis) -> str:
     verbs = {"no": "breaks with", "yes": "works with", "unknown": "is undecided with"}
     groups = {verb: [row.name for row in found.moves if row.works == works] for works, verb in verbs.items()}
     clauses = [f"{verb} {several(names)}" for verb, names in groups.items() if names]
-    if shared := {path: None for row in found.moves if row.works == "yes" for path in row.shared}:
-        clauses.append(f"needs all instances to share {several(shared)}")
+    conditional: dict[str, list[str]] = {}
+    for row in found.moves:
+        if row.works == "if":
+            conditional.setdefault(row.because, []).append(row.name)
+    clauses += (f"works with {several(names)} if {clause}" for clause, names in conditional.items())
     seconds = found.calls.seconds if found.calls else 0.0
     return (
         f"This journey {'; it '.join(clauses)} ({seconds:.0f} s)." if clauses else "Nothing could be tried."

@@ -63,7 +63,8 @@ def _rule(kind: str, text: str) -> dict[str, Any]:
 
 def _invocation(found: Diagnosis) -> dict[str, Any]:
     """An incomplete run is no success even with findings, since a missing result would close its alert."""
-    reasons = [*found.undecided]
+    unjudged = (f"{name}: {reason}" for name, reason in found.unjudged.items())
+    reasons = [*dict.fromkeys((*found.undecided, *unjudged))]
     targets = (*found.expected, *found.run.targets)
     reasons += [f"{judged.target} was not tested" for judged in targets if judged.met is None]
     if found.interrupted:
@@ -89,7 +90,7 @@ def _result(finding: Finding, system: str, project: Path) -> dict[str, Any]:
     text = " ".join(filter(None, (finding.afterwards, finding.evidence, finding.advice)))
     result = {
         "ruleId": finding.move or finding.kind,
-        "level": finding.severity if finding.is_about_a_write or finding.move else "warning",
+        "level": finding.severity if finding.is_harm or finding.new else "warning",
         "message": {"text": _plain(text)},
         "locations": places[:1] or [whole],
         "relatedLocations": [{"id": number, **one} for number, one in enumerate(places[1:], 1)],

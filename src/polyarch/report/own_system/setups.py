@@ -16,20 +16,29 @@ def marked(runs: Sequence[RunRecord]) -> tuple[RunRecord, ...]:
     """The runs, with a verdict for each setup whose requests fail where the unchanged system's do not."""
     unchanged = {run.parameters.get("file"): run for run in runs if _is_unchanged(run)}
     return tuple(
-        with_breakage(run, _new_failures(run, unchanged.get(run.parameters.get("file")))) for run in runs
+        with_breakage(run, _new_failures(run, unchanged.get(run.parameters.get("file"))), is_certain=False)
+        for run in runs
     )
 
 
-def with_breakage(run: RunRecord, why: str) -> RunRecord:
-    """Nobody has promised that the setup works, so this leaves the exit code alone."""
+def with_breakage(run: RunRecord, why: str, *, is_certain: bool = True) -> RunRecord:
+    """An error of ``--as`` fails the run.  A failure under load may be chance, so it is only reported."""
     if not why or breakage(run):
         return run
-    return replace(run, verdicts=(*run.verdicts, Verdict(WORKS, False, why, promised=False)))
+    return replace(run, verdicts=(*run.verdicts, Verdict(WORKS, False, why, promised=is_certain)))
+
+
+def with_open_question(run: RunRecord, why: str) -> RunRecord:
+    """A ``?`` of ``--as`` keeps the run from passing."""
+    if not why:
+        return run
+    return replace(run, verdicts=(*run.verdicts, Verdict(WORKS, None, why, undecided=True)))
 
 
 def breakage(run: RunRecord) -> str:
     """How a setup breaks the application; empty if it is not known to."""
-    return next((verdict.detail for verdict in run.verdicts if verdict.name == WORKS), "")
+    failed = (verdict for verdict in run.verdicts if verdict.holds is False)
+    return next((verdict.detail for verdict in failed if verdict.name == WORKS), "")
 
 
 def _is_unchanged(run: RunRecord) -> bool:

@@ -13,7 +13,7 @@ from polyarch.diagnosis.record import OF_WRITES, Diagnosis
 from polyarch.diagnosis.stores import counted
 from polyarch.report.document import Cell, Grid, Row
 from polyarch.report.own_system.calls import call_grids, coverage_sentences
-from polyarch.report.own_system.closing import closing
+from polyarch.report.own_system.closing import closing, closing_lines
 from polyarch.report.own_system.findings import findings_lines, indented, subject_of, title_of
 from polyarch.report.own_system.moves import moves_lines
 from polyarch.report.own_system.services import service_sentences
@@ -74,7 +74,7 @@ def gap_sentences(found: Diagnosis) -> list[str]:
             groups.setdefault(
                 gap.ignore if is_about_data else gap.reason.replace(gap.request, ""), []
             ).append(gap)
-    said = []
+    said = [f"{name} was not tested: {reason.rstrip('.')}." for name, reason in found.dropped.items()]
     for gaps in groups.values():
         first, others = gaps[0], [*dict.fromkeys(one.request for one in gaps)][1:]
         also = f" The same goes for {others[0] if len(others) == 1 else f'{len(others)} other requests'}."
@@ -166,4 +166,4 @@ def writes_lines(found: Diagnosis, width: int, *, full: bool) -> Iterator[Render
     if found.offer:
         words, _, command = found.offer.partition(": ")
         yield from (Text(f"{words}:"), Command(f"  {command}"), "")
-    yield Text(" ".join(closing(found)), style="bold")
+    yield from closing_lines([*closing(found)])

@@ -16,7 +16,7 @@ from polyarch.diagnosis.moves.http_caching import Reuse, directives, reuse_of, s
 from polyarch.diagnosis.moves.local_state import CREDENTIALS
 from polyarch.diagnosis.moves.move import Move
 from polyarch.diagnosis.moves.plays import distinct
-from polyarch.diagnosis.moves.steps import CannotTry, Outcome, Remark, Report, Restart, Restore, Send
+from polyarch.diagnosis.moves.steps import CannotTry, Outcome, Remark, Report, Require, Restart, Restore, Send
 from polyarch.diagnosis.moves.unchanged import Difference, Unchanged, page_clause
 from polyarch.diagnosis.observation import Page
 from polyarch.diagnosis.record import Finding
@@ -40,6 +40,8 @@ _IMPERSONAL = (
 """The beginnings of the headers that any browser would send alike."""
 _OF_CACHES = ("if-", "range", "cache-control", "pragma")
 """A cache deals with these itself."""
+_ALWAYS_IN_THE_KEY = {"host", "accept-encoding"}
+"""Many CDNs ignore any other header in ``Vary``, unless they are told otherwise."""
 _ROUNDS = 8
 """A page that picks one of two texts at random passes for a leak about once in 30,000 times."""
 _OTHERS = 3
@@ -63,6 +65,8 @@ class _Survey:
         """By address, the latest answer that a cache may have."""
         self.people: dict[str, Headers] = {}
         self.cached: set[str] = set()
+        self.varying: dict[str, set[str]] = {}
+        """By page that a cache may store: the headers that its ``Vary`` names."""
         self.is_public: dict[str, bool] = {}
         """By page that is not cached: whether a stranger has always got the same."""
 
@@ -99,6 +103,8 @@ class _Survey:
         if reuse is Reuse.NEVER:
             return
         self.stored[step.sent.target] = outcome
+        if keyed := varies_by(outcome.response) - _ALWAYS_IN_THE_KEY:
+            self.varying.setdefault(step.name, set()).update(keyed)
         others = [{**stranger, **headers} for headers in [*self.people.values()][-_OTHERS - 1 : -1]]
         languages = [{**own, _LANGUAGE: language} for language in _LANGUAGES]
         yield from self._compare(outcome, [stranger, *others, *languages])
@@ -167,8 +173,12 @@ def experiments(known: Unchanged) -> Steps[str]:
         name for name, is_so in survey.is_public.items() if is_so and name not in survey.cached | leaking
     ]:
         yield Remark(f"These are not cached, but could be if they may be a little old: {some(public)}.")
-    condition = ", if the CDN adds no lifetime of its own" if survey.leaks else ""
-    return f"{len(survey.cached)} of {counted(len(pages), 'page')} may be cached{condition}"
+    if survey.varying:
+        headers = ", ".join(sorted({name.title() for names in survey.varying.values() for name in names}))
+        yield Require(f"the CDN obeys Vary: {headers} for {some(survey.varying)}")
+    if survey.leaks:
+        yield Require("the CDN adds no lifetime of its own")
+    return f"{len(survey.cached)} of {counted(len(pages), 'page')} may be cached"
 
 
 def _ask(step: Shown, headers: Headers) -> Steps[Outcome]:

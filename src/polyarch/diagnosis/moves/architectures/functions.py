@@ -63,12 +63,11 @@ def experiments(known: Unchanged) -> Steps[str]:
             )
         )
     affected = yield from explain(known, suspects, partial(_repeat, known), _PLACE)
-    shared = yield from try_without_files(known, run, affected, _PLACE)
+    yield from try_without_files(known, run, affected, _PLACE)
     yield from _timers(known)
     if workers := [name for name in known.programs if name not in known.servers]:
         yield Remark(f"No request starts {some(workers)}, which kept running as before.")
-    condition = f", if they share {some(shared)}" if shared else ""
-    return f"new instances answer {counted(len(steps), 'step')} as usual{condition}"
+    return f"new instances answer {counted(len(steps), 'step')} as usual"
 
 
 def _reads(known: Unchanged, outcomes: Sequence[Outcome]) -> Steps[list[Suspect]]:

@@ -21,6 +21,7 @@ from polyarch.diagnosis.moves.steps import (
     Operate,
     Remark,
     Report,
+    Require,
     Restart,
     Restore,
     Send,
@@ -199,7 +200,7 @@ class _Routed(_Lag):
                 return [again, *group[at + 1 :]]
         names = some(suspect.step.name for suspect in group)
         if all(self._came_late(suspect.step) for suspect in group):
-            yield Remark(f"These are right just after a write, but not if the lag lasts longer: {names}.")
+            yield Require(f"the standby catches up while the primary still serves {names}")
         else:
             yield Withhold(f"{names} differed once, but not when that was repeated")
         return []
@@ -239,10 +240,11 @@ class _WholePages(_Lag):
             "Whole GETs went to the standby. If your application has a setting for its replica, name that "
             "variable under read_replica in polyarch.yaml."
         )
-        total = counted(len({step.name for step in pages}), "page")
-        if needing := {found.step.name for found in reported}:
-            return f"if the primary serves {len(needing)} of {total} when needed"
-        return f"a lagging standby serves {total} as usual"
+        if constant := [found.step.name for found in reported if found.step.name in names]:
+            yield Require(f"the primary always serves {some(constant)}")
+        if recent := [found.step.name for found in reported if found.step.name not in names]:
+            yield Require(f"the primary serves {some(recent)} after a write")
+        return f"a lagging standby serves {counted(len({step.name for step in pages}), 'page')} as usual"
 
     def _walk(self, pages: Sequence[Shown], held_at: Sequence[Shown]) -> Steps[Differences]:
         found: Differences = {}

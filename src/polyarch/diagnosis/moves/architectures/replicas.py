@@ -64,13 +64,12 @@ def experiments(known: Unchanged) -> Steps[str]:
         if not step.is_read and (difference := (yield from probe(known, runs.first[step], SECOND))):
             suspects.append(Suspect(runs.first[step], difference))
     affected = yield from explain(known, suspects, partial(_repeat, known), _PLACE)
-    shared = yield from try_without_files(known, runs.first, affected, _PLACE)
+    yield from try_without_files(known, runs.first, affected, _PLACE)
     affected |= yield from _jobs(known, runs.first)
     yield from _timers(known)
     yield from _first_start(known)
     races = yield from _races(known, affected)
-    condition = f", if they share {some(shared)}" if shared else ""
-    return f"two instances agree in {counted(len(known.compared), 'step')}{condition}; {races}"
+    return f"two instances agree in {counted(len(known.compared), 'step')}; {races}"
 
 
 def _can_run_together(known: Unchanged) -> Steps[bool]:
@@ -276,8 +275,8 @@ def _races(known: Unchanged, affected: Collection[Shown]) -> Steps[str]:
             )
         )
     if crossed.undecided:
-        yield Remark(f"Some races of {some(crossed.undecided)} have no verdict; break without --as says why.")
-        return f"some races of {counted(len(crossed.undecided), 'write')} were not decided"
+        yield Withhold(f"races of {some(crossed.undecided)} have no verdict; break without --as says why")
+        return ""
     if not crossed.overlaps:
         return "no write makes a call at which it could be raced"
     return f"no new race in {counted(crossed.overlaps, 'overlap')}"
