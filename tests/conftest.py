@@ -14,6 +14,8 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, given, settings, strategies
 
+from polyarch.core import redaction
+from polyarch.core.known_secrets import KnownSecrets
 from polyarch.runtimes.supervise.permissions import permits_private_network, remedy
 from ray_hosts import RayNodes
 
@@ -82,6 +84,12 @@ def _interruptible():
     handler = signal.getsignal(signal.SIGINT)
     yield
     signal.signal(signal.SIGINT, handler)
+
+
+@pytest.fixture(autouse=True)
+def _no_known_secrets(monkeypatch):
+    """A password that one test has typed must not be masked in the output of the next."""
+    monkeypatch.setattr(redaction, "_known", KnownSecrets())
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

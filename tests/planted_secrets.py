@@ -1,13 +1,15 @@
 """Random secrets of each kind, and requests that carry them."""
 
+import base64
 import json
 import string
-from urllib.parse import urlencode
+import uuid
+from urllib.parse import quote, urlencode
 
 import urllib3
 
 from polyarch.core import Response
-from polyarch.own_systems.workload.formats.curl import FORM
+from polyarch.own_systems.workload.formats.curl import FORM, basic
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 
 
@@ -90,3 +92,80 @@ def planted(dice):
     yield (secret := word(dice)), post({"method": "user.login", "params": ["ada", secret]}), ""
     call = f"<methodName>login</methodName><string>ada</string><string>{secret}</string>"
     yield secret, post(call, "text/xml"), ""
+
+
+def random_values(dice):
+    """A value of each shape that programs generate."""
+
+    def of(alphabet, length):
+        return "".join(dice.choices(alphabet, k=length))
+
+    letters_and_digits = string.ascii_letters + string.digits
+    return [
+        dice.randbytes(8).hex(),
+        dice.randbytes(20).hex().upper(),
+        base64.b64encode(dice.randbytes(32)).decode(),
+        base64.urlsafe_b64encode(dice.randbytes(24)).decode(),
+        base64.b32encode(dice.randbytes(20)).decode(),
+        str(uuid.UUID(int=dice.getrandbits(128), version=4)),
+        of(string.ascii_lowercase, 28),
+        of(string.ascii_letters, 24),
+        f"acme_prod_{of(letters_and_digits, 24)}",
+        f"SG.{of(letters_and_digits, 22)}.{of(letters_and_digits, 43)}",
+        f"7{digits(dice, 23)}",
+    ]
+
+
+def with_header(name, value):
+    request = post({"title": "tea"})
+    request.headers[name] = value
+    return request
+
+
+PLACES = [
+    *(lambda value, carrier=carrier: carrier("note", value) for carrier in FIELDS + NESTED),
+    lambda value: post({}, target=f"/hooks/{quote(value, safe='')}/run"),
+    lambda value: post({}, target=f"/files/export-{quote(value, safe='')}.csv"),
+    lambda value: post({}, target=f"/save?{quote(value, safe='')}"),
+    lambda value: post({"shares": {value: {"size": 3}}}),
+    lambda value: post({"callback": f"https://partner.example/in/{quote(value, safe='')}?page=2"}),
+    lambda value: post({"next": f"/open?with={quote(value, safe='')}"}),
+    lambda value: post(urlencode({value: "on", "title": "tea"}), FORM),
+    lambda value: post(f"Please use {value} today.", "text/plain"),
+    lambda value: post(f'<a ref="{value}"/>', "text/xml"),
+    lambda value: multipart({value.rstrip("="): "on"}),
+    lambda value: multipart({"file": (f"{value}.txt", "green tea")}),
+    lambda value: with_header("x-access", value),
+    lambda value: with_header("shop-context", f"tenant=north; grant={value}"),
+    lambda value: with_header("referer", f"http://localhost/shared/{quote(value, safe='')}"),
+    lambda value: with_header("referer", f"https://mail.example/read?m={quote(value, safe='')}"),
+    lambda value: with_header("authorization", basic(f"{value}:")),
+]
+"""Each makes a request that holds a value under a name that says nothing about it."""
+
+ORDINARY = [
+    "my-first-post-about-green-tea",
+    "iphone-15-pro-max-256gb",
+    "2024-01-05T10:20:30.123Z",
+    "20240105T102030Z",
+    "1704450030123",
+    "internationalization",
+    "Geschwindigkeitsbegrenzung",
+    "PostgreSQL",
+    "ada.lovelace1815@example.com",
+    "1.2.3-rc1",
+    "ORD-2024-000123",
+    "IMG_20240105_102030.jpg",
+    "updateCustomerAddressV2",
+    "/assets/index-BxK3d9aZ.js",
+    "main.3f2a9c1b4d5e6f708192.css",
+    "logo.3f2a9c1b4d5e.png",
+    "00000000-0000-0000-0000-000000000001",
+    "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/120.0.0.0 Safari/537.36",
+]
+
+
+def leaked(value, text):
+    """The stretches of a random value that a text holds, in any case."""
+    stretches = (value[at : at + 8].lower() for at in range(len(value) - 7))
+    return [stretch for stretch in stretches if stretch in text.lower() and stretch not in "acme_prod_"]

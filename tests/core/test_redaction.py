@@ -14,13 +14,6 @@ from polyarch.own_systems.description import Description, Project, Service, Volu
 from polyarch.own_systems.masking import remember_secrets
 
 
-@pytest.fixture(autouse=True)
-def nothing_known(monkeypatch):
-    monkeypatch.setattr(redaction, "_known", {})
-    monkeypatch.setattr(redaction, "_typed", set())
-    monkeypatch.setattr(redaction, "_known_pattern", [])
-
-
 @pytest.mark.parametrize(
     "form",
     [

@@ -47,7 +47,6 @@ def test_planted_secrets_appear_in_no_output(tmp_path, monkeypatch, seed):
         "break", "--on=local", "--tests=python3 use.py ../sent.json", "--full", "--report=report", *options
     )
     assert "(POST /pay?*=***)\n" in printed
-    assert re.search("check these typed values.*street=Mill Lane", printed)
     assert "Mill Lane" in next(Path(".polyarch").glob("race-pay-*.json")).read_text()
 
     outputs = {"terminal": printed}

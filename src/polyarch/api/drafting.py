@@ -42,7 +42,7 @@ from polyarch.own_systems.workload.recording.rehearsal import Rehearsal, displac
 from polyarch.own_systems.workload.recording.replay import Replayed, replay_setup, replay_visit
 from polyarch.own_systems.workload.recording.steps import Steps
 from polyarch.own_systems.workload.recording.text import dumped, merged, settings_of
-from polyarch.own_systems.workload.secrets import SECRET, SECRETS, store
+from polyarch.own_systems.workload.secrets import SECRET, SECRETS, made_up_value, store
 from polyarch.own_systems.workload.visits import exchanges_in
 from polyarch.runtimes.base import SessionError
 
@@ -136,10 +136,6 @@ class _Drafter:
                 drafted.notes.append(journey.writer.links.privacy.mask(f"There are no visits: {error}"))
         if replayed is None or len(replayed.failed) < len(replayed.steps):
             self._write(settings, writers)
-            if typed := journey.writer.typed_values(journey.exchanges):
-                drafted.notes.append(
-                    f"Check these typed values before you commit the file: {', '.join(typed)}"
-                )
 
     def _new_folder(self, name: str) -> str:
         return unused(name, [one.name for one in self.drafted.file.parent.glob("*")], "-")
@@ -259,10 +255,10 @@ class _Drafter:
         ]
         if secrets := {name: steps.secrets[name] for name in wanted}:
             store(secrets, self.project)
-            drafted.notes.append(
-                f"Secrets are in {self.project / SECRETS}, which Git ignores. "
-                f"On other machines, set {', '.join(secrets)}"
-            )
+            note = f"Secrets are in {self.project / SECRETS}, which Git ignores"
+            if needed := [name for name in secrets if not made_up_value(name)]:
+                note += f". On other machines, set {', '.join(needed)}"
+            drafted.notes.append(note)
         write_file(drafted.file, text)
         drafted.is_written = True
         for writer in (one for one in writers if f"@{one.uploads.name}/" in text):

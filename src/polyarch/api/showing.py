@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from polyarch.core.limits import COMPOSE
+from polyarch.core.redaction import redacted_data
 from polyarch.diagnosis.journeys.published import published_ports
 from polyarch.diagnosis.journeys.safety import RESEND, unseen_way_out
 from polyarch.diagnosis.journeys.selection import is_lasting_write, work_of
@@ -35,9 +36,8 @@ from polyarch.own_systems.workload.recording.journey import WrittenJourney
 from polyarch.own_systems.workload.recording.ports import Port, Ports
 from polyarch.own_systems.workload.recording.privacy import Privacy
 from polyarch.own_systems.workload.recording.relay import MOST, Relay
-from polyarch.own_systems.workload.recording.slots import slots_of
 from polyarch.own_systems.workload.recording.text import merged
-from polyarch.own_systems.workload.secrets import private_folder, store, stored_in
+from polyarch.own_systems.workload.secrets import SECRET, private_folder, store, stored_in
 from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.runtimes.hints import say
 
@@ -45,8 +45,6 @@ Browse = Callable[[Mapping[str, str]], Awaitable[None]]
 """Gets the address of each service, the front's first, and returns when the user has finished."""
 UPLOADS = "polyarch-journey"
 """The folder of the files that a journey uploads."""
-_LISTED = 40
-"""The most typed values that are printed.  They fill about ten lines, and a test suite may type thousands."""
 
 
 async def until_enter(addresses: Mapping[str, str]) -> None:
@@ -151,7 +149,7 @@ class Showing:
         finally:
             await ports.close(at_once=True)
             await relay.close()
-        Privacy({one: slots_of(one) for one in watcher.recorded}).remember()
+            self._remember_secrets()
         self.notes += [f"At the port of {name or front}, {what}" for name, what in ports.obstacles]
         self.dropped = {name or front: what for name, what in ports.obstacles}
         self.dropped |= dict.fromkeys(ports.unanswered, "it got a stream or no answer")
@@ -176,6 +174,10 @@ class Showing:
         if any(one.response.status >= 500 for one in relay.exchanges):
             self.error = await error_since(subject, before)
 
+    def _remember_secrets(self) -> None:
+        watched = self.watcher.recorded if self.watcher else ()
+        Privacy(dict.fromkeys([*watched, *self.exchanges])).remember()
+
     async def _run(
         self, subject: Subject, command: str, addresses: Mapping[str, str], ports: Mapping[str, str]
     ) -> None:
@@ -189,10 +191,9 @@ class Showing:
         process = await janitor.spawn(("/bin/sh", "-c", command), log=log, env=variables, cwd=Path.cwd())
         if status := await process.wait():
             self.has_failed = True
-            cause = (
-                cause_in(await asyncio.to_thread(log.read_text, errors="replace"))[:200]
-                or "it printed nothing"
-            )
+            self._remember_secrets()
+            output = await asyncio.to_thread(log.read_text, errors="replace")
+            cause = redacted_data(cause_in(output))[:200] or "it printed nothing"
             self.notes.append(f"{self.option} ended with status {status} ({cause}); its output is in {log}")
 
     def journey(self, uploads: Path) -> WrittenJourney:
@@ -211,15 +212,11 @@ class Showing:
         folder, old = private_folder(self.project), self.project / FILE
         journey = self.journey(folder / UPLOADS)
         steps, writer = journey.steps, journey.writer
-        if secrets := {name: value for name, value in writer.secrets.items() if name not in writer.variables}:
+        wanted = {*SECRET.findall(repr(steps))} - {*writer.variables}
+        if secrets := {name: value for name, value in writer.secrets.items() if name in wanted}:
             store(secrets, self.project)
         write_file(folder / FILE, merged(COMPOSE.text(old) if old.is_file() else "", {"journey": steps}))
         (folder / FILE).chmod(0o600)
-        if typed := writer.typed_values(journey.exchanges):  # not a remark, since people commit records
-            if typed[_LISTED:]:
-                typed[_LISTED:] = [f"and {len(typed) - _LISTED:,} more in {os.path.relpath(folder / FILE)}"]
-            self.question.progress("", 0.0, None)
-            say(f"check these typed values before you share the saved files: {', '.join(typed)}")
         self.steps = steps
         return steps
 
@@ -228,7 +225,7 @@ class Showing:
         project = Path(os.path.relpath(self.project))
         kept = [project / ".polyarch" / name for name in (FILE, UPLOADS)]
         command = shlex.join(["cp", "-r", *(str(one) for one in kept if one.exists()), str(project)])
-        return f"The journey was saved. To test it again, and in CI, check its values and run: {command}"
+        return f"The journey was saved. To test it again, and in CI, run: {command}"
 
     @contextlib.contextmanager
     def kept_if_interrupted(self) -> Iterator[None]:

@@ -7,20 +7,19 @@ or, once ``remember`` has seen it in such a place, by its value.  ``POLYARCH_SEC
 from __future__ import annotations
 
 import functools
-import json
 import os
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, TypeVar, cast
-from urllib.parse import quote, unquote
 
 import msgspec
 
+from polyarch.core.known_secrets import MASK as MASK
+from polyarch.core.known_secrets import KnownSecrets, spellings
 from polyarch.core.personal_secrets import HINTS, is_personal, numbers_in
+from polyarch.core.random_text import is_random, random_parts
 
 T = TypeVar("T")
-
-MASK = "***"
 
 _STRONG = re.compile(
     r"(?:passw(?:or)?d|passphrase|requirepass|masterauth|(?<![a-z])(?:pass|pwd?|otp|jwt|dsn)|secret|token|credentials?|authorization"
@@ -35,7 +34,7 @@ _SENSITIVE = re.compile(
     r"|(?:reset|recovery|backup|auth|verification|activation|confirmation)_codes?"
 )
 """In the names of columns."""
-_GENERATED = re.compile(r"\$\w{1,10}\$|(?=[A-Za-z]{0,20}[0-9])(?=[0-9]{0,20}[A-Za-z])[A-Za-z0-9]{24}")
+_PASSWORD_HASH = re.compile(r"\$\w{1,10}\$")
 _HARMLESS = re.compile(r"|\*+|[0-9]{1,3}(?:\.[0-9]+)?|(?i:true|false|none|null)|\{[\w,-]+\}|/[a-z0-9_./-]+")
 _RANDOM = re.compile(r"(?=.*[0-9])(?=.*[A-Za-z])[\w+/=%~.-]{12,}")
 
@@ -76,17 +75,7 @@ _DIGITS = str.maketrans("0123456789", "5" * 10)  # %5D is a bracket
 _WORD = re.compile(r".{0,5}|[a-z]{0,10}")
 """Passwords such as ``example`` may also be words of messages, which masking would make unreadable."""
 
-_SHORTEST = 3
-"""The length of a card's code."""
-_IN_QUERY = re.compile(r"""([?&][^\s=&?]{1,100}+=)([^&\s"']+?)(?=[),.:;]{0,3}(?![^&\s"']))""")
-"""A parameter and its value, without the punctuation of the sentence around them."""
-
-_IN_FIELD = re.compile(r"""(["']\s*: *\[?["'])([^"'\n]{1,100}+)(?=["'])""")
-"""A value in JSON, or in a dictionary that a program has printed."""
-
-_typed: set[str] = set()
-_known: dict[str, None] = {}
-_known_pattern: list[re.Pattern[str]] = []
+_known = KnownSecrets()
 
 
 def is_secret(name: str, value: str) -> bool:
@@ -109,15 +98,17 @@ def redacted_field(name: str, value: str) -> str:
     """A value from a user's data, masked if its column or its looks suggest a secret."""
     words = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
     sensitive = _SENSITIVE.search(words) and not _HARMLESS.fullmatch(value)
-    generated = _GENERATED.search(value) and not re.search(r"(^|_)(uu)?id$", words)
-    if (sensitive or generated or value in _typed or is_named_secret(name, value)) and not _is_off():
+    is_id = re.search(r"(^|_)(uu)?id$", words)
+    generated = not is_id and (_PASSWORD_HASH.search(value) or random_parts(value))
+    if (sensitive or generated or is_named_secret(name, value)) and not _is_off():
         return MASK
-    return redacted(value)
+    return redacted_data(value)
 
 
 def looks_random(value: str) -> bool:
-    """Whether a value is long and mixes letters and digits, as generated secrets do."""
-    return _RANDOM.fullmatch(value) is not None
+    """Whether a value with a suspicious name or place may be generated.  There, mixing letters and digits
+    is enough."""
+    return _RANDOM.fullmatch(value) is not None or is_random(value)
 
 
 def _found(place: re.Pattern[str], text: str) -> Iterator[re.Match[str]]:
@@ -137,44 +128,32 @@ def remember(texts: Iterable[str], spared: Iterable[str] = (), named: Iterable[t
     """From now on, mask the secrets in these texts wherever they appear, such as in a service's log.
     ``spared``: names that must stay readable, even if a password is one of them or a part of one.
     ``named``: settings, each a name and a value."""
-    names, before, settings = "\n".join(spared).lower(), len(_known), dict.fromkeys(named)
+    names = "\n".join(spared).lower()
+    settings = dict.fromkeys(named)
     texts = dict.fromkeys([*texts, *(value for _, value in settings)])
     secrets = [secret for text in texts for secret in secrets_in(text)]
     for secret in (*secrets, *(value for name, value in settings if is_named_secret(name, value))):
-        parts = [part for part in re.split(r"[\s;]+|=(?=[^=])", secret) if looks_random(part)]  # of cookies
-        spellings = (
-            unquote(secret),
-            quote(secret, "", errors="replace"),
-            json.dumps(secret)[1:-1],
-            repr(secret)[1:-1],
-        )
-        for value in (secret, *spellings, *parts):
+        for value in (*spellings(secret), *_parts_of_cookies(secret)):
             if not _WORD.fullmatch(value) and value.lower() not in names:
-                _known[value] = None
-    if len(_known) > before:
-        longest_first = sorted(_known, key=len, reverse=True)
-        _known_pattern[:] = [re.compile("|".join(map(_pattern_of, longest_first)))]
+                _known.configured.add(value, is_a_word=len(value) < 16 and not looks_random(value))
 
 
-def remember_typed(secrets: Collection[str]) -> None:
-    """``remember`` the secrets that users send.  A PIN or a weak password may also be a figure or a word, so
-    it is masked only as the whole value of a column or of a query's parameter."""
-    remember((), named=[("secret", one) for one in secrets])
+def remember_typed(secrets: Iterable[str], routes: Iterable[str] = ()) -> None:
+    """From now on, mask the secrets that users send, whatever they look like.  ``routes``: those of them
+    that the application's paths have anyway, as ``/admin`` has the password ``admin``."""
+    _known.routes.update(routes)
     for secret in secrets:
-        if len(secret) >= _SHORTEST:
-            _typed.update((secret, secret.replace(" ", "+")))
-            if secret.isdecimal():  # as a finding quotes a number
-                _typed.add(f"{float(secret):g}")
+        for value in (secret, *_parts_of_cookies(secret)):
+            _known.add_sent(value)
 
 
-def _pattern_of(secret: str) -> str:
-    """A long secret counts anywhere.  A short one must be a whole word, which may follow a colour code or an
-    escape."""
-    text = re.escape(secret)
-    if len(secret) >= 16 or looks_random(secret):
-        return text
-    escapes = "|".join(f"(?<={escape}{text})" for escape in (r"[0-9\[]m", r"\\[nrt]", "%[0-9A-F]{2}"))
-    return rf"{text}(?:(?<![A-Za-z0-9]{text})|{escapes})(?![A-Za-z0-9])"
+def spare(names: Iterable[str]) -> None:
+    """Keep these names and paths readable, even if a typed password is a part of one."""
+    _known.names.update(names)
+
+
+def _parts_of_cookies(secret: str) -> list[str]:
+    return [part for part in re.split(r"[\s;]+|=(?=[^=])", secret) if looks_random(part)]
 
 
 @functools.cache
@@ -183,37 +162,45 @@ def _places() -> tuple[re.Pattern[str], ...]:
     return tuple(re.compile(pattern, re.I) for pattern in _PLACES)
 
 
-def _without_values(text: str) -> str:
-    """Mask the secrets that are recognised wherever they stand."""
-    masked = _known_pattern[0].sub(MASK, text) if _known_pattern else text
-    for number in dict.fromkeys(numbers_in(masked)):
-        masked = masked.replace(number, MASK)
-    if _typed and "=" in masked:
-        masked = _IN_QUERY.sub(lambda found: found[1] + MASK if found[2] in _typed else found[0], masked)
-    return masked
+def _without_numbers(text: str) -> str:
+    for number in dict.fromkeys(numbers_in(text)):
+        text = text.replace(number, MASK)
+    return text
+
+
+def _without_places(text: str) -> str:
+    for place in _places() if _ANY.search(text.lower()) else ():
+        for found in reversed(list(_found(place, text))):
+            text = text[: found.start("value")] + MASK + text[found.end("value") :]
+    return text
 
 
 def redacted(text: str) -> str:
-    """The text with its secrets masked."""
-    masked = _without_values(text)
-    for place in _places() if _ANY.search(masked.lower()) else ():
-        for found in reversed(list(_found(place, masked))):
-            masked = masked[: found.start("value")] + MASK + masked[found.end("value") :]
+    """A text of Polyarch, such as a sentence or the name of a request, with its secrets masked."""
+    masked = _known.masked_in_sentence(_without_places(_without_numbers(_known.masked(text))))
     return text if masked == text or _is_off() else masked
 
 
+def redacted_data(text: str) -> str:
+    """A text of the application or of its users, such as a key or an answer, with its secrets masked."""
+    return text if _is_off() else _known.masked_in_data(redacted(text))
+
+
+def redacted_setting(text: str) -> str:
+    """``redacted`` for a text that must be the same in every run, whatever its users have sent."""
+    return text if _is_off() else _without_places(_without_numbers(_known.configured.masked(text)))
+
+
 def redacted_log(text: str) -> str:
-    """``redacted`` for a long text.  Lines that differ only in their digits are searched once."""
+    """``redacted_data`` for a long text.  Lines that differ only in their digits are searched once."""
     if _is_off():
         return text
-    masked = _without_values(text)
-    if _typed:
-        masked = _IN_FIELD.sub(lambda found: found[1] + MASK if found[2] in _typed else found[0], masked)
+    masked = _without_numbers(_known.masked(text))
     if "PRIVATE KEY" in masked:  # it spans lines
-        return redacted(masked)
-    return "\n".join(
-        redacted(line) if _has_secret(line.translate(_DIGITS)) else line for line in masked.split("\n")
-    )
+        return redacted_data(masked)
+    lines = masked.split("\n")
+    lines = [_without_places(line) if _has_secret(line.translate(_DIGITS)) else line for line in lines]
+    return _known.masked_in_data("\n".join(lines))
 
 
 @functools.lru_cache(4096)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from polyarch.core import Verdict
 from polyarch.core.printable import printable
-from polyarch.core.redaction import redacted, redacted_field
+from polyarch.core.redaction import redacted_data, redacted_field
 from polyarch.diagnosis.checkers.findings import Repeat
 from polyarch.diagnosis.copies.project_lock import turn
 from polyarch.diagnosis.record import Diagnosis, Finding
@@ -227,4 +227,4 @@ class Invariants(Series):
 
 
 def _printable(text: str) -> str:
-    return printable(" ".join(redacted(text).split()))
+    return printable(" ".join(redacted_data(text).split()))

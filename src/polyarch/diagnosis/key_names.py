@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from polyarch.core.redaction import redacted_data
+
 _PRIVATE = re.compile(
     r"""[^:/|\s]*[@%][^:/|\s]*                             # an e-mail address, perhaps percent-encoded
     | (?<![A-Za-z0-9])(?:[0-9a-fA-F*]{0,4}:){3,}[0-9a-fA-F*]{0,4}(?![A-Za-z])  # an IPv6 address
@@ -19,7 +21,7 @@ _LONGEST = 40
 
 def queue_name(name: str) -> str:
     """A name without the parts that look like an address or an id."""
-    name = _OWNER.sub(r"\1*", _PRIVATE.sub("*", name[: 10 * _LONGEST]))
+    name = _OWNER.sub(r"\1*", _PRIVATE.sub("*", redacted_data(name[: 10 * _LONGEST])))
     return "".join(c if c.isprintable() else "?" for c in name[:_LONGEST])
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from polyarch.core.random_text import random_parts
 from polyarch.core.redaction import redacted
 
 _MASKED = r"(?:\*|[^/\s]*[\w-]{20}[^/\s]*)"
@@ -15,7 +16,10 @@ _PLACEHOLDER = re.compile(r"\*+|\{[^{}/]*\}|(?<=/):\w+|<[^<>/]*>")
 def is_called(name: str, stored: str) -> bool:
     """Whether a baseline, a saved finding or ``--call`` means this name.  They hold no passwords."""
     name, stored = redacted(name), redacted(stored)
-    return name == stored or bool(re.fullmatch(_MASKED.join(map(re.escape, stored.split("*"))), name))
+    starred = re.sub(r"(?<=/)[^/\s?:]+", lambda part: "*" if random_parts(part[0]) else part[0], stored)
+    if name in (stored, starred):  # the names of 0.5.0 keep random letters
+        return True
+    return bool(re.fullmatch(_MASKED.join(map(re.escape, stored.split("*"))), name))
 
 
 def is_listed(name: str, entries: Iterable[str]) -> bool:

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from polyarch.core.redaction import without_secrets
+from polyarch.core.redaction import redacted_setting
 from polyarch.own_systems.description import Description, Service
 
 _LARGEST = 1_000_000
@@ -22,10 +22,10 @@ def fingerprints(description: Description) -> dict[str, str]:
     project, found = Path(description.file).absolute().parent, {}
     for service in description.services:
         variables = {name: value for name, value in service.environment.items() if not name.endswith("PATH")}
-        words = [*service.command, *(f"{k}={v}" for k, v in sorted(without_secrets(variables).items()))]
+        words = [*service.command, *(f"{k}={redacted_setting(v)}" for k, v in sorted(variables.items()))]
         words += [str(service.container.get(key)) for key in _OF_CONTAINERS]
         words.append(str(service.container.get("deploy", {}).get("resources")))
-        text = _FOLDERS.sub("", without_secrets(" ".join(words)).replace(str(project), ""))
+        text = _FOLDERS.sub("", redacted_setting(" ".join(words)).replace(str(project), ""))
         content = text.encode(errors="replace") + b"".join(_named_files(service, project))
         found[service.name] = f"{zlib.crc32(content):08x}"
     return found

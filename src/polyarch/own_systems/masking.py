@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from polyarch.core.redaction import redacted_log, remember
+from polyarch.core.redaction import redacted_log, remember, spare
 from polyarch.own_systems.description import Description, Volume
 
 __all__ = ["redact_logs", "remember_secrets"]
@@ -47,6 +47,7 @@ def remember_secrets(description: Description, environment: Mapping[str, str]) -
         named += _one_line(_small(secret.get("file", "")))
     names = [name for service in description.services for name in (service.name, service.what)]
     remember(texts, spared=[description.name, description.file, *names], named=named)
+    spare([description.name, description.file, os.path.abspath(description.root), str(Path.home()), *names])
 
 
 def _of_container(container: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -98,7 +99,9 @@ def redact_logs(description: Description) -> None:
     """Mask the secrets in the logs of a system's processes and builds, which have all ended.  Other files in
     the folder are left alone."""
     names = "|".join(re.escape(service.name) for service in description.services)
-    ours = re.compile(rf"(?:{names})-(?:\d+\.log|\d+-files|(?:build|pull|setup)\.txt)|compose\.txt")
+    ours = re.compile(
+        rf"(?:{names})-(?:\d+\.log|\d+-files|(?:build|pull|setup)\.txt)|(?:compose|traffic)\.txt"
+    )
     with contextlib.suppress(OSError):
         for path in [
             Path(description.logs, name) for name in os.listdir(description.logs) if ours.fullmatch(name)

@@ -1,6 +1,7 @@
 """What is written down holds no secrets, and sends what was recorded."""
 
 import asyncio
+import json
 import random
 import sys
 
@@ -11,6 +12,7 @@ from aiohttp import web
 
 from planted_secrets import FIELDS, multipart, planted, post
 from polyarch.core import Random, Response, redaction
+from polyarch.core.known_secrets import KnownSecrets
 from polyarch.core.redaction import redacted, redacted_log, without_secrets
 from polyarch.diagnosis.journeys.shown import _without_ids
 from polyarch.diagnosis.usual.costs import shape
@@ -36,13 +38,6 @@ else:
 pytestmark = pytest.mark.varies
 
 
-@pytest.fixture(autouse=True)
-def nothing_known(monkeypatch):
-    monkeypatch.setattr(redaction, "_known", {})
-    monkeypatch.setattr(redaction, "_typed", set())
-    monkeypatch.setattr(redaction, "_known_pattern", [])
-
-
 def draft(folder, write, page="", uniques=()):
     """All that is written about a request, and the request that its file sends."""
     folder.mkdir(exist_ok=True)
@@ -54,29 +49,29 @@ def draft(folder, write, page="", uniques=()):
     request = scripts_in(read_settings(folder / "compose.yaml", {}))[0].steps[0].request
     asked, user = request.concrete(Random(1), ""), Session(values={"id": "7", **secrets_for([text], folder)})
     sent = user.request(asked.method, asked.target, asked.headers, asked.body.decode(), asked.form)
-    written = "\n".join([text, str(request), label(request), *steps.typed_values([write])])
+    written = "\n".join([text, str(request), label(request)])
     return written, post(sent.body, sent.headers["content-type"], sent.target)
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_planted_secrets_are_sent_and_appear_in_no_output(tmp_path, seed):
     for number, (secret, write, page) in enumerate(planted(random.Random(seed))):
-        redaction._known.clear()
-        redaction._typed.clear()
+        redaction._known = KnownSecrets()
         written, sent = draft(tmp_path / str(number), write, page)
         assert slots_of(sent) == slots_of(write)
         written += draft(tmp_path / f"{number}u", write, page, {one.value for one in slots_of(write)})[0]
-        if len(secret) > 10 and secret.isascii():  # shorter ones may be words, so logs keep them
-            written += f"{without_secrets({'said': [f'no {secret}']})} {redacted_log(f'got {secret}')}"
+        written += redacted_log(f"got {secret}")
+        if len(secret) > 5:  # a shorter one may be a figure of the sentence
+            written += str(without_secrets({"said": [f"no {secret}"]}))
         written += redaction.redacted_field("note", secret)
         assert secret[:7] not in written.replace("+", " ")
 
 
-def test_ordinary_values_remain_and_are_listed(tmp_path):
+def test_ordinary_values_remain(tmp_path):
     plain = {"pin": "top", "shipping": "2500", "mail": "Ada1@shop.example", "order": "4111111111111112"}
     written, _ = draft(tmp_path, post(plain))
     assert "env:" not in written
-    assert written.splitlines()[-4:] == [f"{name}={value}" for name, value in plain.items()]
+    assert json.dumps(plain) in written
 
 
 def test_records_mask_personal_secrets_and_keep_figures():
@@ -86,11 +81,11 @@ def test_records_mask_personal_secrets_and_keep_figures():
     assert redacted(figures) == figures
 
 
-def test_a_short_secret_is_masked_only_as_a_whole_value():
-    redaction.remember_typed(["4821", "tea"])
-    text = "4821 cups of tea (GET /a?n=48210&q=tea), and (POST /pay?api_key=***)."
-    assert redacted(text) == text.replace("q=tea", "q=***")
-    assert redacted_log("form {'word': 'tea', 'x': 'tea cup'}") == "form {'word': '***', 'x': 'tea cup'}"
+def test_a_short_secret_is_masked_in_data_but_not_in_a_sentence():
+    redaction.remember_typed(["4821", "test"])
+    text = "4821 runs of a test (GET /a?n=48210&q=test), and (POST /pay?api_key=***)."
+    assert redacted(text) == text.replace("q=test", "q=***")
+    assert redacted_log("form {'word': 'test', 'x': 'test run'}") == "form {'word': '***', 'x': '*** run'}"
     assert redacted("/pay?api_key=*)x") == "/pay?api_key=***"
 
 

@@ -162,7 +162,7 @@ def test_a_secret_that_is_not_utf_8_text_is_sent_again_but_not_committed(tmp_pat
     written = WrittenJourney([login], (), {}, uploads := tmp_path / "uploads")
     (step,) = written.steps
     store(written.writer.secrets, tmp_path)
-    assert b"marmot" not in " ".join([step["ask"], *written.writer.typed_values(written.exchanges)]).encode()
+    assert "marmot" not in step["ask"]
     for file in uploads.glob("[0-9]*"):
         assert f"/{file.name}" in (uploads / ".gitignore").read_text().split()
     user, request = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from polyarch.core.redaction import redacted_field
+from polyarch.core.redaction import redacted_data, redacted_field
 from polyarch.diagnosis.key_names import queue_name
 from polyarch.diagnosis.usual.facts import TIME, Cells, Kind, Value
 from polyarch.own_systems.feeds.feed import LIFETIME
@@ -18,7 +18,8 @@ _CODE = re.compile(r"(?i)(?:^|[._])(?:status|state|stage|type|kind|role|mode|pri
 def name_of(kind: Kind, column: str = "") -> str:
     """``orders.status``"""
     table = queue_name(kind.place.table) if kind.unit in ("key", "entry") else kind.place.table
-    return ".".join(filter(None, (table, column or kind.column)))
+    name = ".".join(filter(None, (table, column or kind.column)))
+    return redacted_data(name) if kind.unit in ("key", "entry", "file") else name
 
 
 def ignore_entry(kind: Kind) -> str:

@@ -15,7 +15,6 @@ from polyarch.diagnosis.journeys.selection import changes_the_schema
 from polyarch.diagnosis.journeys.watching import Watcher
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.privacy import Privacy
-from polyarch.own_systems.workload.recording.slots import slots_of
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
 from polyarch.own_systems.workload.setup import FOR_A_REQUEST, STARTING
 from polyarch.own_systems.workload.templates import TIMEOUT
@@ -67,7 +66,7 @@ async def mirror(watcher: Watcher, steps: AsyncIterator[Relayed]) -> None:
 
 def remember_secrets(watcher: Watcher) -> None:
     """Have them masked in the logs of this copy, however far it has got."""
-    Privacy({asked: slots_of(asked) for asked in watcher.recorded}).remember()
+    Privacy(watcher.recorded).remember()
 
 
 async def _sent(watcher: Watcher, step: Relayed, tokens: dict[str, str]) -> Response:

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from polyarch.core import Request as HttpRequest
 from polyarch.core import Response
-from polyarch.core.redaction import redacted
+from polyarch.core.random_text import random_parts
+from polyarch.core.redaction import redacted, redacted_setting
 from polyarch.diagnosis import hints
 from polyarch.diagnosis.checkers.promises import Form
 from polyarch.diagnosis.checkers.sequences import stored_values
@@ -262,7 +263,7 @@ def _without_ids(target: str, journey: Journey | None = None) -> str:
 
     # Ids go first: a replay knows more secrets than a recording does at this point, and needs the same name.
     path, _, query = target.partition("?")
-    label = redacted(masked(path))
+    label = redacted_setting(masked(path))
     for name, value in parse_qsl(query)[:1]:
         field = redacted(f"?{name}={quote_plus(masked(value), '/*')}")
         label += f"?{masked(name)}={unquote(field.rpartition('=')[2])}"
@@ -279,4 +280,4 @@ def _is_a_long_word(text: str) -> bool:
 def _is_id(text: str) -> bool:
     if _SMALL_ID.fullmatch(text) or _is_a_long_word(text):
         return False
-    return without_values(text) != text or bool(_RANDOM_LETTERS.search(text))
+    return without_values(text) != text or bool(_RANDOM_LETTERS.search(text) or random_parts(text))

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.core.control import Experimenter
+from polyarch.core.redaction import redacted_data
 from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.experiment.trial.trial import Trial
@@ -50,7 +51,7 @@ async def error_since(subject: Subject, before: dict[str, str]) -> str:
     for process, log in (await logs_of(subject)).items():
         line = cause_in(since(before.get(process, ""), log))
         if complains(line):
-            errors[subject.programs[process].declared.service.name] = line[:240]
+            errors[subject.programs[process].declared.service.name] = redacted_data(line)[:240]
     return "; ".join(f"{service} logs: {line}" for service, line in list(errors.items())[:2])
 
 

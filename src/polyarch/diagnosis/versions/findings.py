@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from polyarch.core.redaction import redacted
+from polyarch.core.redaction import redacted_data
 from polyarch.diagnosis.aims import SQLITE, Call
 from polyarch.diagnosis.loop.steps import Steps
 from polyarch.diagnosis.moves.findings import finding
@@ -77,7 +77,7 @@ def _cause(known: Versions, fault: Fault) -> str:
     """The same in each run, and for each statement that misses one column."""
     if name := known.changed_name_in(fault.error):
         return f"schema {name}"
-    return re.sub(r"\b[\w-]*\d[\w-]{3,}|\b\d+\b", "*", redacted(fault.error)[:_LONGEST]) or "differs"
+    return re.sub(r"\b[\w-]*\d[\w-]{3,}|\b\d+\b", "*", redacted_data(fault.error)[:_LONGEST]) or "differs"
 
 
 def _name(process: str) -> str:
@@ -106,7 +106,7 @@ def _evidence(fault: Fault, setting: Setting, process: str) -> str:
     age = "old" if fault.turn.version == OLD else "new"
     said = f"{setting.when}, the {age} version's {fault.difference.clause}."
     if fault.refusal:
-        said += f" {fault.refusal[0].callee} says: {redacted(fault.error).rstrip('.')}."
+        said += f" {fault.refusal[0].callee} says: {redacted_data(fault.error).rstrip('.')}."
     elif fault.error:
-        said += f" The {_name(process)} logs: {redacted(fault.error)[:_LONGEST].rstrip('.')}."
+        said += f" The {_name(process)} logs: {redacted_data(fault.error)[:_LONGEST].rstrip('.')}."
     return said

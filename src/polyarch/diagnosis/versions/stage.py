@@ -11,7 +11,7 @@ from pathlib import Path
 
 from polyarch.core import Response, Task
 from polyarch.core.control import Experimenter
-from polyarch.core.redaction import redacted
+from polyarch.core.redaction import redacted, redacted_data
 from polyarch.diagnosis.journeys.lines import Lines
 from polyarch.diagnosis.journeys.locating import Asking
 from polyarch.diagnosis.journeys.rewinding import Rewound
@@ -100,7 +100,7 @@ class VersionStage(MoveStage):
         """By service, the most telling line that these processes have logged since."""
         logs = await logs_of(self.subject)
         new = {name: since(before.get(name, ""), logs.get(name, "")) for name in processes}
-        return {service_of(name): redacted(cause_in(log))[:_LONGEST_CAUSE] for name, log in new.items()}
+        return {service_of(name): redacted_data(cause_in(log))[:_LONGEST_CAUSE] for name, log in new.items()}
 
     async def _until_ready(self, processes: list[str]) -> bool:
         """A server may open its port, and fail only while it loads the application."""

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from polyarch.core import Response
-from polyarch.own_systems.workload.statuses import EVENTS, words_of
+from polyarch.own_systems.workload.statuses import EVENTS, unmasked_words_of, words_of
 
 ERROR_ANSWER = "error-answer"
 """The code of such a failure."""
@@ -80,7 +80,7 @@ def shape_of(response: Response) -> Shape:
     form = "page" if first == b"<" else "text"
     parts = [(body, b"")] if len(body) < _SHORT else []
     for heading, certain in (*parts, *_signs_in(body[:20_000])):
-        words = words_of((heading or certain.strip(b"<>")).decode(errors="replace"))
+        words = unmasked_words_of((heading or certain.strip(b"<>")).decode(errors="replace"))
         if certain or _TROUBLE.search(words):
             return Shape(form, words)
     return Shape(form)
@@ -139,7 +139,7 @@ def _words(value: Any) -> str:
     value = value[0] if isinstance(value, list) and value else value
     if isinstance(value, dict):
         value = next((value[name] for name in _MESSAGES if name in value), value)
-    return words_of(str(value)[:1000])
+    return unmasked_words_of(str(value)[:1000])
 
 
 class LearnedShapes(NamedTuple):
@@ -215,7 +215,7 @@ class Shapes:
             return (
                 ""
                 if varies and re.search("(?i)not found|no such|not exist", shape.trouble)
-                else shape.trouble
+                else words_of(shape.trouble)
             )
         forms = {form for form, *_ in usual}
         if shape.form == "page" and forms <= {"json", "message"}:

@@ -7,11 +7,15 @@ from collections import Counter, defaultdict
 from urllib.parse import urlsplit
 
 from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted_data
 
 __all__ = ["Statuses", "place_of", "words_of"]
 
 CONNECTIONS = 1024
 """The most connections to one port.  Further requests wait in the client."""
+_QUOTED = 200
+_SEARCHED = 600
+"""Characters of an answer.  A secret that was cut short would not be recognised."""
 PATIENCE = 10.0
 """The users' timeout in seconds."""
 EVENTS = "text/event-stream"
@@ -93,6 +97,11 @@ def place_of(location: str) -> str:
 
 
 def words_of(body: str) -> str:
-    """The beginning of an answer's text, on one line."""
+    """The beginning of an answer's text, on one line and without secrets."""
+    return redacted_data(unmasked_words_of(body, _SEARCHED))[:_QUOTED]
+
+
+def unmasked_words_of(body: str, length: int = _QUOTED) -> str:
+    """The beginning of an answer's text, for a judgement, which must not depend on anybody's password."""
     text = re.sub(r"<[^>]*>", " ", re.sub(r"(?is)<(style|script)\b.*?(</\1>|$)", " ", body))
-    return " ".join(printable(text).split())[:200]
+    return " ".join(printable(text).split())[:length]

@@ -108,7 +108,7 @@ class Template(Record, frozen=True, kw_only=True):
                 return str(random.choice(choice.split(",")))
             if found["kind"].startswith("unique"):
                 unique = unique or unique_value(random, load)
-                return unique if found["kind"] == "unique" else _uuid(Random(0).fork(unique))
+                return unique if found["kind"] == "unique" else random_uuid(Random(0).fork(unique))
             return _KINDS[found["kind"]](random)
 
         target, body, *headers = (
@@ -138,7 +138,8 @@ def unique_value(random: Random, load: str) -> str:
     return str(number ^ 1 if is_card_number(str(number)) else number)
 
 
-def _uuid(random: Random) -> str:
+def random_uuid(random: Random) -> str:
+    """A UUID of version 4."""
     digits = f"{random.bits64():016x}{random.bits64():016x}"
     return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-8{digits[17:20]}-{digits[20:]}"
 
@@ -146,7 +147,7 @@ def _uuid(random: Random) -> str:
 _KINDS: dict[str, Callable[[Random], str]] = {
     "word": lambda random: random.choice(_WORDS),
     "email": lambda random: f"{random.choice(_WORDS)}{random.below(10**6)}@example.com",
-    "uuid": _uuid,
+    "uuid": random_uuid,
     "date": lambda random: f"{2020 + random.below(10)}-{1 + random.below(12):02}-{1 + random.below(28):02}",
 }
 

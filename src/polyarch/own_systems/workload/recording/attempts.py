@@ -75,7 +75,7 @@ def difference(recorded: Exchange, response: Response) -> str:
     if status >= 400:
         return "" if status == recorded.response.status else f"gets {status}: {words}"
     if (shape := shape_of(response)).is_error and not shape_of(recorded.page).is_error:
-        return f"gets an error: {shape.trouble}"
+        return f"gets an error: {words_of(shape.trouble)}"
     was, now = (place_of(one.headers.get("location", "")) for one in (recorded.response, response))
     if now and LOGIN.search(now) and not LOGIN.search(was):
         return f"is redirected to {now}"

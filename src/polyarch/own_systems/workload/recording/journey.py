@@ -142,7 +142,7 @@ def _awaited(exchanges: Sequence[Exchange], links: Links) -> dict[Exchange, dict
     for *earlier, last in runs.values():
         if earlier and last.response.status == 200:
             new = _states(last).items() - _states(earlier[0]).items()
-            if public := {where: word for where, word in sorted(new) if links.privacy.mask(word) == word}:
+            if public := {where: word for where, word in sorted(new) if links.is_public(where, word)}:
                 found[last] = public
     return found
 

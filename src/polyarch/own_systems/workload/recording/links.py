@@ -11,9 +11,10 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
+from polyarch.core.random_text import is_random, random_parts
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.privacy import PROOF, Privacy
-from polyarch.own_systems.workload.recording.slots import Slot, slots_of
+from polyarch.own_systems.workload.recording.slots import Slot
 from polyarch.own_systems.workload.templates import KINDS
 
 _ID = re.compile(r"(?i:(?:^|[\W_])(?:ids?|pk|key|number|no|slug|ref|code|version|rev\w*)\W*$)|[a-z]I[dD]s?$")
@@ -22,6 +23,8 @@ _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[\d.]* ?[\w+:-]*")
 """A form may send back the time of its row's latest change, as a lock."""
 _LOOKED_AT = 200
 """Number of earlier answers in which a value is looked for."""
+_MOST_PIECES = 50
+"""Random pieces of one request that are looked for.  A document may have thousands."""
 _LEAD, _ROW = 80, 250
 """Characters before a value that may tell where it is: about one tag, and a form with a few of them."""
 _CERTAIN = 4
@@ -53,26 +56,49 @@ class Links:
         """``taken``: names that captures must not have.  ``is_sent_once``: whether a fresh copy gets these
         requests, so that its lists have the same rows with the same numbers."""
         self._is_sent_once = is_sent_once
-        self.slots = {one: slots_of(one) for one in exchanges}
+        self.privacy = Privacy(exchanges)
+        self.slots = {
+            asked: [slot for slot in sent if not slot.is_piece] for asked, sent in self.privacy.slots.items()
+        }
         self.of: dict[Exchange, dict[Slot, Link]] = {}
         self.first_sent: dict[str, Exchange] = {}
         """The first request with each value."""
         self._taken, self._names = {*taken, *KINDS}, dict[tuple[Exchange, str], str]()
         self._latest: dict[Slot, Link] = {}
         self._leaves = functools.cache(_paths_by_value)
-        self.privacy = Privacy(self.slots)
         for at, one in enumerate(exchanges):
             earlier = exchanges[max(0, at - _LOOKED_AT) : at]
             numbers = {slot.value for slot in self.slots[one] if _is_small(slot.value)}
             found = ((slot, self._link(slot, earlier, numbers)) for slot in self.slots[one])
             self.of[one] = {slot: link for slot, link in found if link}
+            self.of[one] |= self._links_of_pieces(one, earlier, numbers)
             self._latest |= self.of[one]
-            for slot in self.slots[one]:
+            for slot in self.privacy.slots[one]:
                 self.first_sent.setdefault(slot.value, one)
 
     def is_password(self, slot: Slot) -> bool:
         """Whether a user has typed it as a password."""
         return self.privacy.is_password(slot)
+
+    def _links_of_pieces(
+        self, asked: Exchange, earlier: Sequence[Exchange], numbers: Collection[str]
+    ) -> dict[Slot, Link]:
+        """The links of the random pieces whose whole values are not captured."""
+        captured = "\n".join(slot.value for slot in self.of[asked])
+        pieces = (slot for slot in self.privacy.slots[asked] if slot.is_piece)
+        by_value = {slot.value: link for slot, link in self.of[asked].items()}
+        found = {}
+        for piece in itertools.islice(pieces, _MOST_PIECES):
+            link = by_value.get(piece.value)
+            if link is None and piece.value not in captured:
+                link = self._link(piece, earlier, numbers)
+            if link:
+                found[piece] = link
+        return found
+
+    def is_public(self, *texts: str) -> bool:
+        """Whether these texts may be written down."""
+        return all(self.privacy.mask(text) == text for text in texts)
 
     def _link(self, slot: Slot, earlier: Sequence[Exchange], numbers: Collection[str]) -> Link | None:
         """``numbers``: the small ones that the same request sends."""
@@ -81,6 +107,7 @@ class Links:
         if self.is_password(slot) or is_text or value == "0":
             return None
         held = [(one, place) for one in earlier for place in self._places(one, slot, numbers)]
+        held = [(one, place) for one, place in held if self.is_public(place.where)]
         if not held:
             return self._latest.get(slot)
         sender = self.first_sent.get(value)
@@ -98,7 +125,8 @@ class Links:
             return self._latest.get(slot)
         _, source, place = max(ranked, key=lambda entry: entry[0])
         if (source, place.where) not in self._names:
-            self._names[source, place.where] = unused(_name_for(slot, place), self._taken)
+            name = _name_for(slot._replace(name=self.privacy.mask(slot.name)), place)
+            self._names[source, place.where] = unused(name, self._taken)
             self._taken.add(self._names[source, place.where])
         return Link(source, place.where, self._names[source, place.where])
 
@@ -202,6 +230,8 @@ def _is_generated(slot: Slot) -> bool:
         return value not in ("1", "true", "false", "null")
     if value.isdigit():
         return not _is_small(value)
+    if is_random(value):
+        return True
     changes = len(re.findall(r"\d(?=[A-Za-z])|[A-Za-z](?=\d)|[a-z](?=[A-Z])|[A-Z](?=[A-Z][a-z])", value))
     return len(value) >= 8 and (changes >= 3 or bool(re.search(r"\d{4}|^[0-9a-f]+$", value)))
 
@@ -314,4 +344,10 @@ def _pieces_before(text: str, value: str, length: int) -> Iterator[list[str]]:
 
 
 def _general(pieces: Sequence[str]) -> str:
-    return "".join(r"\s+" if p.isspace() else r"\w+" if re.search(r"\d", p) else re.escape(p) for p in pieces)
+    return "".join(map(_general_piece, pieces))
+
+
+def _general_piece(piece: str) -> str:
+    if piece.isspace():
+        return r"\s+"
+    return r"\w+" if re.search(r"\d", piece) or random_parts(piece) else re.escape(piece)

@@ -1,33 +1,33 @@
 """Decides which values of a recording are secret.
 
 ``core.redaction`` knows secrets by their names and forms.  A recording shows more: the input field into which
-a value was typed, the call whose argument it is, and where it is sent again.  What is found here is taught to
-``core.redaction``, so that records and pages mask it too.
+a value was typed, the call whose argument it is, and where it is sent again.  Whatever looks random is secret
+under any name.  What is found here is taught to ``core.redaction``, so that records and pages mask it too.
 
 In doubt, a value is secret.  That costs a variable, and the request is still sent as it was recorded."""
 
 from __future__ import annotations
 
 import contextlib
-import html
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from html.parser import HTMLParser
 from typing import Any
-from urllib.parse import quote, quote_plus
 
+from polyarch.core.known_secrets import is_own_word, is_word_of, spellings
 from polyarch.core.personal_secrets import PASSWORD_WORDS, is_card_number
+from polyarch.core.random_text import is_random, random_parts
 from polyarch.core.redaction import MASK, is_named_secret, looks_random, remember_typed, secrets_in
 from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.slots import Slot
+from polyarch.own_systems.workload.recording.slots import Slot, is_opaque, slots_of
 
 PROOF = re.compile(r"token|nonce|[cx]srf|authorization|session|if-match", re.IGNORECASE)
 _PASSWORD = re.compile(rf"passw(or)?d|passphrase|(?<![a-z])(pass|pwd?)(?![a-z])|{PASSWORD_WORDS}", re.I)
 _NAMES = re.compile(r"user|login|^log$|name|database|host|type", re.IGNORECASE)
 """Fields that may equal a weak password, and are not one."""
 _PUBLIC = re.compile(r"(?i:ids?|hash|cursor|slug|after|before|idempoten.*|nonce|version|name|title)\W*$")
-"""Fields whose values look random without being secret."""
+"""Fields whose values may have the form of a password or a code without being one."""
 _BESIDE_A_CARD = re.compile(r"(?i)amount|price|total|cents|sum|year|exp|zip|post|quantity|count|id$")
 """Short numbers in a payment that are not the card's code."""
 _ACCOUNT_CALL = re.compile(r"(?i)log_?[io]n|sign_?(in|up)|auth(?!ors?\b)|register|create_?(user|account)")
@@ -35,7 +35,6 @@ _PASSWORD_CALL = re.compile(rf"(?i)unlock|{_PASSWORD.pattern}|(set|change|verify
 _FORMS = re.compile(
     r"(?=.*[A-Za-z])(?=.*\d)(?=.*[!$^*]|.*[A-Z].*[#%&?@]|.*[#%&?@].*[A-Z])(?!.*@.*\.[a-z])"
     r"[\w!$^*#%&?@.+-]{8,64}"  # a password that obeys the usual rules
-    r"|(?=.*[a-z][A-Z])(?=.*\d[A-Za-z])[\w+-]{20,200}=*"  # a generated key
     r"|(?=.*\d[A-Za-z])(?:\w{4}(?:-\w{4}){2,}|\w{5}(?:-\w{5})+)",  # a recovery code
     re.ASCII,
 )
@@ -45,32 +44,60 @@ _TAGS = re.compile(
 )
 _DISTINCT = 6
 """Length from which a secret does not turn up in another field by chance."""
+_SHORTEST_WORD = 3
 
 
 class Privacy:
     """The secrets of a recording."""
 
-    def __init__(self, slots: Mapping[Exchange, Sequence[Slot]]) -> None:
+    def __init__(self, exchanges: Iterable[Exchange]) -> None:
+        self.slots = {asked: slots_of(asked, with_pieces=True) for asked in exchanges}
         self._inputs = _Inputs()
-        for page in dict.fromkeys(one.page.body for one in slots):
+        for page in dict.fromkeys(one.page.body for one in self.slots):
             self._inputs.read(page)
         self._own: dict[Slot, set[str]] = {}
         """The secrets that each value is, or contains."""
-        for one, sent in slots.items():
-            implied = {*_implied(one, sent)}
-            for slot in sent:
+        for one, sent in self.slots.items():
+            whole = [slot for slot in sent if not slot.is_piece]
+            implied = {*_implied(one, whole)}
+            for slot in whole:
                 self._own.setdefault(slot, set()).update(filter(None, self._find(slot, implied)))
         self.values = {secret for secrets in self._own.values() for secret in secrets}
         for secret in [one for one in self.values if "\\" in one]:  # as it is spelt inside a string
             with contextlib.suppress(ValueError):
                 self.values.add(json.loads(f'"{secret}"'))
-        self._distinct = {
-            spelling for secret in self.values if _is_distinct(secret) for spelling in _spellings(secret)
+        self._usual_words = set(filter(self._is_a_usual_word, self.values))
+        self._repeated = {
+            spelling
+            for secret in self.values - self._usual_words
+            if len(secret) >= (_DISTINCT if secret.isdigit() else _SHORTEST_WORD)
+            for spelling in spellings(secret)
         }
+        """The secrets that are recognised inside any other value."""
 
     def remember(self) -> None:
         """From now on, mask these secrets in whatever is printed or saved."""
-        remember_typed(self.values)
+        random = {slot.value for sent in self.slots.values() for slot in sent if is_random(slot.value)}
+        remember_typed(self.values | random, routes=self._usual_words)
+
+    def _is_a_usual_word(self, secret: str) -> bool:
+        """Whether a weak password is an everyday word that the application had before it was typed, as the
+        name of a user or a page.  Replacing that word would give the password away."""
+        if not is_own_word(secret):
+            return False
+        for asked, sent in self.slots.items():
+            names = (slot.value for slot in sent if self._is_a_name(slot))
+            if any(is_word_of(secret, text) for text in (asked.path, *names)):
+                return True
+            if any(secret in self._own.get(slot, ()) for slot in sent):
+                break
+            if f"/{secret}".encode() in asked.page.body:
+                return True
+        return False
+
+    def _is_a_name(self, slot: Slot) -> bool:
+        is_a_field = slot.part in ("field", "query") and bool(_NAMES.search(slot.name))
+        return is_a_field and not self.is_password(slot) and not self._is_secret(slot)
 
     def is_password(self, slot: Slot) -> bool:
         """Whether a user has typed it as a password."""
@@ -84,23 +111,37 @@ class Privacy:
     def replace(self, slot: Slot, substitute: Callable[[str], str]) -> str:
         """A value with a substitute for each secret in it."""
         value, own = slot.value, self._own.get(slot, set())
+        if value in self._usual_words and self._is_a_name(slot):
+            return value
         is_repeated = slot.part == "field" and len(value) >= _DISTINCT and not _NAMES.search(slot.name)
         if value in own or (value in self.values and is_repeated):
             return substitute(value)
         if slot.is_address:  # its parts are values of their own
             return value
-        return _replace(value, own | self._distinct, substitute)
+        if is_random(value):
+            return substitute(value)
+        return _replace(value, own | self._repeated, substitute)
+
+    def is_named(self, value: str) -> bool:
+        """Whether more than its looks says that a value is secret."""
+        return value in self.values
 
     def mask(self, text: str) -> str:
-        """A text, such as a quoted answer, without the secrets.  Unlike ``redacted``, it masks PINs too."""
+        """A text, such as a quoted answer, without the secrets.  Unlike ``redacted``, it masks PINs too, and
+        random values that no request has sent."""
         if text in self.values:
             return MASK
-        return _replace(text, self._distinct | {*filter(str.isdigit, self.values)}, lambda _: MASK)
+        pins = filter(str.isdigit, self.values)
+        return _replace(text, {*self._repeated, *pins, *random_parts(text)}, lambda _: MASK)
 
     def is_in_file(self, content: bytes) -> bool:
         """Whether an upload holds a secret."""
         text = content.decode(errors="replace")
-        return any(one in text for one in self._distinct) or ("\0" not in text and any(secrets_in(text)))
+        if _replace(text, self._repeated, lambda _: MASK) != text:
+            return True
+        if "\0" not in text and any(secrets_in(text)):
+            return True
+        return not is_opaque(content, "") and bool(random_parts(text))
 
     def _find(self, slot: Slot, implied: set[str]) -> Iterator[str]:
         value = slot.value
@@ -132,13 +173,8 @@ class Privacy:
 
 
 def _is_distinct(secret: str) -> bool:
-    """A weak password, such as the application's name, is also a word in paths and texts."""
-    return len(secret) >= _DISTINCT and not re.fullmatch(r"[a-z]{0,10}", secret)
-
-
-def _spellings(secret: str) -> set[str]:
-    in_urls = quote(secret, "", errors="replace"), quote_plus(secret, errors="replace")
-    return {secret, json.dumps(secret)[1:-1], html.escape(secret, quote=False), *in_urls}
+    """A weak password may also be a part of another word."""
+    return len(secret) >= _DISTINCT and not is_own_word(secret)
 
 
 def _replace(text: str, secrets: Iterable[str], substitute: Callable[[str], str]) -> str:

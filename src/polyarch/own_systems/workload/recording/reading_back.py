@@ -10,9 +10,10 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from polyarch.core import Response
+from polyarch.core.random_text import UUID
 from polyarch.own_systems.workload.recording.attempts import Attempts, Unlike
 from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.steps import UUID, with_unique
+from polyarch.own_systems.workload.recording.steps import with_unique
 
 Drafted = tuple[Exchange, dict[str, Any]]
 

@@ -14,11 +14,12 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any
 
+from polyarch.core.random_text import UUID
 from polyarch.own_systems.workload.recording.attempts import Attempts, Unlike
 from polyarch.own_systems.workload.recording.exchanges import Exchange, polls
 from polyarch.own_systems.workload.recording.reading_back import ReadBack, Trial, read_back_for
 from polyarch.own_systems.workload.recording.slots import Slot
-from polyarch.own_systems.workload.recording.steps import UUID, Steps
+from polyarch.own_systems.workload.recording.steps import Steps
 from polyarch.own_systems.workload.sending.logins import LOGIN
 from polyarch.own_systems.workload.setup import STARTING
 from polyarch.own_systems.workload.shapes import shape_of

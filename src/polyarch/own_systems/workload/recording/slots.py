@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Literal, NamedTuple
 from urllib.parse import parse_qsl, quote, quote_plus, unquote
 
+from polyarch.core.random_text import random_parts, random_spans
 from polyarch.own_systems.workload.formats.curl import FORM, basic
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 
@@ -37,6 +38,8 @@ class Slot(NamedTuple):
     name: str
     """That of its field or header; in a path, the segment before it."""
     value: str
+    is_piece: bool = False
+    """Whether it is a random-looking piece of a longer value or of a name."""
 
     @property
     def is_address(self) -> bool:
@@ -71,11 +74,11 @@ def placeholder(name: str) -> str:
     return f"{_OPEN}{name}{_CLOSE}"
 
 
-def slots_of(exchange: Exchange) -> list[Slot]:
+def slots_of(exchange: Exchange, *, with_pieces: bool = False) -> list[Slot]:
     """All values that a request sends."""
     found: list[Slot] = []
     rewritten(exchange, found.append)
-    return [slot for slot in dict.fromkeys(found) if slot.value]
+    return [slot for slot in dict.fromkeys(found) if slot.value and (with_pieces or not slot.is_piece)]
 
 
 def rewritten(exchange: Exchange, change: Change) -> Rewritten:
@@ -132,16 +135,41 @@ def _encoded(text: str, encode: Callable[[str], str]) -> str:
 def _value(slot: Slot, change: Change) -> str:
     """A value that is an address within the system has values of its own."""
     if (new := change(slot)) is not None:
-        return new
+        return _pieces(new, slot, change)
     found = _ADDRESS.fullmatch(slot.value)
     if found is None or not slot.is_address:
-        return _words(slot.value, change) if slot.part in ("field", "query") else slot.value
+        text = _words(slot.value, change) if slot.part in ("field", "query") else slot.value
+        return _pieces(text, slot, change)
 
     def inner(one: Slot) -> str | None:
-        return change(one._replace(part="referer") if "referer" in slot.name.lower() else one)
+        one = one._replace(part="referer") if "referer" in slot.name.lower() else one
+        new = change(one)
+        if new and new.startswith(f"{_OPEN}env:"):  # nothing will encode a variable inside this address
+            return change(one._replace(value=quote(one.value, safe="", errors="surrogateescape"))) or new
+        return new
 
     new = (found[1] or "") + _address(found[2], found[3] or "", inner)
     return new if _OPEN in new else slot.value
+
+
+def _pieces(text: str, whole: Slot, change: Change, decode: Callable[[str], str] = str) -> str:
+    """A text with changes to the random-looking pieces between its placeholders."""
+
+    def changed(literal: str) -> str:
+        kept, position = [], 0
+        for begin, end in random_spans(literal):
+            piece = whole._replace(value=decode(literal[begin:end]))
+            if piece != whole and (new := change(piece._replace(is_piece=True))):
+                kept += [literal[position:begin], new]
+                position = end
+        return "".join([*kept, literal[position:]])
+
+    return _encoded(text, changed)
+
+
+def _name(name: str, part: Part, change: Change) -> str:
+    """The name of a field, a file or a cookie may be random too."""
+    return _pieces(name, Slot(part, "name", ""), change)
 
 
 def _words(text: str, change: Change) -> str:
@@ -157,10 +185,11 @@ def _address(path: str, query: str, change: Change) -> str:
     segments, before = [], ""
     for segment in path.split("/"):
         stem = re.sub(r"\.(json|html|xml)$", "", segment)
-        new = change(Slot("path", before, unquote(stem)))
-        kept = segment.replace("{", "%7B").replace("}", "%7D")
-        segments.append(kept if new is None else _encoded(new, quote) + segment[len(stem) :])
-        before = unquote(stem) or before
+        slot = Slot("path", before, unquote(stem))
+        new = change(slot)
+        kept = stem.replace("{", "%7B").replace("}", "%7D") if new is None else _encoded(new, quote)
+        segments.append(_pieces(kept, slot, change, unquote) + segment[len(stem) :])
+        before = slot.value or before
     return "/".join(segments) + (f"?{_pairs(query, 'query', change)}" if query else "")
 
 
@@ -172,13 +201,16 @@ def _pairs(text: str, part: Part, change: Change) -> str:
     for pair in text.split("&"):
         for name, value in parse_qsl(pair, keep_blank_values=True, errors="surrogateescape"):
             new = _encoded(_value(Slot(part, name, value), change), encode)
-            pairs.append(f"{encode(name)}={new}" if "=" in pair else quote(pair, safe="%/+:,"))
+            if "=" in pair:
+                pairs.append(f"{_encoded(_name(name, part, change), encode)}={new}")
+            else:
+                pairs.append(_pieces(quote(pair, safe="%/+:,"), Slot(part, "name", ""), change, unquote))
     return "&".join(pairs)
 
 
 def _json(value: Any, name: str, change: Change) -> Any:
     if isinstance(value, dict):
-        return {key: _json(one, key, change) for key, one in value.items()}
+        return {_name(key, "field", change): _json(one, key, change) for key, one in value.items()}
     if isinstance(value, list):
         return [_json(one, name, change) for one in value]
     if type(value) is int:
@@ -189,17 +221,21 @@ def _json(value: Any, name: str, change: Change) -> Any:
 
 def _header(name: str, value: str, change: Change) -> str:
     if _CONSTANT.fullmatch(name):
-        return value
+        return value if name in ("content-type", "user-agent") else _name(value, "header", change)
     if name == "cookie":
         cookies = (pair.strip().partition("=") for pair in value.split(";"))
-        return "; ".join(f"{key}={_value(Slot('header', key, one), change)}" for key, _, one in cookies)
+        return "; ".join(
+            f"{_name(key, 'header', change)}={_value(Slot('header', key, one), change)}"
+            for key, _, one in cookies
+        )
     scheme, _, rest = value.partition(" ")
     if name != "authorization" or not rest:
         return _value(Slot("referer" if name == "referer" else "header", name, value), change)
     with contextlib.suppress(ValueError):
         if scheme.lower() == "basic":
             user, _, password = base64.b64decode(rest).decode().partition(":")
-            if (new := change(Slot("login", "password", password))) and _OPEN not in new:
+            new = change(Slot("login", "password", password))
+            if new and _OPEN not in new and not random_parts(user):
                 return basic(f"{user}:{new}")
     return f"{scheme} {_value(Slot('header', name, rest), change)}"
 
@@ -209,9 +245,12 @@ def _parts(kind: str, body: bytes, change: Change) -> Iterator[Upload]:
     for part in email.message_from_bytes(head + body, policy=email.policy.HTTP).iter_parts():
         name, content = str(part.get_param("name", "", "content-disposition")), part.get_payload(decode=True)
         content = content if isinstance(content, bytes) else b""
+        public = _braced(_name(name, "field", change))
         if filename := part.get_filename():
-            yield Upload(name, content, verbatim(filename), part.get_content_type())
+            filename = _braced(_name(filename, "field", change))
+            yield Upload(public, content, filename, part.get_content_type())
         elif filename is None and name and is_opaque(content, part.get_content_type()):
-            yield Upload(name, content, "", part.get_content_type())
+            yield Upload(public, content, "", part.get_content_type())
         elif filename is None and name:
-            yield Upload(name, _braced(_value(Slot("field", name, content.decode(errors="replace")), change)))
+            text = _value(Slot("field", name, content.decode(errors="replace")), change)
+            yield Upload(public, _braced(text))

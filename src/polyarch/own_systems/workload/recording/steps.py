@@ -5,17 +5,18 @@ from __future__ import annotations
 import base64
 import re
 import shlex
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote, unquote
+from urllib.parse import unquote
 
-from polyarch.core.redaction import MASK, is_secret
+from polyarch.core.random_text import UUID, random_parts
 from polyarch.own_systems.workload.formats.curl import FORM, Field
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.links import Link, Links, unused
 from polyarch.own_systems.workload.recording.slots import (
+    Part,
     Rewritten,
     Slot,
     Upload,
@@ -24,21 +25,19 @@ from polyarch.own_systems.workload.recording.slots import (
     rewritten,
     verbatim,
 )
-from polyarch.own_systems.workload.sending.sessions import URL_ENCODED
+from polyarch.own_systems.workload.recording.variables import Variables
 from polyarch.own_systems.workload.templates import Template
 
-UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 _ONCE = re.compile(r"idempoten|(request|correlation|transaction)[-_]?id", re.IGNORECASE)
-_TRIVIAL = re.compile(r".{0,2}|off|yes|true|false|null", re.IGNORECASE)
-_UNDECODED = re.compile(r"[\udc80-\udcff]")
-"""The bytes of a form that are not UTF-8."""
+_UNCHECKED = re.compile(r"_|(x-)?(b3|amzn|sentry|datadog)-.*|baggage|tracestate|x-trace-id")
+"""The names of values that only get past a cache, or trace a request."""
 _LONG = 70
 """Length of a request from which it gets a short name."""
 
 
 def with_unique(text: str, unique: str) -> str:
     """A text that is new in each visit, and is still an address or markup if it was one."""
-    found = re.search(r"(?<=\w)(@[\w.-]+$|\.[a-z]{2,4}$|[.!?]*</|[.!?\s]*$)", text)
+    found = re.search(r"(?<=[\w\ufdd1])(@[\w.-]+$|\.[a-z]{2,4}$|[.!?]*</|[.!?\s]*$)", text)
     at = found.start() if found else len(text)
     return f"{text[:at]}{' ' if ' ' in text[:at] else ''}{unique}{text[at:]}"
 
@@ -58,11 +57,13 @@ class Steps:
         links.privacy.remember()
         self.made_up: dict[str, str] = {}
         """What replaces the passwords of the accounts that the recording has created."""
-        self.secrets: dict[str, str] = {}
+        self.secrets = Variables(variables)
         """The values of ``{env:NAME}``, by name."""
         self.private_uploads: list[str] = []
         """The uploaded files that may hold secrets, and that Git therefore ignores."""
         self._uses = Counter(slot.value for slot in slots)
+        self._stored = set(variables.values())
+        self._parts: dict[Exchange, dict[str, set[Part]]] = {}
         self._files: dict[bytes, str] = {}
         self._names: dict[str, str] = {}
 
@@ -118,41 +119,37 @@ class Steps:
         """A value without its secrets."""
 
         def substitute(secret: str) -> str:
-            name = slot.name if secret == slot.value else "secret"
-            return self.made_up.get(secret) or self._variable(name, secret)
+            if secret in self.made_up:
+                return self.made_up[secret]
+            field = privacy.mask(slot.name) if secret == slot.value else "secret"
+            name = self.secrets.name_for(secret, field, may_be_made_up=self._is_of_the_client(slot, secret))
+            return placeholder(f"env:{name}")
 
-        return self.links.privacy.replace(slot, substitute)
+        privacy = self.links.privacy
+        if slot.value in self._stored and random_parts(slot.value):  # with its prefix, as the project has it
+            return substitute(slot.value)
+        return privacy.replace(slot, substitute)
 
-    def _variable(self, field: str, secret: str) -> str:
-        """The placeholder of a secret.  A PIN that equals a port is not named after that port."""
-        known = {**self.variables, **self.secrets}
-        prefix = "POLYARCH_"
-        if _UNDECODED.search(secret):
-            prefix, secret = URL_ENCODED, quote(secret, safe="", errors="surrogateescape")
-        name = unused(prefix + "_".join(re.findall("[A-Z]+", field.upper()) or ["SECRET"]), known)
-        for other, value in known.items():
-            if other.startswith(URL_ENCODED) != (prefix == URL_ENCODED):
-                continue
-            is_chance = value.isdigit() and not other.startswith("POLYARCH_") and not is_secret(other, value)
-            if value == secret and other.isidentifier() and not is_chance:
-                name = other
-                break
-        self.secrets[name] = secret
-        return placeholder(f"env:{name}")
+    def _is_of_the_client(self, slot: Slot, value: str) -> bool:
+        """Whether a random value seems to be an id that the client has made, so that another would do.  If
+        that is wrong, the write that has first sent it fails, and a run reports this."""
+        first = self.links.first_sent.get(value)
+        if first is None or self.links.privacy.is_named(value) or self.links.privacy.is_named(slot.value):
+            return False
+        if _ONCE.search(slot.name) or _UNCHECKED.fullmatch(slot.name):
+            return True
+        if not first.writes or first.response.status >= 400:
+            return False
+        parts = self._parts_in(first)[value]
+        return "field" in parts or ("path" in parts and first.method == "PUT")
 
-    def typed_values(self, written: Iterable[Exchange]) -> list[str]:
-        """The values that remain in these requests, each as ``name=value``, for the user to check."""
-        offered = {pair for one in self.links.slots for pair in one.fields.items()}
-        found = []
-        for one in written:
-            for slot in self.links.slots[one]:
-                if slot.part not in ("field", "query") or slot in self.links.of[one] or slot.is_address:
-                    continue
-                value = " ".join(self.links.privacy.replace(slot, lambda _: MASK).split())
-                if value != MASK and (slot.name, slot.value) not in offered and not _TRIVIAL.fullmatch(value):
-                    short = value if len(value) <= _LONG else value[:_LONG] + "…"
-                    found.append(f"{slot.name}={short}" if slot.name else short)
-        return list(dict.fromkeys(_UNDECODED.sub("?", pair) for pair in found))
+    def _parts_in(self, asked: Exchange) -> dict[str, set[Part]]:
+        """For each value of a request, the parts that send it."""
+        if asked not in self._parts:
+            self._parts[asked] = defaultdict(set)
+            for slot in self.links.privacy.slots[asked]:
+                self._parts[asked][slot.value].add(slot.part)
+        return self._parts[asked]
 
     def _line(self, one: Exchange, request: Rewritten) -> str:
         body, headers = request.body, dict(request.headers)
@@ -178,7 +175,7 @@ class Steps:
             option = "--form-string" if re.search(r'^[@<"]|;', part.content) else "-F"
             return f"{option} {shlex.quote(f'{part.name}={part.content}')}"
         if part.content not in self._files:
-            name = f"{len(self._files) + 1}-{re.sub(r'[^A-Za-z0-9.-]', '_', part.filename)[-80:]}"
+            name = f"{len(self._files) + 1}-{re.sub(r'{.*?}|[^A-Za-z0-9.-]', '_', part.filename)[-80:]}"
             self.uploads.mkdir(exist_ok=True)
             (self.uploads / name).write_bytes(part.content)
             if _is_unsearchable(part) or self.links.privacy.is_in_file(part.content):

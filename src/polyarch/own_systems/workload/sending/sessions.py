@@ -21,7 +21,7 @@ from polyarch.own_systems.workload.templates import ESCAPES
 __all__ = ["Session", "check_capture"]
 
 URL_ENCODED = "POLYARCH_URLENCODED_"
-"""Begins the name of a secret that is sent as it is stored, because it is not UTF-8."""
+"""Begins the name of a secret that is stored percent-encoded, because it has unprintable characters."""
 _NAME = re.compile(r"\{((?:env:)?\w+|U\+00[0-9A-F]{2})\}")
 _FORM = re.compile(r"[\w.%\[\]-]+=[^&\s]*(&[\w.%\[\]-]+=[^&]*)*")
 _FIELD = re.compile(rb"""<!--.*?(?:-->|\Z)|(<(?:input|meta)\s(?:"[^"]*+"|'[^']*+'|[^<>])*+>)""", re.I | re.S)
@@ -75,7 +75,7 @@ class Session:
             sent["content-type"] = kind if form[0].name else sent.get("content-type", kind)
             return Request(method, self._filled(target, quote), content, sent)
         kind = sent.get("content-type", "")
-        body = self._filled(body, quote_plus if _FORM_TYPE in kind else _in_json if "json" in kind else str)
+        body = self._filled(body, _in_form if _FORM_TYPE in kind else _in_json if "json" in kind else str)
         return Request(method, self._filled(target, quote), body.encode(), sent)
 
     def _cookies_for(self, target: str) -> list[tuple[str, str]]:
@@ -104,16 +104,21 @@ class Session:
             content = Path(one.file).read_bytes() if one.file else self._filled(one.text, str).encode()
             if not one.name:
                 return content, one.type
-            parts.append(RequestField(one.name, content, self._filled(one.filename, str) or None))
+            name = self._filled(one.name, str)
+            parts.append(RequestField(name, content, self._filled(one.filename, str) or None))
             parts[-1].make_multipart(content_type=one.type or None)
         return encode_multipart_formdata(parts)
 
     def _filled(self, text: str, escape: Callable[[str], str]) -> str:
         def value(found: re.Match[str]) -> str:
-            if found[1] in self.values:
-                is_encoded = found[1].startswith(f"env:{URL_ENCODED}")
-                return self.values[found[1]] if is_encoded else escape(self.values[found[1]])
-            return ESCAPES.get(found[0], found[0])
+            if found[1] not in self.values:
+                return ESCAPES.get(found[0], found[0])
+            text = self.values[found[1]]
+            if found[1].startswith(f"env:{URL_ENCODED}"):
+                text = unquote(text, errors="surrogateescape")
+            if escape is quote and found[1].startswith("env:POLYARCH_"):  # at most one segment of a path
+                return quote(text, safe="", errors="surrogateescape")
+            return escape(text)
 
         return _NAME.sub(value, text) if "{" in text else text
 
@@ -152,6 +157,10 @@ def _are_equal(value: str, wanted: str) -> bool:
         one, other = json.loads(value), json.loads(wanted)
         return value == wanted or (one == other and isinstance(one, bool) == isinstance(other, bool))
     return value == wanted
+
+
+def _in_form(value: str) -> str:
+    return quote_plus(value, errors="surrogateescape")
 
 
 def _in_json(value: str) -> str:

@@ -1,0 +1,10 @@
+services:
+  web:
+    image: python:3-slim
+    working_dir: /app
+    volumes: [".:/app"]
+    command: python3 app.py
+    ports: ["127.0.0.1:8000:8000"]
+    depends_on: [store]
+  store:
+    image: redis:7
