@@ -263,6 +263,7 @@ def _without_ids(target: str, journey: Journey | None = None) -> str:
 
     # Ids go first: a replay knows more secrets than a recording does at this point, and needs the same name.
     path, _, query = target.partition("?")
+    path = "/".join("*" if random_parts(part) else part for part in path.split("/"))
     label = redacted_setting(masked(path))
     for name, value in parse_qsl(query)[:1]:
         field = redacted(f"?{name}={quote_plus(masked(value), '/*')}")
@@ -280,4 +281,4 @@ def _is_a_long_word(text: str) -> bool:
 def _is_id(text: str) -> bool:
     if _SMALL_ID.fullmatch(text) or _is_a_long_word(text):
         return False
-    return without_values(text) != text or bool(_RANDOM_LETTERS.search(text) or random_parts(text))
+    return without_values(text) != text or bool(_RANDOM_LETTERS.search(text))
