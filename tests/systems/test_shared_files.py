@@ -91,3 +91,10 @@ def test_a_journey_with_ids_of_the_client_works_without_its_variables():
     polyarch(1, "break", "--on=local", "--json=record.json")
     Path(".polyarch/secrets.env").unlink()
     assert "made-up ids replace" in polyarch(0, "break", "--on=local", "--baseline=record.json")
+
+
+def test_init_names_an_id_that_the_application_knows():
+    send(post({"product": "3b241101-e2bb-4255-8caf-4136c566a962"}, target="/orders"))
+    printed = polyarch(0, "init", "compose.yaml", "--on=local", TESTS)
+    assert "On other machines, set POLYARCH_PRODUCT" in " ".join(printed.split())
+    assert "POLYARCH_ANY_" not in Path("polyarch.yaml").read_text()

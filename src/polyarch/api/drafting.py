@@ -121,6 +121,8 @@ class _Drafter:
             self._record()
         journey = showing.journey(self.scratch / self._new_folder(UPLOADS))
         replayed = None if self.unsafe else self._replay_with_made_up_passwords(journey)
+        if replayed is not None:
+            self._try_made_up_ids(journey, replayed)
         settings, writers = dict[str, Any](journey=journey.steps), [journey.writer]
         if replayed is None:
             drafted.notes.append(f"The journey was not replayed, and has no visits: {self.unsafe}. {RESEND}")
@@ -165,10 +167,19 @@ class _Drafter:
         made_up.clear()
         return None if replayed is None else self._replay_journey(journey)
 
-    def _replay_journey(self, journey: WrittenJourney) -> Replayed | None:
+    def _try_made_up_ids(self, journey: WrittenJourney, recorded: Replayed) -> None:
+        """Variables stay optional only if the journey works as well without them."""
+        if any(map(made_up_value, journey.writer.secrets)):
+            replayed = self._replay_journey(journey, makes_up_ids=True)
+            if replayed is None or replayed.failed.keys() - recorded.failed.keys():
+                journey.writer.secrets.require_all()
+
+    def _replay_journey(self, journey: WrittenJourney, *, makes_up_ids: bool = False) -> Replayed | None:
         """None if that is unsafe, or needs a host outside the run."""
         script, resends = self.job.journey_of(journey.steps, self.scratch), self.showing.resends
         secrets = {f"env:{name}": value for name, value in journey.writer.secrets.items()}
+        if makes_up_ids:
+            secrets |= {f"env:{name}": new for name in journey.writer.secrets if (new := made_up_value(name))}
         try:
             with fresh_copy(self.question, Source(journey=script, resends=resends), Scope()) as copy:
                 sandbox = copy.subject.sandbox

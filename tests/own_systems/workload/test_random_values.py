@@ -161,3 +161,11 @@ def test_thousands_of_ids_get_their_own_variables(tmp_path):
     (step,) = written(tmp_path, post({"ids": ids}))
     assert json.loads(sent(step, tmp_path).body) == {"ids": ids}
     assert redacted_log(" ".join(ids)).split() == ["***"] * len(ids)
+
+
+def test_a_random_value_in_a_message_to_a_broker_is_not_written(tmp_path):
+    commands = [["XADD", "grants", "*", {"grant": KEY}], ["LPUSH", f"inbox:{ID}", json.dumps({"a": KEY})]]
+    message = Exchange("REDIS", "/xadd/grants", {}, json.dumps(commands).encode(), Response(200), "store")
+    (step,) = written(tmp_path, message)
+    assert not leaked(KEY, str(step)) + leaked(ID, str(step))
+    assert json.loads(sent(step, tmp_path).body) == commands

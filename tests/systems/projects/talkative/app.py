@@ -1,6 +1,7 @@
 """Logs every request in full.  A door counts its visits under its password and a grant, with a race."""
 
 import json
+import os
 import socket
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -26,6 +27,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         print("got", self.path, dict(self.headers), body, flush=True)
+        if self.path == "/orders" and json.loads(body)["product"] != os.environ["PRODUCT"]:
+            return self.send_error(404)
         if self.path.startswith("/doors"):
             given = json.loads(body)
             print("opened with", given["password"], flush=True)
@@ -33,7 +36,7 @@ class Handler(BaseHTTPRequestHandler):
             redis("SET", key, str(int(redis("GET", key)) + 5))
         else:
             redis("SET", "latest", body.decode() + self.path)
-        self.answer(b"")
+        return self.answer(b"")
 
 
 ThreadingHTTPServer(("", 8000), Handler).serve_forever()

@@ -31,6 +31,8 @@ from polyarch.own_systems.workload.templates import Template
 _ONCE = re.compile(r"idempoten|(request|correlation|transaction)[-_]?id", re.IGNORECASE)
 _UNCHECKED = re.compile(r"_|(x-)?(b3|amzn|sentry|datadog)-.*|baggage|tracestate|x-trace-id")
 """The names of values that only get past a cache, or trace a request."""
+_COMPUTED = re.compile(r"(?i)hash|checksum|digest|sha\d|version")
+"""The names of values that the application can check."""
 _LONG = 70
 """Length of a request from which it gets a short name."""
 
@@ -138,7 +140,7 @@ class Steps:
             return False
         if _ONCE.search(slot.name) or _UNCHECKED.fullmatch(slot.name):
             return True
-        if not first.writes or first.response.status >= 400:
+        if not first.writes or first.response.status >= 400 or _COMPUTED.search(slot.name):
             return False
         parts = self._parts_in(first)[value]
         return "field" in parts or ("path" in parts and first.method == "PUT")
