@@ -52,6 +52,6 @@ def check_break_and_replay(markers, host, **options):
 
     repeated = pa.replay(".polyarch/race-guests.json")
     assert repeated.exit_code == 1
-    assert f"calls to {host} (for web) were stopped" in " ".join(repeated.remarks)
+    assert f"attempts to reach {host} (for web) were stopped" in " ".join(repeated.remarks)
     assert markers == OWN_USE
     return found

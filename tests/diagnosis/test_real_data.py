@@ -1,4 +1,4 @@
-"""Which copies are sealed, and what is kept back where a seal would not hold."""
+"""When the seal is lifted, and what is kept back where it would not hold."""
 
 import asyncio
 import json
@@ -8,13 +8,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 import polyarch as pa
-from polyarch.api.writes import WriteTests
 from polyarch.diagnosis.aims import Call
 from polyarch.diagnosis.journeys.playing import Playing
-from polyarch.diagnosis.journeys.safety import protect_real_data
+from polyarch.diagnosis.journeys.safety import lift_the_seal, protect_real_data
 from polyarch.diagnosis.observation import Answer, Observation, Timed
 from polyarch.diagnosis.runner.stopped import StoppedCalls
-from polyarch.diagnosis.scope import Scope
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.own_systems.description import Description, Service
@@ -36,20 +34,38 @@ def sandbox(mode="namespaces", **fields):
     return SimpleNamespace(mode=mode, description=description)
 
 
-def protected(box, shared=(), has_own_visits=False):
+def protected(box, shared=()):
     """A write to ``db`` after the end of the user's own use, and whether the sandbox was sealed."""
     visitor = Mock(subject=Mock(sandbox=box, operations=AsyncMock()))
     visitor.changes.shared, visitor.context.feeds = shared, ("db",)
     seen = Observation(changes=(Change("db", "orders", "row", "1", None, "{}"),))
     write = Mock(seen=seen, route=Mock(visitor=visitor), is_unsafe=False, is_read=False, untested="")
-    asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[write]), has_own_visits=has_own_visits))
+    asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[write])))
     return write, visitor.subject.operations.seal.called
 
 
-@pytest.mark.parametrize("has_own_visits", [False, True])
-def test_a_write_is_repeated_only_behind_the_seal(has_own_visits):
-    write, is_sealed = protected(sandbox(outside=OUTSIDE), has_own_visits=has_own_visits)
-    assert (write.is_unsafe, is_sealed) == (has_own_visits, not has_own_visits)
+@pytest.mark.parametrize("resend", [False, True])
+def test_a_write_is_repeated_behind_the_seal_unless_it_is_resent(resend):
+    write, is_sealed = protected(sandbox(outside=OUTSIDE, resend=resend))
+    assert (write.is_unsafe, is_sealed) == (False, not resend)
+
+
+def test_the_seal_stays_for_processes_that_may_be_waiting_to_migrate(monkeypatch):
+    monkeypatch.setattr("polyarch.diagnosis.journeys.safety._RETRY_SECONDS", 0)
+    box = sandbox(outside=OUTSIDE)
+    box.outside_hosts = AsyncMock(
+        side_effect=[
+            [OutsideHost(name="ledger.test", process=process, stopped=count) for process, count in counts]
+            for counts in ([("web-0", 1), ("retries-0", 1)], [("web-0", 1), ("retries-0", 2)])
+        ]
+    )
+    ports = {"web-0": (80,), "retries-0": (80,), "worker-0": (), "sleeps-0": ()}
+    programs = {process: Mock(running=True, started=Mock(ports=own)) for process, own in ports.items()}
+    programs["spare-1"] = Mock(running=False)
+    connections = AsyncMock(return_value=[Mock(source="worker-0")])
+    subject = Mock(sandbox=box, operations=AsyncMock(), programs=programs, connections=connections)
+    asyncio.run(lift_the_seal(subject, print))
+    subject.operations.unseal.assert_called_once_with(["web-0", "worker-0"])
 
 
 @pytest.mark.parametrize(("fields", "reason"), LEAKY)
@@ -66,7 +82,7 @@ def test_a_page_that_needs_a_sealed_host_is_no_evidence_of_harm(callee):
     call = Timed(Call("GET /rates", "web", callee, "GET rates"), 0.1, 0.2)
     seen = Observation(answers=(Answer("GET /rates", "accepted", "200", 0.3),), calls=(call,))
     page = Mock(seen=seen, is_read=True, untested="")
-    asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[page]), has_own_visits=False))
+    asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[page])))
     assert bool(page.untested) == (callee == "ledger.test")
 
 
@@ -78,7 +94,7 @@ def test_a_write_to_shared_data_is_not_sent_again():
 @pytest.mark.parametrize(("fields", "reason"), LEAKY)
 def test_a_saved_journey_is_not_played_where_programs_can_pass_the_wires(fields, reason, tmp_path):
     watcher = Mock(doors={})
-    watcher.visitor.subject = Mock(sandbox=sandbox(**fields), system=Mock(sealed=True), job=Mock(secrets={}))
+    watcher.visitor.subject = Mock(sandbox=sandbox(**fields), job=Mock(secrets={}))
     playing = Playing(watcher, 0, print)
     asyncio.run(playing.journey(Script(steps=(step_of({"ask": "POST /orders"}, set(), tmp_path),))))
     assert reason in playing.problems()["POST /orders"]
@@ -87,7 +103,7 @@ def test_a_saved_journey_is_not_played_where_programs_can_pass_the_wires(fields,
 
 def test_a_sealed_copy_does_not_start_where_programs_can_pass_the_wires(tmp_path, monkeypatch):
     monkeypatch.setattr("polyarch.own_systems.sandbox.engine.containers.Containers.open", AsyncMock())
-    fields = {"outside": OUTSIDE, "sealed": True, "logs": str(tmp_path)}
+    fields = {"outside": OUTSIDE, "logs": str(tmp_path)}
     with pytest.raises(ComponentError, match=r"ledger\.test:80, because its programs .* --resend"):
         PortsLaboratory.make_places(Mock(description=sandbox(**fields).description))
     with pytest.raises(ComponentError, match=r"ledger\.test:80, because its containers .* --resend"):
@@ -130,37 +146,21 @@ def project(folder, settings):
     return str(folder / "compose.yaml")
 
 
-@pytest.mark.parametrize(
-    ("settings", "showing", "resends", "is_sealed"),
-    [
-        (VISITS, None, False, False),
-        (VISITS, Mock(), False, True),
-        (VISITS | JOURNEY, None, False, True),
-        (VISITS | JOURNEY, None, True, False),
-    ],
-)
-def test_a_load_beside_a_recording_is_sealed_with_its_copies(tmp_path, settings, showing, resends, is_sealed):
-    question = resolve.question(project(tmp_path, settings), None, Conditions(on="local"), {})
-    system = WriteTests(showing).for_a_load(question, Scope(), resends=resends).architecture
-    assert system.description.sealed == system.with_values(logs="copy").description.sealed == is_sealed
+@pytest.mark.parametrize("resend", [False, True])
+def test_further_copies_are_sealed_like_the_first(tmp_path, resend):
+    system = resolve.question(project(tmp_path, VISITS), None, Conditions(on="local"), {"resend": resend})
+    copy = system.architecture.with_values(logs="copy")
+    assert system.architecture.description.sealed == copy.description.sealed == (not resend)
 
 
 @pytest.mark.local
-@pytest.mark.parametrize(
-    ("settings", "was_sealed", "resend", "is_sealed"),
-    [
-        (VISITS, False, False, False),
-        (VISITS, True, False, True),
-        (VISITS | JOURNEY, False, False, True),
-        ({}, False, False, True),
-        (VISITS | JOURNEY, True, True, False),
-    ],
-)
-def test_the_replay_of_a_load_is_sealed(tmp_path, monkeypatch, settings, was_sealed, resend, is_sealed):
+@pytest.mark.parametrize("settings", [VISITS, JOURNEY])
+@pytest.mark.parametrize("resend", [False, True])
+def test_no_saved_finding_lifts_the_seal(tmp_path, monkeypatch, settings, resend):
     monkeypatch.setattr("polyarch.api.repeating.diagnose", diagnose := Mock(side_effect=pa.BadUse("enough")))
     saved = {"polyarch": "finding 1", "system": "", "on": "local", "kind": "down", "fault": "crash"}
-    saved |= {"request": "", "parts": ["web"], "rewinds": False, "sealed": was_sealed}
+    saved |= {"request": "", "parts": ["web"], "rewinds": False, "sealed": False}
     (file := tmp_path / "down.json").write_text(json.dumps(saved))
     with pytest.raises(pa.BadUse, match="enough"):
         pa.replay(file, project(tmp_path, settings), resend=resend)
-    assert diagnose.call_args.args[0].architecture.description.sealed == is_sealed
+    assert diagnose.call_args.args[0].architecture.description.sealed == (not resend)

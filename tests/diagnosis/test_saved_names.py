@@ -28,7 +28,7 @@ def commands(request, tmp_path, monkeypatch):
     """Each run begins in a fresh checkout, as in a CI."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    description = SimpleNamespace(root=str(tmp_path), sealed=False)
+    description = SimpleNamespace(root=str(tmp_path))
     system = SimpleNamespace(description=description, file="compose.yaml", front="", values={})
     question = SimpleNamespace(architecture=system, job=SimpleNamespace(values={}), runtime="local")
 

@@ -47,7 +47,7 @@ def system(request, tmp_path_factory):
             patch.setattr(hub_client, "PROBE", "unreachable")
             patch.setattr(hub_client, "HUB", (*hub_client.HUB[:-1], WITHOUT_NFT_SOCKET + hub_client.HUB[-1]))
         file = project(tmp_path_factory.mktemp("project"), polyarch_yaml=f"outside: ['{external}']")
-        with Running(file, engine=request.param != "local") as running:
+        with Running(file, engine=request.param != "local", resend=True) as running:
             running.external = external
             yield running
         server.shutdown()

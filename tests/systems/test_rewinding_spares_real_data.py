@@ -45,7 +45,8 @@ def test_a_port_that_leads_to_an_outside_server(tmp_path, mode):
     command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
     with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.DEVNULL) as real:
         try:
-            with running(tmp_path, services, mode, outside=(f"127.0.0.1:{port}",), allow="network") as system:
+            outside = (f"127.0.0.1:{port}",)
+            with running(tmp_path, services, mode, outside=outside, allow="network", resend=True) as system:
                 check_markers(system, FORWARDED)
         finally:
             real.kill()

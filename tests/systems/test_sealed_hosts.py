@@ -1,4 +1,4 @@
-"""After the user's own use, nothing reaches a host under ``outside``."""
+"""Only the user's own use reaches a host under ``outside``."""
 
 import socket
 from pathlib import Path
@@ -35,18 +35,21 @@ def test_no_experiment_load_or_replay_reaches_the_host(markers):
 def test_a_saved_journey_is_sealed_from_the_start_unless_it_is_resent(markers, monkeypatch):
     monkeypatch.setenv("AT_START", "1")
     add_setting("journey: [POST /licences]")
-    with pytest.raises(SessionError, match=f"calls to {HOST} .* --resend"):
+    with pytest.raises(SessionError, match=f"attempts to reach {HOST} .* stand-in .* --resend"):
         pa.break_(on="local")
     assert markers == []
     pa.break_(on="local", resend=True, fault_kinds="race")
     assert markers[:3] == ["start", "licence", "licence"]
 
 
-def test_hand_written_visits_reach_the_host_and_their_setup_does_so_once(markers):
+def test_written_visits_and_their_setup_need_resend(markers):
     add_setting("setup: [POST /licences]\nvisits: {buy: [GET /rates, POST /guests]}")
-    found = pa.break_(on="local", fault_kinds="race")
+    with pytest.raises(SessionError, match=f"setup: .* attempts to reach {HOST} .* --resend"):
+        pa.break_(on="local", fault_kinds="race")
+    assert markers == []
+    found = pa.break_(on="local", fault_kinds="race", resend=True)
     assert found.verdict("POST /guests", "race") == "found", found.text()
-    assert markers.count("licence") == 1
+    assert markers[0] == "licence"
 
 
 def test_init_keeps_a_journey_that_needs_the_host(markers):

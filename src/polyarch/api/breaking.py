@@ -57,7 +57,7 @@ def break_(
     ``since`` asks whether the working tree can be rolled out while an old version runs: a Git revision, a
     folder or a Compose file.  ``moves`` then has the stages of that upgrade.
 
-    After your own use, nothing reaches the hosts under ``outside`` unless you pass ``resend``.  ``all`` adds
+    Only your own use reaches the hosts under ``outside``, unless you pass ``resend``.  ``all`` adds
     the outages and events of ``run``, which also explains the other keywords.  ``confirmed`` is called with
     each finding as soon as it has been repeated.
 
@@ -73,6 +73,8 @@ def break_(
     from polyarch.diagnosis.baseline import expectations
 
     check_use(browse, tests, on, parameters)
+    if resend:
+        parameters["resend"] = resend
     if as_ is not None and not "".join(as_).strip(", "):
         raise BadUse("--as takes architectures such as replicas,cdn, or all")
     if as_ and (all or fault_kinds or call):
@@ -89,7 +91,7 @@ def break_(
     asked = Examination(
         quick=quick or not (all or fault_kinds or call), parts=parts, fault_kinds=fault_kinds, call=call,
         time_limit=time_limit, traffic=None, baseline=baseline, fix=False, save_fix=None, junit=junit,
-        summary=summary, sarif=sarif, workers=workers, resend=resend, fail_on=fail_on, moves=as_ or (),
+        summary=summary, sarif=sarif, workers=workers, fail_on=fail_on, moves=as_ or (),
     )  # fmt: skip
 
     def work(chosen: dict[str, Any]) -> Diagnosis:
@@ -102,7 +104,7 @@ def break_(
         if not all and (of_a_load := [one for one in others if one not in of_findings]):
             raise BadUse(f"--expect {of_a_load[0]} is about a load, so it requires --all")
         shown = tests or (until_enter if browse is True else browse)
-        showing = Showing(question, shown, "--tests", resends=resend) if shown else None
+        showing = Showing(question, shown, "--tests") if shown else None
         writes = WriteTests(showing, confirmed, only=not all)
 
         def examined(tell: Progress | None) -> Diagnosis:

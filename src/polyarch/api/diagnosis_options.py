@@ -32,7 +32,6 @@ class DiagnosisOptions:
     sarif: str | Path | None = None
     moves: str | Sequence[str] = ()
     older: Older | None = None
-    resend: bool = False
     fail_on: Literal["error", "warning"] | None = None
 
     def refuse(self) -> None:

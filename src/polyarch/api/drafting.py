@@ -20,7 +20,7 @@ from polyarch.core.control import Experimenter
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import is_secret
 from polyarch.diagnosis.journeys.examination import Source, fresh_copy
-from polyarch.diagnosis.journeys.safety import RESEND, sealed, why_kept_back
+from polyarch.diagnosis.journeys.safety import SEND_AGAIN, why_kept_back
 from polyarch.diagnosis.load.first_aid import MIGRATE
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.subject import Subject
@@ -30,7 +30,7 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.settings import FILE, read_settings
-from polyarch.own_systems.stand_ins.records import about_the_seal
+from polyarch.own_systems.stand_ins.records import about_the_seal, is_about_the_seal
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.recording.attempts import Attempts
@@ -86,7 +86,6 @@ def draft_from_use(
     on: str | None,
     parameters: Mapping[str, Any],
     progress: Callable[[str, float, float | None], None],
-    resends: bool = False,
 ) -> Drafted:
     """Write settings that repeat what is ``shown``: by a command, in a HAR file, or in a browser."""
     system, file = files_of_a_draft(system, output)
@@ -98,7 +97,7 @@ def draft_from_use(
             _ = cast("Requests", question.job).secrets
             recorded = exchanges_in(shown) if isinstance(shown, Path) else []
         question.progress = progress
-        showing = Showing(question, "" if isinstance(shown, Path) else shown, "--tests", resends=resends)
+        showing = Showing(question, "" if isinstance(shown, Path) else shown, "--tests")
         showing.exchanges = recorded
         with tempfile.TemporaryDirectory() as folder, showing.kept_if_interrupted():
             drafter = _Drafter(showing, Drafted(system, file), Path(folder))
@@ -113,7 +112,7 @@ class _Drafter:
         self.showing, self.question, self.drafted, self.scratch = showing, showing.question, drafted, scratch
         self.project, self.job = drafted.system.parent, cast("Requests", showing.question.job)
         self.unsafe = ""
-        """Why no request is sent again."""
+        """Why no request is sent again, and what to do about it."""
 
     def run(self) -> None:
         drafted, showing = self.drafted, self.showing
@@ -125,7 +124,7 @@ class _Drafter:
             self._try_made_up_ids(journey, replayed)
         settings, writers = dict[str, Any](journey=journey.steps), [journey.writer]
         if replayed is None:
-            drafted.notes.append(f"The journey was not replayed, and has no visits: {self.unsafe}. {RESEND}")
+            drafted.notes.append(f"The journey was not replayed, and has no visits: {self.unsafe}")
             drafted.is_unchecked = True
         else:
             drafted.replayed.append(replayed)
@@ -144,10 +143,10 @@ class _Drafter:
 
     def _record(self) -> None:
         showing = self.showing
-        with fresh_copy(self.question, Source(people=showing, resends=showing.resends), Scope()) as copy:
+        with fresh_copy(self.question, Source(people=showing, lifts_the_seal=True), Scope()) as copy:
             copy.show()
         self.unsafe = next(
-            (f"for {one.name}, {one.untested}" for one in copy.journey.shown if one.is_unsafe), ""
+            (f"for {one.name}, {one.untested}. {one.cure}" for one in copy.journey.shown if one.is_unsafe), ""
         )
         self.drafted.notes, self.drafted.error = showing.notes, showing.error
 
@@ -176,25 +175,25 @@ class _Drafter:
 
     def _replay_journey(self, journey: WrittenJourney, *, makes_up_ids: bool = False) -> Replayed | None:
         """None if that is unsafe, or needs a host outside the run."""
-        script, resends = self.job.journey_of(journey.steps, self.scratch), self.showing.resends
+        script = self.job.journey_of(journey.steps, self.scratch)
         secrets = {f"env:{name}": value for name, value in journey.writer.secrets.items()}
         if makes_up_ids:
             secrets |= {f"env:{name}": new for name in journey.writer.secrets if (new := made_up_value(name))}
         try:
-            with fresh_copy(self.question, Source(journey=script, resends=resends), Scope()) as copy:
+            with fresh_copy(self.question, Source(journey=script), Scope()) as copy:
                 sandbox = copy.subject.sandbox
-                if not resends and (why := why_kept_back(sandbox)):
-                    self.unsafe = why
+                if why := why_kept_back(sandbox):
+                    self.unsafe = f"{why}. {SEND_AGAIN}"
                     return None
                 copy.playing.player.setup.values |= secrets
                 copy.show()
                 stopped = about_the_seal(copy.subject.wait(sandbox.outside_hosts))
         except SessionError as error:
-            if RESEND not in str(error):
+            if not is_about_the_seal(str(error)):
                 raise
             stopped = str(error)
         if stopped:
-            self.unsafe = stopped.partition(f". {RESEND}")[0]
+            self.unsafe = stopped
             return None
         mask = journey.writer.links.privacy.mask
         played = [
@@ -212,8 +211,7 @@ class _Drafter:
     @contextlib.contextmanager
     def _copy(self) -> Iterator[tuple[Trial, Subject]]:
         """A fresh copy of the system, after the setup that its settings have already."""
-        question = dataclasses.replace(self.question) if self.showing.resends else sealed(self.question)
-        with contextlib.closing(Trial(question)) as trial:
+        with contextlib.closing(Trial(dataclasses.replace(self.question))) as trial:
             yield trial, Subject(trial)
 
     def _rehearse(self, recorded: list[Exchange], of_the_journey: Steps) -> Rehearsal:

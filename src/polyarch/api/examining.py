@@ -143,23 +143,24 @@ class Examination(DiagnosisOptions):
         """Diagnose the system.  ``targets``: for its steady load."""
         scope, began = self._scope(question), time.monotonic()
         is_named = not getattr(question.job, "is_guessed", True)
-        loaded = writes.for_a_load(question, scope, resends=self.resend)
 
         def under_load(rest: Scope) -> Diagnosis:
             job = cast("Requests", question.job)
             may_write = not rest.traffic and (job.is_guessed or any(map(names_a_write, job.scripts)))
-            asked = with_hooks(loaded) if may_write else dataclasses.replace(loaded)
+            asked = with_hooks(question) if may_write else dataclasses.replace(question)
             return in_words(
                 lambda: diagnose(asked, early=early, scope=rest),
-                lambda one: with_saved_findings(one, loaded, writes.steps if job.follows_the_journey else ()),
+                lambda one: with_saved_findings(
+                    one, question, writes.steps if job.follows_the_journey else ()
+                ),
             )
 
         def measure() -> Diagnosis:
-            found = writes.diagnose(question, scope, under_load, resends=self.resend)
+            found = writes.diagnose(question, scope, under_load)
             if not self.fix and not self.save_fix:
                 return found
             left = dataclasses.replace(scope, seconds=scope.seconds - (time.monotonic() - began))
-            return self._with_fix(found, loaded, left)
+            return self._with_fix(found, question, left)
 
         def completed(found: Diagnosis) -> Diagnosis:
             ignored = ignored_in(cast("OwnSystem", question.architecture).description)

@@ -113,6 +113,8 @@ def plan(
     """The user shows the application once, so its copy keeps running during the search."""
     own = {k: v for k, v in parameters.items() if k in _OF_THE_SYSTEM}
     others = {name: value for name, value in parameters.items() if name not in own}
+    if use.resend:
+        own["resend"] = use.resend
     with resolve.one_line():
         logged = Counter(f"{line.method} {line.target}" for _, line in (arrivals(use.mix) if use.mix else ()))
     if use.mix and not logged:
@@ -127,8 +129,8 @@ def plan(
         shown = use.tests or (until_enter if use.browse is True else use.browse)
         if not (shown or journey) and job.is_guessed:
             raise BadUse("choose needs one use of your application: add --browse or --tests COMMAND")
-        showing = Showing(question, shown, "--tests", resends=use.resend) if shown else None
-        source = Source(people=showing, journey=journey, resends=use.resend)
+        showing = Showing(question, shown, "--tests") if shown else None
+        source = Source(people=showing, journey=journey)
 
         def planned(tell: Progress | None) -> Choice:
             with shown_copy(reporting([question], tell)[0], source, Scope(moves=[ALL], quick=True)) as copy:

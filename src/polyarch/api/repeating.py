@@ -21,7 +21,6 @@ from polyarch.diagnosis.gate import gated
 from polyarch.diagnosis.invariants import CAUSE as INVARIANT
 from polyarch.diagnosis.journeys.examination import Source
 from polyarch.diagnosis.journeys.locating import with_hooks
-from polyarch.diagnosis.journeys.safety import sealed
 from polyarch.diagnosis.journeys.saved import SavedFinding, read_finding
 from polyarch.diagnosis.moves.move import all_moves
 from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
@@ -51,7 +50,6 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
     """Make the experiment of a finding again.  ``own``: the system, if it is elsewhere."""
     saved, target = _opened(given, own)
     parameters = {"on": saved.on, "front": saved.front, **saved.options, **parameters}
-    resends = str(parameters.pop("resend", "")).lower() == "true"
     since = parameters.pop("since", None)
     if (saved.move in STAGES) != (since is not None):
         raise BadUse("--since must name the old version for a finding about an upgrade, and only for that")
@@ -76,13 +74,10 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
             secrets_for([repr(journey)], root)
             ignored[:] = ignored_in(cast("OwnSystem", question.architecture).description)
         if saved.rewinds:
-            source = Source(journey=None if job.ask else journey, resends=resends)
+            source = Source(journey=None if job.ask else journey)
             with old_version_of(question, None if since is None else str(since)) as older:
                 whole = dataclasses.replace(scope, older=older)
                 return examination_for(whole)(question, source, whole)
-        is_hand_written = job.ask or scope.traffic or not (journey or job.is_guessed)
-        if not resends and (saved.sealed or not is_hand_written):
-            question = sealed(question)
         job.repeat_under_load(None if scope.traffic else journey)
         return diagnose(question if saved.parts else with_hooks(question), scope=scope)
 

@@ -74,7 +74,6 @@ def run(
     junit: str | Path | None = None,
     summary: str | Path | None = None,
     sarif: str | Path | None = None,
-    resend: bool = False,
     expect: str | Sequence[str] = (),
     progress: Progress | None = None,
     early: Callable[[Costs], None] | None = None,
@@ -118,7 +117,7 @@ def run(
         diagnosing = DiagnosisOptions(
             quick=quick, parts=parts, fault_kinds=fault_kinds, time_limit=time_limit, traffic=traffic,
             baseline=baseline, fix=fix, save_fix=save_fix, junit=junit, summary=summary, call=call,
-            workers=workers, sarif=sarif, resend=resend, fail_on=fail_on,
+            workers=workers, sarif=sarif, fail_on=fail_on,
         )  # fmt: skip
         question = resolve.question(architecture, job, conditions, parameters)
         check_file("--record", record)

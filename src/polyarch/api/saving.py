@@ -101,7 +101,7 @@ class _Saver:
             service=one.service, part=one.part, request=redacted(one.request), other=redacted(one.other),
             parts=() if one.call or one.move else parts_of(one), move=one.move,
             quick=self.found.quick, front=self.system.front, rewinds=self.found.only_writes,
-            journey=self.journey, sealed=self.system.description.sealed,
+            journey=self.journey,
             damage=tuple(map(redacted, one.damage)),
         )  # fmt: skip
 
@@ -110,7 +110,7 @@ class _Saver:
         path = "" if self.program else os.path.abspath(self.system.file)
         saved = replace(saved, system=path, options=kept, quick=saved.quick and not saved.parts)
         system = path or (str(self.project), redacted(self.program))
-        how = saved.on, saved.front, saved.parts, saved.quick, saved.rewinds, saved.sealed
+        how = saved.on, saved.front, saved.parts, saved.quick, saved.rewinds
         name = file_name(finding, system, sorted(kept.items()), how)
         file = cached_finding(name)
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -16,7 +16,7 @@ from typing import Any, cast
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import redacted_data
 from polyarch.diagnosis.journeys.published import published_ports
-from polyarch.diagnosis.journeys.safety import RESEND, unseen_way_out
+from polyarch.diagnosis.journeys.safety import SEND_AGAIN, why_kept_back
 from polyarch.diagnosis.journeys.selection import is_lasting_write, work_of
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.journeys.watching import Watcher
@@ -106,9 +106,9 @@ async def _open_ports(watcher: Watcher, ports: Ports) -> dict[str, str]:
 class Showing:
     """One use of a system."""
 
-    def __init__(self, question: Question, shown: str | Browse, option: str, *, resends: bool) -> None:
+    def __init__(self, question: Question, shown: str | Browse, option: str) -> None:
         """``shown``: by a command, or in a browser.  ``option``: the one that has named the command."""
-        self.question, self.shown, self.option, self.resends = question, shown, option, resends
+        self.question, self.shown, self.option = question, shown, option
         self.project = Path(cast("OwnSystem", question.architecture).description.root)
         self.exchanges: list[Exchange] = []
         self.notes: list[str] = []
@@ -130,8 +130,8 @@ class Showing:
             for name, place in places.items()
             if place
         }
-        if not self.resends and (way := unseen_way_out(subject.sandbox)):
-            say(f"no request will be sent to the application again, because {way}. {RESEND}")
+        if why := why_kept_back(subject.sandbox):
+            say(f"no request will be sent again, because {why}. {SEND_AGAIN}")
         await watcher.finish()
         await watcher.until_ready()
         relay, before = Relay(doors, watcher.relayed), await logs_of(subject)

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 R = TypeVar("R", bound="StoreCheck | StoreReplay | SystemCheck")
 
 _RUNS = 5
-_OF_SANDBOXES = ("allow", "overrides", "logs")
+_OF_SANDBOXES = ("allow", "overrides", "logs", "resend")
 _OF_REQUESTS = ("ask", "audit", "front", "rate")
 """The options that make ``check`` send users' requests."""
 

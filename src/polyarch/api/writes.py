@@ -17,13 +17,13 @@ from polyarch.api.wording import in_words
 from polyarch.diagnosis.aims import AT_A_CALL
 from polyarch.diagnosis.journeys.examination import Source, examine_writes, fresh_copy
 from polyarch.diagnosis.journeys.results import joined
-from polyarch.diagnosis.journeys.safety import RESEND, sealed
 from polyarch.diagnosis.moves.examination import examine_moves
 from polyarch.diagnosis.record import Diagnosis, Finding
 from polyarch.diagnosis.runner.learning import Request, name_of, names_a_write
 from polyarch.diagnosis.scope import Scope
 from polyarch.diagnosis.versions.examination import examine_versions
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.stand_ins.records import is_about_the_seal
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.secrets import private_folder
 from polyarch.own_systems.workload.visits import SETUP
@@ -47,19 +47,13 @@ class WriteTests:
         """The saved journey, if people have shown one."""
         return self.showing.steps if self.showing else []
 
-    def for_a_load(self, question: Question, scope: Scope, *, resends: bool) -> Question:
-        """Beside a journey, the load is sealed too, since ``init`` drafts visits from the same recording."""
-        job = cast("Requests", question.job)
-        is_recorded = self.showing or (job.journey and not job.ask and not scope.traffic)
-        return sealed(question) if is_recorded and not resends else question
-
     def diagnose(
-        self, question: Question, scope: Scope, under_load: Callable[[Scope], Diagnosis], *, resends: bool
+        self, question: Question, scope: Scope, under_load: Callable[[Scope], Diagnosis]
     ) -> Diagnosis:
         """A journey gets a copy of its own, since rewinding may leave programs with wrong memories."""
         job = cast("Requests", question.job)
         source = Source(
-            people=self.showing, journey=None if job.ask else job.journey, resends=resends,
+            people=self.showing, journey=None if job.ask else job.journey, lifts_the_seal=scope.older is None,
             announce=self.confirmed or (lambda _: None),
         )  # fmt: skip
         if self.only:
@@ -84,7 +78,7 @@ class WriteTests:
             try:
                 return in_words(lambda: under_load(others), lambda whole: joined(whole, writes))
             except SessionError as error:
-                if RESEND not in str(error):
+                if not is_about_the_seal(str(error)):
                     raise
                 return replace(writes, undecided=(*writes.undecided, f"no outage was tested: {error}"))
         has_a_setup, whole = names_a_write(job.setup), under_load(scope)

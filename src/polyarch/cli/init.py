@@ -72,12 +72,11 @@ def init_(
     from polyarch.api.drafting import draft_from_use
     from polyarch.api.showing import until_enter
 
-    parameters = {name: value for name, value in (("front", front), ("allow", allow)) if value}
+    given = {"front": front, "allow": allow, "resend": resend}
+    parameters = {name: value for name, value in given.items() if value}
     with progress(quiet=False) as tell:
         shown = traffic or ask or until_enter
-        drafted = draft_from_use(
-            system, output, shown, on=on, parameters=parameters, progress=tell, resends=resend
-        )
+        drafted = draft_from_use(system, output, shown, on=on, parameters=parameters, progress=tell)
     out = console()
     for line in _told(drafted, on):
         out.print(Text(printable(redacted(line))), soft_wrap=line.startswith("  polyarch "))

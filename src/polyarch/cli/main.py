@@ -211,7 +211,7 @@ def _with_switches(tokens: list[str]) -> int:
     except cyclopts.MissingArgumentError:
         kinds = [*_named(tokens), *_in_own_files(tokens[1:])]
         flags = {p.option for kind in kinds for p in kind.parameters.values() if p.type is bool}
-        flags |= {"resend"} if tokens[:1] == ["replay"] else set()
+        flags.add("resend")  # of a user's own system, which any command may be given
         meant = {f"--no-{flag}": f"--{flag}=false" for flag in flags if f"no-{flag}" not in RESERVED}
         meant |= {f"--{flag}": f"--{flag}=true" for flag in flags}
         bare = [meant.get(a, a) if b.startswith("--") else a for a, b in zip(tokens, [*tokens[1:], "--"])]

@@ -52,7 +52,7 @@ FailOn = Annotated[
     Option(help="The mildest finding that fails the run.  [default: error]"),
 ]
 Resend = Annotated[
-    bool, Option(help="Let experiments and saved journeys reach data outside the run.", negative=())
+    bool, Option(help="Let starts, loads and experiments reach the hosts under outside.", negative=())
 ]
 AsJson = Annotated[bool, Option(help="Print JSON.", negative=())]
 Report = Annotated[str | None, Option(help="Write an HTML report to a folder.")]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from cyclopts import Parameter as Option
 
@@ -67,7 +67,6 @@ class Examination:
     junit: Annotated[str | None, Option(help="Write the experiments as JUnit XML to this file.")] = None
     summary: Annotated[str | None, Option(help="Append the findings as Markdown to this file.")] = None
     sarif: Annotated[str | None, Option(help="Write the findings as SARIF to this file.")] = None
-    resend: options.Resend = False
 
 
 def run_(
@@ -100,6 +99,7 @@ def run_(
     ] = False,
     examination: Examination = Examination(),
     allow: options.Allow = None,
+    resend: options.Resend = False,
     logs: Annotated[
         str | None, Option(help="Your own system: the folder for its logs.  [default: in ~/.cache/polyarch]")
     ] = None,
@@ -118,7 +118,14 @@ def run_(
     are further options: ``polyarch run raft --help`` lists them.
     """
     architecture = project_file(architecture) or architecture
-    own = {"ask": "\n".join(ask), "allow": allow, "logs": logs, "audit": audit, "front": front}
+    own: dict[str, Any] = {
+        "ask": "\n".join(ask),
+        "allow": allow,
+        "logs": logs,
+        "audit": audit,
+        "front": front,
+        "resend": resend,
+    }
     parameters = {**parameters, **{name: value for name, value in own.items() if value}}
     if examination.workers and (serve or "," in (load.isolation or "")):  # a parameter of that name
         parameters["workers"], examination = (

@@ -47,8 +47,9 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import can_fork
-from polyarch.own_systems.stand_ins.records import about_the_seal
+from polyarch.own_systems.stand_ins.records import attempts_in
 from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
 from polyarch.runtimes.base import SessionError
 
 __all__ = ["Costs", "Diagnosis", "Examiner", "Part", "Scope", "SessionError", "diagnose"]
@@ -149,9 +150,10 @@ class Examiner(Auditor):
 
     def prove(self, early: Callable[[Costs], None] | None) -> None:
         """Learn what the system does without faults."""
+        sandbox = self.subject.sandbox
+        before = attempts_in(self.subject.wait(sandbox.outside_hosts))
         usual = self.control.run()
-        if stopped := about_the_seal(self.subject.wait(self.subject.sandbox.outside_hosts)):
-            raise SessionError(f"under the steady load, {stopped}")
+        self.subject.wait(lambda: refuse_a_hindered_load(sandbox, before))
         self.caveats = Caveats(self.control)
         proof = usual.proof(self.subject.services, self.subject.parts)
         if early is not None:

@@ -257,13 +257,18 @@ class Description(Record, frozen=True, kw_only=True):
     stand_ins: StandInSettings = StandInSettings()
     stack_hooks: bool = False
     """Whether the user's programs can be asked for their stacks."""
-    sealed: bool = False
-    """Whether there are ``outside`` services, and nothing may reach them even during the start."""
+    resend: bool = False
+    """Whether the user lets everything reach the ``outside`` services."""
     replica_alias: ReplicaAlias | None = None
     skips_syncs: bool = False
     """Whether it meets neither a power cut nor a measurement, so that nothing need wait for the disk."""
     old_tree: str = ""
     """The folder of an old version, which is protected like ``root``."""
+
+    @property
+    def sealed(self) -> bool:
+        """Whether there are ``outside`` services that must be protected."""
+        return bool(self.outside) and not self.resend
 
     @property
     def definitions(self) -> list[Service]:

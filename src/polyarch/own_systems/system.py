@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import signal
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, get_args
@@ -39,7 +38,7 @@ from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
 from polyarch.own_systems.spares import delays_in, doubled, sharing_the_project
-from polyarch.own_systems.stand_ins.records import RESEND
+from polyarch.own_systems.stand_ins.records import OutsideHost, about_the_seal, attempts_in, stopped_since
 from polyarch.own_systems.versions.merging import both_versions
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.user import User
@@ -63,7 +62,6 @@ class OwnSystem(Architecture):
     source = "its file"
     metrics = METRICS
     stack_hooks = False
-    sealed = False
     skips_syncs = False
     may_lack_a_front = False
     """Whether messages to a broker may be all that it gets."""
@@ -86,6 +84,7 @@ class OwnSystem(Architecture):
     replicated: str = parameter("", "which service that is, unless it is the one that users talk to")
     engine: bool = parameter(False, "whether it runs on a container engine; --on sets it")
     allow: str = parameter("", "what containers may use: privileged,network,processes,devices,socket,mounts")
+    resend: bool = parameter(False, "whether starts, loads and experiments may reach the hosts under outside")
     overrides: str = parameter("", "further Compose files, one a line")
     logs: str = parameter("", "the folder in which the services' logs are kept")
 
@@ -96,10 +95,8 @@ class OwnSystem(Architecture):
         """By service: the containers of the stores that a run has looked into."""
 
     def with_values(self, **values: Any) -> OwnSystem:
-        """A further copy with other parameters, which is sealed if this one is."""
-        system = OwnSystem(**{**self.values, **values})
-        system.sealed = self.sealed
-        return system
+        """A further copy with other parameters."""
+        return OwnSystem(**{**self.values, **values})
 
     @property
     def description(self) -> Description:
@@ -116,7 +113,7 @@ class OwnSystem(Architecture):
             description,
             stack_hooks=self.stack_hooks,
             skips_syncs=self.skips_syncs,
-            sealed=self.sealed and bool(description.outside),
+            resend=self.resend,
         )
         front = self.front or front_of(description)
         if self.gets_a_standby:
@@ -334,8 +331,8 @@ class RunningProgram(LiveComponent):
         self.up = self.was_asked = False
         self.first: psutil.Process | None = None
         """The root of its process tree."""
-        self.lacks = ""
-        """The sealed hosts without which it has failed to start.  It is then not started again."""
+        self.lacks: list[OutsideHost] = []
+        """The protected places without which it has failed to start.  It is then not started again."""
         self.memberships = Memberships()
 
     @property
@@ -371,18 +368,14 @@ class RunningProgram(LiveComponent):
 
     async def _started(self) -> Started:
         if self.lacks:
-            raise ComponentError(f"{self.process} does not start without {self.lacks}. {RESEND}")
-        before = await self._stopped_calls()
+            raise ComponentError(f"{self.process} does not start: {about_the_seal(self.lacks)}")
+        before = attempts_in(await self.wires.outside_hosts())
         try:
             return cast("Started", await self.wires.start(self.process))
         except ComponentError:
-            self.lacks = " and ".join(sorted(await self._stopped_calls() - before))
+            stopped = stopped_since(before, await self.wires.outside_hosts())
+            self.lacks = [place for place in stopped if place.process == self.process]
             raise
-
-    async def _stopped_calls(self) -> Counter[str]:
-        """By sealed host."""
-        hosts = await self.wires.outside_hosts() if self.declared.description.outside else ()
-        return Counter({host.name: host.stopped for host in hosts if host.process == self.process})
 
     async def _open_side_door(self) -> None:
         """Let users reach a service that is not the front, without waiting for one that never listens."""

@@ -354,9 +354,8 @@ def test_programs_of_a_procfile_share_files_and_reach_only_the_outside_that_was_
         return int(server.sockets[0].getsockname()[1])
 
     port, name = here.run(serve()), socket.gethostname()
-    lab = here.open(
-        "procfile", service("one", 80), service("two", 81), file="Procfile", outside=(f"{name}:{port}",)
-    )
+    services = service("one", 80), service("two", 81)
+    lab = here.open("procfile", *services, file="Procfile", outside=(f"{name}:{port}",), resend=True)
     here.run(lab.start("one-0"))
     here.run(lab.start("two-0"))
     one, two = here.run(lab.door("one")), here.run(lab.door("two"))

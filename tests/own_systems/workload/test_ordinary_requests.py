@@ -273,7 +273,8 @@ def test_the_body_of_a_write_is_found_in_its_controller(project):
     [
         ("namespaces", {}, True),
         ("ports", {}, False),
-        ("namespaces", {"outside": ("db.invalid:5432",)}, False),
+        ("namespaces", {"outside": ("db.invalid:5432",)}, True),
+        ("namespaces", {"outside": ("db.invalid:5432",), "resend": True}, False),
         ("", {"project": Project(resources={})}, True),
         ("", {"project": Project(resources={}, allow=("mounts",))}, False),
     ],

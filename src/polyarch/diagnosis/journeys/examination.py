@@ -21,7 +21,7 @@ from polyarch.diagnosis.journeys.mirror import Relayed, mirror, remember_secrets
 from polyarch.diagnosis.journeys.playing import Playing
 from polyarch.diagnosis.journeys.results import Results
 from polyarch.diagnosis.journeys.rewinding import Rewound
-from polyarch.diagnosis.journeys.safety import protect_real_data, sealed
+from polyarch.diagnosis.journeys.safety import lift_the_seal, protect_real_data
 from polyarch.diagnosis.journeys.second_copy import (
     Ended,
     FirstCopy,
@@ -73,8 +73,8 @@ class Source:
     journey: Script | None = None
     visits: Sequence[Script] | None = None
     """None: those of the settings, or else guessed ones."""
-    resends: bool = False
-    """Whether the user allows that requests which reach beyond the run are sent again."""
+    lifts_the_seal: bool = False
+    """Whether the hosts under ``outside`` can be reached while the people use the system."""
     announce: Callable[[Finding], None] = lambda _: None
 
 
@@ -132,8 +132,6 @@ def _break_calls_for(question: Question, source: Source, scope: Scope, first: Fi
 @contextlib.contextmanager
 def fresh_copy(question: Question, source: Source, scope: Scope) -> Iterator[WriteExamination]:
     """A system that has got no request yet."""
-    if source.journey and not source.people and not source.resends:
-        question = sealed(question)
     job = Requests(**question.job.values)
     job.leaves_the_setup = True
     system = copy.copy(cast("OwnSystem", question.architecture))
@@ -209,6 +207,8 @@ class WriteExamination:
         if after_the_setup:
             wait(after_the_setup)
         if people := source.people:
+            if source.lifts_the_seal:
+                wait(lambda: lift_the_seal(self.subject, self.trial.phase))
             wait(lambda: _awaiting(people(self.watcher)))
         elif journey := source.journey:
             wait(lambda: playing.journey(journey))
@@ -219,9 +219,7 @@ class WriteExamination:
         self.trial.phase("watching the idle system")
         background = Background(self.watcher, self.workers)
         wait(background.watch_the_end)
-        if not source.resends:
-            has_own_visits = any(map(self._may_be_visited, self.scripts)) and not self.results.is_guessed
-            wait(lambda: protect_real_data(self.journey, has_own_visits=has_own_visits))
+        wait(lambda: protect_real_data(self.journey))
         self.hints = self.trial.perform(background.learn)
         self.results.writes = [one for one in writes_of(self.journey) if self.scope.takes(one)]
 

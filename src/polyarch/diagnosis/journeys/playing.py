@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from polyarch.core import Failure, Random
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.journeys.safety import RESEND, why_kept_back
+from polyarch.diagnosis.journeys.safety import SEND_AGAIN, why_kept_back
 from polyarch.diagnosis.journeys.selection import changes_the_schema, work_of
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.journeys.watching import Watcher
 from polyarch.diagnosis.runner.learning import name_of
-from polyarch.diagnosis.runner.stopped import WITHOUT_RESEND
+from polyarch.diagnosis.runner.stopped import reason_and_cure
 from polyarch.own_systems.workload.secrets import SECRET, secrets_for
 from polyarch.own_systems.workload.sending.player import Player
 from polyarch.own_systems.workload.setup import ask_when_ready, perform
@@ -44,7 +44,7 @@ class Played(NamedTuple):
         """A form may refuse with a status that looks like a success.  A page that is shown has not refused:
         another may have done its work, or that was the late work of an earlier request."""
         for shown in self.sent:
-            if self.failure and shown.seen.gap.endswith(WITHOUT_RESEND):
+            if self.failure and reason_and_cure(shown.seen.gap)[1]:
                 return f"fails, and {shown.seen.gap}"
         is_a_page = self.shown.is_read and not any("location" in one.response.headers for one in self.sent)
         if self.step.writes and not (self.has_written or self.failure or is_a_page):
@@ -75,9 +75,11 @@ class Playing:
 
     async def journey(self, script: Script) -> None:
         """A step that fails does not end it, because most later ones do not depend on it."""
-        if self.subject.system.sealed and (why := why_kept_back(self.subject.sandbox)):
+        if why := why_kept_back(self.subject.sandbox):
             writes = [step for step in script.steps if step.writes or step.request.method != "GET"]
-            self.kept_back = {name_of(step.request): f"{why}. {RESEND}" for step in writes or script.steps}
+            self.kept_back = {
+                name_of(step.request): f"{why}. {SEND_AGAIN}" for step in writes or script.steps
+            }
             return
         await self.watcher.until_ready()
         self.player.origins = {

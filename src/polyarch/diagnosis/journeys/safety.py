@@ -1,69 +1,87 @@
-"""Keeps experiments away from the user's real data, unless the user gives ``--resend``.
+"""Keeps everything but the user's own use away from real data, unless the user gives ``--resend``.
 
-A recording cannot show what a request would do after a fault, so the wires enforce this (``sandbox/
-sealing.py``).  A copy that people use is sealed when they have finished, and one that repeats their requests
-is sealed from its start.  Where a seal would not hold, the requests are kept back."""
+A recording cannot show what a request would do after a fault, so the sandbox enforces this (``sandbox/
+sealing.py``).  This module lifts the seal for that one use.  Where the user has let programs get past the
+seal, requests are not sent again."""
 
 from __future__ import annotations
 
-import copy
-import dataclasses
-from collections.abc import Collection
-from typing import cast
+import asyncio
+from collections.abc import Callable, Collection
 
 from polyarch.diagnosis.journeys.shown import Journey, Shown
 from polyarch.diagnosis.observation import Observation
-from polyarch.diagnosis.runner.stopped import WITHOUT_RESEND
-from polyarch.experiment.trial.spec import Question
+from polyarch.diagnosis.runner.stopped import reason_and_cure
+from polyarch.diagnosis.subject import Subject
 from polyarch.own_systems.sandbox.interface import Sandbox
 from polyarch.own_systems.sandbox.sealing import host_names, way_past_the_wires
-from polyarch.own_systems.stand_ins.records import RESEND as RESEND
-from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.stand_ins.records import RESEND, attempts_in
+from polyarch.runtimes.hints import say
+
+SEND_AGAIN = "If all that the application can reach is test data, add --resend."
+_RETRY_SECONDS = 12.0
+"""How long a start that has met the seal is watched for another try.  Common pauses are 1, 5 and 10 s."""
 
 
-def sealed(question: Question) -> Question:
-    """The question for copies that never reach the hosts under ``outside``."""
-    system = copy.copy(cast("OwnSystem", question.architecture))
-    system.sealed = True
-    return dataclasses.replace(question, architecture=system)
+async def lift_the_seal(subject: Subject, tell: Callable[[str], object]) -> None:
+    """Let the processes that serve the user reach the hosts under ``outside``.
 
-
-def unseen_way_out(sandbox: Sandbox) -> str:
-    """How a request could write outside the run without being noticed; empty if it cannot."""
-    has_namespaces = getattr(sandbox, "mode", "") == "namespaces"
-    return way_past_the_wires(sandbox.description, has_namespaces=has_namespaces)
+    A migration may be waiting for such a host.  The seal therefore stays for a process that keeps trying, and
+    for one that neither listens nor talks to another service."""
+    sandbox = subject.sandbox
+    if not sandbox.description.sealed:
+        return
+    assert subject.operations is not None
+    hosts = host_names(sandbox.description.outside)
+    before = attempts_in(host for host in await sandbox.outside_hosts() if host.name in hosts)
+    if before:
+        tell("waiting until the start has given up its outside hosts")
+        await asyncio.sleep(_RETRY_SECONDS)
+    after = attempts_in(host for host in await sandbox.outside_hosts() if host.name in hosts)
+    retrying = dict((after - before).keys())
+    for process, host in retrying.items():
+        say(f"{process} stays cut off from {host}, which it keeps calling before any request. {RESEND}")
+    callers = {connection.source for connection in await subject.connections()}
+    serving = [
+        process
+        for process, program in subject.programs.items()
+        if program.running and (program.started.ports or process in callers)
+    ]
+    await subject.operations.unseal([process for process in serving if process not in retrying])
 
 
 def why_kept_back(sandbox: Sandbox) -> str:
-    """Why no recorded request may be sent to this sandbox; empty if a seal holds there."""
-    way = unseen_way_out(sandbox)
-    return f"the application may write outside the run, since {way}" if way else ""
+    """Why no recorded request may be sent to this sandbox; empty if a seal holds there, or is not wanted."""
+    has_namespaces = getattr(sandbox, "mode", "") == "namespaces"
+    way = way_past_the_wires(sandbox.description, has_namespaces=has_namespaces)
+    if sandbox.description.resend or not way:
+        return ""
+    return f"the application may write outside the run, since {way}"
 
 
-async def protect_real_data(journey: Journey, *, has_own_visits: bool) -> None:
-    """End the user's own use.  ``has_own_visits``: whether visits that the user wrote will follow.  They may
-    reach outside, so the wires stay open, and nothing is repeated by rewinding."""
+async def protect_real_data(journey: Journey) -> None:
+    """End the user's own use, and mark the requests that cannot be sent again."""
     subject = journey.visitor.subject
-    hosts = host_names(subject.sandbox.description.outside)
-    everything = why_kept_back(subject.sandbox)
-    if hosts and has_own_visits:
-        everything = everything or f"your visits need the way to {hosts[0]}, which is outside the run"
-    elif hosts:
+    description = subject.sandbox.description
+    if description.resend:
+        return
+    if description.sealed:
         assert subject.operations is not None
         await subject.operations.seal()
+    everything = why_kept_back(subject.sandbox)
     for shown in journey.shown:
         if why := everything or _shared_write(shown, journey.visitor.changes.shared):
-            shown.is_unsafe, shown.untested, shown.cure = True, why, RESEND
+            shown.is_unsafe, shown.untested, shown.cure = True, why, SEND_AGAIN
         elif not give_up_if_stopped(shown, shown.seen) and shown.is_read:
-            _skip_if_read_from(hosts, shown)
+            _skip_if_read_from(host_names(description.outside), shown)
 
 
 def give_up_if_stopped(request: Shown, undisturbed: Observation) -> bool:
     """Leave a request untested if it met the seal even without a fault.  Returns whether it did."""
-    was_stopped = undisturbed.gap.endswith(WITHOUT_RESEND)
-    if was_stopped:
-        request.untested, request.cure = undisturbed.gap.removesuffix(WITHOUT_RESEND), RESEND
-    return was_stopped
+    reason, cure = reason_and_cure(undisturbed.gap)
+    if cure:
+        request.untested, request.cure = reason, cure
+    return bool(cure)
 
 
 def _skip_if_read_from(hosts: Collection[str], page: Shown) -> None:

@@ -53,8 +53,6 @@ class SavedFinding(Record, frozen=True, kw_only=True, omit_defaults=True):
     options: dict[str, str | int | float] = {}
     move: str = ""
     """The name of ``--as``."""
-    sealed: bool = False
-    """Whether its load was kept from the hosts under ``outside``."""
     damage: tuple[str, ...] = ()
 
     @property

@@ -98,11 +98,8 @@ class FirstRequests:
         trial, subject = self.trial, self.subject
         trial.phase("first requests")
         is_accepted = trial.perform(lambda x: self._warm_up(x, users))
-        journey, is_kept_back = (
-            subject.job.for_a_load,
-            subject.system.sealed and why_kept_back(subject.sandbox),
-        )
-        if journey and subject.job.is_guessed and not is_kept_back and not self.ended:
+        journey = subject.job.for_a_load
+        if journey and subject.job.is_guessed and not why_kept_back(subject.sandbox) and not self.ended:
             trial.phase("repeating the journey")
             self.remarks += trial.perform(lambda x: adopt_the_journey(x, subject, users, journey))
             if subject.job.follows_the_journey:

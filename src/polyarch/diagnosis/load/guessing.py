@@ -11,6 +11,7 @@ from polyarch.diagnosis.load.users import Scripted
 from polyarch.diagnosis.subject import Subject, awaited
 from polyarch.diagnosis.usual.costs import service_of
 from polyarch.own_systems.sandbox.interface import Sandbox
+from polyarch.own_systems.sandbox.sealing import way_past_the_wires
 from polyarch.own_systems.workload.guessing.discovery import Discovery
 from polyarch.own_systems.workload.job import is_confirmed
 from polyarch.own_systems.workload.visits import Script, label
@@ -23,14 +24,9 @@ _REHEARSAL = 4
 def way_out(sandbox: Sandbox) -> str:
     """How a write might reach anything but the run's own copy of the data; empty if it cannot."""
     description = sandbox.description
-    if description.outside:
+    if description.outside and description.resend:
         return f"the system can reach {description.outside[0]}"
-    if description.project is not None:
-        allowed = description.project.allow
-        return f"containers reach beyond the run (--allow {','.join(allowed)})" if allowed else ""
-    return (
-        "" if getattr(sandbox, "mode", "") == "namespaces" else "the services may reach the machine's network"
-    )
+    return way_past_the_wires(description, has_namespaces=getattr(sandbox, "mode", "") == "namespaces")
 
 
 class Guesser:

@@ -7,7 +7,6 @@ import copy
 import dataclasses
 from typing import cast
 
-from polyarch.diagnosis.journeys.safety import sealed
 from polyarch.diagnosis.moves.steps import Beginning
 from polyarch.diagnosis.runner.changes import Unreadable
 from polyarch.diagnosis.stores import Stores
@@ -40,9 +39,8 @@ async def beginning_of(stores: Stores) -> Beginning:
     return Beginning(rows)
 
 
-def start_together(question: Question, calls: int, *, resends: bool) -> Beginning:
+def start_together(question: Question, calls: int) -> Beginning:
     """An instance that fails while the other starts gets another try, as it would in production."""
-    question = question if resends else sealed(question)
     system, job = copy.copy(cast("OwnSystem", question.architecture)), Requests(**question.job.values)
     system.start_delay, job.leaves_the_setup = min(_LONGEST, _SLOWER / calls), True
     try:

@@ -240,9 +240,7 @@ class MoveExamination:
                     self.check_the_time()
                 return crossed
             case steps.StartAnew():
-                return start_together(
-                    self.trial.question, self._calls_at_start, resends=self.shown.source.resends
-                )
+                return start_together(self.trial.question, self._calls_at_start)
             case steps.Attach(component):
                 return wait(lambda: self._components.enter_async_context(component(self.visitor.stores)))
             case steps.Detach():

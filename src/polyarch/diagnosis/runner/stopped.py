@@ -1,4 +1,4 @@
-"""Notices when a sealed wire stops a part of an experiment, whose result then proves nothing."""
+"""Notices when the seal or the fence stops a part of an experiment, whose result then proves nothing."""
 
 from __future__ import annotations
 
@@ -6,14 +6,26 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 
 from polyarch.own_systems.sandbox.interface import Sandbox
+from polyarch.own_systems.stand_ins.records import CURES, OutsideHost, attempts_in, stopped_since
 from polyarch.own_systems.system import RunningProgram
 
-WITHOUT_RESEND = " without --resend"
-"""The end of each such gap."""
+_MOST_NAMES = 3
+
+
+def reason_and_cure(gap: str) -> tuple[str, str]:
+    """A gap of this module as its reason and the advice for the user.  Other gaps have no advice."""
+    reason, _, consent = gap.rpartition(" without ")
+    return reason, CURES.get(consent, "")
+
+
+def _kept_from(places: list[OutsideHost]) -> str:
+    consent = places[0].consent
+    names = sorted({place.name for place in places if place.consent == consent})
+    return f"kept from reaching {' and '.join(names[:_MOST_NAMES])} without {consent}"
 
 
 class StoppedCalls:
-    """The attempts of a system to reach the hosts under ``outside``."""
+    """The attempts of a system to reach real hosts and files."""
 
     def __init__(
         self, sandbox: Sandbox, services: Mapping[str, str], programs: Mapping[str, RunningProgram]
@@ -24,16 +36,15 @@ class StoppedCalls:
 
     @property
     def stranded(self) -> str:
-        """The gap of all further experiments, once the seal has kept a service from starting again."""
+        """The gap of all further experiments, once a service has been kept from starting again."""
         for process, program in self._programs.items():
             if program.lacks:
-                service = self._services[process]
-                return f"{service} did not start again, as it was kept from {program.lacks}{WITHOUT_RESEND}"
+                return f"{self._services[process]} did not start again, as it was {_kept_from(program.lacks)}"
         return ""
 
     async def begin(self) -> None:
         """Forget the attempts so far."""
-        self._before = await self._counts()
+        self._before = attempts_in(await self._sandbox.outside_hosts())
 
     async def gap(self, involved: Collection[str]) -> str:
         """A clause about the attempts of these services since ``begin``; empty if they made none.
@@ -41,13 +52,9 @@ class StoppedCalls:
         A stopped connection has no content, so their timers cannot be told from their requests."""
         if self.stranded:
             return self.stranded
-        attempts = await self._counts() - self._before
-        hosts = " and ".join(sorted({host for service, host in attempts if service in involved}))
-        return f"the application was kept from reaching {hosts}{WITHOUT_RESEND}" if hosts else ""
-
-    async def _counts(self) -> Counter[tuple[str, str]]:
-        counts = Counter[tuple[str, str]]()
-        if self._sandbox.description.outside:
-            for host in await self._sandbox.outside_hosts():
-                counts[self._services.get(host.process, host.service), host.name] += host.stopped
-        return counts
+        places = [
+            place
+            for place in stopped_since(self._before, await self._sandbox.outside_hosts())
+            if self._services.get(place.process, place.service) in involved
+        ]
+        return f"the application was {_kept_from(places)}" if places else ""

@@ -13,7 +13,6 @@ from typing import Any, cast
 from polyarch.core import Failure
 from polyarch.diagnosis.journeys.examination import Source, WriteExamination, fresh_copy
 from polyarch.diagnosis.journeys.locating import with_hooks
-from polyarch.diagnosis.journeys.safety import sealed
 from polyarch.diagnosis.journeys.shown import Shown
 from polyarch.diagnosis.journeys.watching import Watcher
 from polyarch.diagnosis.loop.steps import Step
@@ -87,7 +86,7 @@ class OldInstallation:
 def old_copy(
     first: VersionCopy, old: OldInstallation, question: Question, scope: Scope
 ) -> Iterator[VersionCopy]:
-    """A copy that the old version has installed.  It gets only recorded requests, so it is sealed."""
+    """A copy that the old version has installed."""
     system = copy.copy(cast("OwnSystem", question.architecture))
     system.old_version, system.tasks = old.description, tuple(old.tasks)
     question = with_hooks(dataclasses.replace(question, architecture=system))
@@ -97,8 +96,8 @@ def old_copy(
         await _install(found, old, watcher)
 
     is_shown = given.people or given.journey
-    source = Source(people=people if is_shown else None, visits=(), resends=given.resends)
-    with fresh_copy(question if given.resends else sealed(question), source, scope) as shown:
+    source = Source(people=people if is_shown else None, visits=())
+    with fresh_copy(question, source, scope) as shown:
         found = VersionCopy(shown, first.stage.tokens, "the old version")
         shown.subject.job.setup = old.setup
         shown.show(found.stage.instances.note_files)

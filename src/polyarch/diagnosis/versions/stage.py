@@ -15,7 +15,6 @@ from polyarch.core.redaction import redacted, redacted_data
 from polyarch.diagnosis.journeys.lines import Lines
 from polyarch.diagnosis.journeys.locating import Asking
 from polyarch.diagnosis.journeys.rewinding import Rewound
-from polyarch.diagnosis.journeys.safety import RESEND
 from polyarch.diagnosis.load.first_aid import logs_of, since
 from polyarch.diagnosis.moves.stage import MoveStage
 from polyarch.diagnosis.moves.steps import NoStart, Outcome, Send
@@ -29,6 +28,7 @@ from polyarch.diagnosis.versions.lines import Code
 from polyarch.own_systems.feeds.feed import net
 from polyarch.own_systems.logs import cause_in, complains
 from polyarch.own_systems.stacks.asking import Stack
+from polyarch.own_systems.stand_ins.records import is_about_the_seal
 from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.workload.recording.substitutes import substitutes
 from polyarch.runtimes.component import ComponentError
@@ -92,7 +92,7 @@ class VersionStage(MoveStage):
         except NoStart as error:
             causes = await self._causes(processes, before)
             await self.instances.keep_only(others)
-            if RESEND in error.cause:
+            if is_about_the_seal(error.cause):
                 raise Unreadable(error.cause) from None
             raise NoStart(error.service, causes.get(error.service) or "it prints nothing") from None
 

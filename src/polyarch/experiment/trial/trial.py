@@ -236,7 +236,11 @@ class Trial:
             watch = partial(watched, x, self.system, load.settle, load.duration, together=together)
             watching = [x.spawn(watch())] if utilisation else []
             self.under_way = [*injected, *watching]
-            result = await x.at("loadclient", LoadClient).run(load)
+            loading = partial(x.at("loadclient", LoadClient).run, load)
+            sandbox = getattr(self.session, "wires", None)
+            if sandbox and not faults and hasattr(q.job, "load_live"):
+                loading = partial(q.job.load_live, loading, sandbox)
+            result: LoadResult = await loading()
             for task in injected:
                 await task
             return msgspec.structs.replace(result, utilisation=await watching[0] if watching else {})

@@ -90,6 +90,9 @@ class Boundary:
     async def do_seal(self) -> None:
         self.wires.seal(host_names(self.description.outside))
 
+    async def do_unseal(self, processes: list[str]) -> None:
+        self.wires.exempt = set(processes)
+
     async def do_disturb_host(self, host: str, fault: str) -> None:
         self.stand_ins.disturb(host, fault)
 

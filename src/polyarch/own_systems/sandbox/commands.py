@@ -112,6 +112,10 @@ class Commander:
         """Let nothing more reach the hosts under ``outside``, on open connections too."""
         await self.ask("seal")
 
+    async def unseal(self, processes: Sequence[str]) -> None:
+        """Let these processes reach the hosts under ``outside``, until they end or the next ``seal``."""
+        await self.ask("unseal", processes=processes)
+
     async def mark_stand_ins(self) -> int:
         """Save the idempotency keys and the objects of the stand-ins."""
         return int(await self.ask("mark_stand_ins"))

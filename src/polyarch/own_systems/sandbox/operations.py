@@ -84,6 +84,9 @@ class Operations(Protocol):
     async def seal(self) -> None:
         """Let nothing more reach the hosts under ``outside``, on open connections too."""
 
+    async def unseal(self, processes: Sequence[str]) -> None:
+        """Let these processes reach the hosts under ``outside``, until they end or the next ``seal``."""
+
     async def mark_stand_ins(self) -> int:
         """Save the idempotency keys and the objects of the stand-ins."""
 

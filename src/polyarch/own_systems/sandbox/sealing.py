@@ -1,7 +1,8 @@
-"""A *sealed* sandbox lets nothing through to the hosts under ``outside``, and cannot be opened again.
+"""The *seal* keeps a sandbox from the hosts under ``outside``, unless the user gives ``--resend``.
 
-The only route to such a host is a wire, which carries TCP alone.  Sealing it therefore stops timers, error
-handlers and restarts as well as requests.  That fails only where programs can get past the wires."""
+The only route to such a host is a wire, which carries TCP alone.  The seal therefore stops starts,
+migrations, timers and error handlers as well as requests.  A sandbox is sealed before its first process
+starts; only ``diagnosis/journeys/safety.py`` lifts that, while a person uses the application."""
 
 from __future__ import annotations
 
@@ -15,10 +16,12 @@ from polyarch.runtimes.links.wires import Wires
 
 def way_past_the_wires(description: Description, *, has_namespaces: bool) -> str:
     """How a program could write outside the run although it is sealed; empty if it cannot."""
-    project = description.project
-    if project is not None:
-        return f"its containers run with --allow {','.join(project.allow)}" if project.allow else ""
-    return "" if has_namespaces else "its programs share this machine's network and files"
+    if description.project is not None:
+        allowed = [kind for kind in description.project.allow if kind != "files"]
+        return f"its containers run with --allow {','.join(allowed)}" if allowed else ""
+    if has_namespaces:
+        return ""
+    return "its programs share this machine's network and files"
 
 
 def require_tight_seal(description: Description, *, has_namespaces: bool) -> None:
@@ -35,7 +38,7 @@ def host_names(addresses: Iterable[str]) -> list[str]:
 
 
 def stopped_hosts(wires: Wires) -> list[OutsideHost]:
-    """Those that a process has tried to reach since the seal."""
+    """The hosts that a process has tried to reach through the seal."""
     return [
         OutsideHost(name=host, process=process, stopped=count)
         for (process, host), count in wires.stopped.items()

@@ -277,10 +277,13 @@ class Laboratory(Routing, Data):
         """A process has ended without being killed by Polyarch: restart it, if its service is configured
         so."""
         instance = self.instances[ended.process]
+        self.wires.exempt.discard(ended.process)  # its next start may migrate
         if (self.completes(instance) and not ended.status) or instance.is_done:
             return
         self.ended.append(ended)
-        has_met_the_seal = any(process == ended.process for process, _ in self.wires.stopped)
+        has_met_the_seal = any(
+            host.stopped and host.process == ended.process for host in self.outside_hosts()
+        )
         if instance.starting and has_met_the_seal and self.restarts[ended.process] >= CRASHES:
             instance.given_up = True  # unlike a part that is down, a sealed host never returns
         if instance.restarts:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -10,7 +11,9 @@ from polyarch.core.records import Record
 
 MAIL_PORTS, _WEB_PORTS = (25, 465, 587, 2525), (80, 443, 8080, 8443)
 _SHOWN = 12
-RESEND = "If all that the application can reach is test data, add --resend."
+RESEND = "Replace that host with a stand-in or a service of yours, or add --resend if it has only test data."
+CURES = {"--resend": RESEND}
+"""The ways out for a program that was stopped, by the option that would have let it through."""
 
 
 class Answer(Record, frozen=True, kw_only=True):
@@ -38,7 +41,7 @@ class StandInSettings(Record, frozen=True, kw_only=True):
 
 
 class OutsideHost(msgspec.Struct, kw_only=True):
-    """A host that a process has asked for."""
+    """A host, or another place outside the run, that a process has asked for."""
 
     name: str
     process: str
@@ -52,7 +55,9 @@ class OutsideHost(msgspec.Struct, kw_only=True):
     unsupported: list[str] = []
     """What its stand-in could only answer with an error."""
     stopped: int = 0
-    """For a host under ``outside``: the connections that a sealed wire has reset."""
+    """The attempts that were stopped to protect real data."""
+    consent: str = "--resend"
+    """The option that would have let those attempts through."""
 
     @property
     def service(self) -> str:
@@ -90,11 +95,29 @@ def sentences(hosts: Sequence[OutsideHost]) -> list[str]:
 
 
 def about_the_seal(hosts: Sequence[OutsideHost]) -> str:
-    """What sealed wires have stopped, and how to allow it; empty if they have stopped nothing."""
-    stopped = [host for host in hosts if host.stopped]
-    if not stopped:
-        return ""
-    return f"calls to {_listed(stopped)} were stopped to protect your real data. {RESEND}"
+    """What was stopped to protect real data, and the ways out; empty if nothing was."""
+    said = []
+    for consent, cure in CURES.items():
+        if stopped := [host for host in hosts if host.stopped and host.consent == consent]:
+            said.append(
+                f"attempts to reach {_listed(stopped)} were stopped to protect your real data. {cure}"
+            )
+    return "; ".join([*(sentence.rstrip(".") for sentence in said[:-1]), *said[-1:]])
+
+
+def is_about_the_seal(message: str) -> bool:
+    """Whether an error says that something was stopped to protect real data."""
+    return any(cure in message for cure in CURES.values())
+
+
+def attempts_in(hosts: Iterable[OutsideHost]) -> Counter[tuple[str, str]]:
+    """The numbers of stopped attempts, by process and place."""
+    return Counter({(host.process, host.name): host.stopped for host in hosts if host.stopped})
+
+
+def stopped_since(before: Counter[tuple[str, str]], hosts: Iterable[OutsideHost]) -> list[OutsideHost]:
+    """The places at which there have been more attempts than ``before``."""
+    return [host for host in hosts if host.stopped > before[host.process, host.name]]
 
 
 def _listed(hosts: Sequence[OutsideHost]) -> str:

@@ -8,7 +8,7 @@ import functools
 import itertools
 import os
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -23,8 +23,10 @@ from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.located_yaml import Map
 from polyarch.own_systems.settings import read_settings
+from polyarch.own_systems.stand_ins.records import attempts_in
 from polyarch.own_systems.workload.formats.postman_variables import environment_in
 from polyarch.own_systems.workload.formats.sources import Template, arrivals, guessed
+from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
 from polyarch.own_systems.workload.read_back import key_of
 from polyarch.own_systems.workload.secrets import secrets_for
 from polyarch.own_systems.workload.setup import perform
@@ -294,6 +296,13 @@ class Requests(Job):
             await perform(self.setup, client, sandbox, phase)
         if self.usual_answers is not None:
             await client.judge_by(self.usual_answers)
+
+    async def load_live(self, load: Callable[[], Awaitable[Any]], sandbox: Any) -> Any:
+        """Run a load without faults, which must not need real data."""
+        before = attempts_in(await asyncio.ensure_future(sandbox.outside_hosts()))
+        result = await load()
+        await asyncio.ensure_future(refuse_a_hindered_load(sandbox, before))
+        return result
 
     def visits(self, random: Random) -> Iterator[Visit]:
         wanted = self.scripts

@@ -53,7 +53,7 @@ async def perform(
 
 async def _with_the_seal(problem: str, sandbox: Any) -> str:
     """A step may have failed because it needs a host under ``outside``."""
-    if sandbox is None or not sandbox.description.sealed:
+    if sandbox is None:
         return problem
     stopped = about_the_seal(await asyncio.ensure_future(sandbox.outside_hosts()))
     return f"{problem}; {stopped}" if stopped else problem

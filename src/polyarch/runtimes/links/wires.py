@@ -67,7 +67,8 @@ class Wires(Pairs[Side]):
         self.detours: dict[tuple[str, str, int], str] = {}
         """By source, target or alias, and port: the Unix socket that gets new connections instead."""
         self.sealed: set[str] = set()
-        """The targets that nothing reaches any more."""
+        """The targets that only exempt sources reach."""
+        self.exempt: set[str] = set()
         self.stopped: Counter[tuple[str, str]] = Counter()
         """By source and sealed target: the connections that were reset."""
         self.held: list[Side] = []
@@ -167,6 +168,7 @@ class Wires(Pairs[Side]):
         Their ends of open connections are closed at once, since a subscription or a blocking read would go on
         taking messages.  An idle client learns of that only when it sends, so that its attempt is counted."""
         self.sealed.update(targets)
+        self.exempt.clear()
         for client in list(self.ends.values()):
             server = client.peer
             if (
@@ -299,7 +301,7 @@ class Wires(Pairs[Side]):
     def reach(self, client: Side, sock: socket.socket, address: Any) -> None:
         """Connect to the chosen process."""
         assert client.link is not None
-        if client.link.target in self.sealed:
+        if client.link.target in self.sealed and client.link.source not in self.exempt:
             sock.close()
             self.stop(client)
             return

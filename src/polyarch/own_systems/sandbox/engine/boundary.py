@@ -33,6 +33,10 @@ class Boundary:
         """Let nothing more reach the hosts under ``outside``, on open connections too."""
         await self.hub.seal()
 
+    async def unseal(self, processes: Sequence[str]) -> None:
+        """Let these processes reach the hosts under ``outside``, until they end or the next ``seal``."""
+        await self.hub.unseal(processes)
+
     async def mark_stand_ins(self) -> int:
         """Save the idempotency keys and the objects of the stand-ins."""
         return await self.hub.mark_stand_ins()

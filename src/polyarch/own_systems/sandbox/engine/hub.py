@@ -236,6 +236,9 @@ class Hub:
     async def do_seal(self) -> None:
         self.wires.seal(host for host, _ in self.outside.values())
 
+    async def do_unseal(self, processes: list[str]) -> None:
+        self.wires.exempt = set(processes)
+
     async def do_disturb_host(self, host: str, fault: str) -> None:
         self.stand_ins.disturb(host, fault)
 
@@ -301,6 +304,7 @@ class Hub:
         return connections_of(self.wires)
 
     async def do_hang_up(self, process: str) -> None:
+        self.wires.exempt.discard(process)  # its next start may migrate
         await asyncio.sleep(0.01)  # first, what it has sent is forwarded
         self.wires.hang_up(process)
 
