@@ -24,7 +24,10 @@ from polyarch.own_systems.workload.visits import Script, step_of
 from polyarch.runtimes.component import ComponentError
 
 PRIVILEGED = SimpleNamespace(allow=("network",))
-LEAKY = [({"mode": "ports"}, "share this machine's network"), ({"project": PRIVILEGED}, "--allow network")]
+LEAKY = [
+    ({"mode": "ports", "allow": ("files",)}, "--allow files"),
+    ({"project": PRIVILEGED}, "--allow network"),
+]
 OUTSIDE = ("ledger.test:80",)
 VISITS, JOURNEY = {"visits": {"buy": ["POST /orders"]}}, {"journey": ["POST /orders"]}
 
@@ -105,7 +108,7 @@ def test_a_sealed_copy_does_not_start_where_programs_can_pass_the_wires(tmp_path
     monkeypatch.setattr("polyarch.own_systems.sandbox.engine.containers.Containers.open", AsyncMock())
     fields = {"outside": OUTSIDE, "logs": str(tmp_path)}
     with pytest.raises(ComponentError, match=r"ledger\.test:80, because its programs .* --resend"):
-        PortsLaboratory.make_places(Mock(description=sandbox(**fields).description))
+        PortsLaboratory.make_places(Mock(description=sandbox(allow=("network",), **fields).description))
     with pytest.raises(ComponentError, match=r"ledger\.test:80, because its containers .* --resend"):
         asyncio.run(_opened(Mock(), sandbox(project=PRIVILEGED, **fields).description))
 

@@ -59,7 +59,7 @@ def test_a_real_folder_without_namespaces(tmp_path, tmp_path_factory):
         "db": {"image": "redis", "command": f"{command} --dir {real}"},
         "cache": {"image": "redis", "command": command},
     }
-    with running(tmp_path, services, "ports") as system:
+    with running(tmp_path, services, "ports", allow="files") as system:
         check_markers(system, f"it uses {real}, which is outside the run")
 
 

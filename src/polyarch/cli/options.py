@@ -45,7 +45,8 @@ Recorded = Annotated[
 ]
 Time = Annotated[str | None, Option(help="Start no schedule after this much real time, such as 90 or 2min.")]
 Allow = Annotated[
-    str | None, Option(help="Let your system use any of privileged,network,processes,devices,socket,mounts.")
+    str | None,
+    Option(help="Let your system use any of privileged,network,processes,devices,socket,mounts,files."),
 ]
 FailOn = Annotated[
     Literal["error", "warning"] | None,

@@ -83,7 +83,7 @@ class OwnSystem(Architecture):
     )
     replicated: str = parameter("", "which service that is, unless it is the one that users talk to")
     engine: bool = parameter(False, "whether it runs on a container engine; --on sets it")
-    allow: str = parameter("", "what containers may use: privileged,network,processes,devices,socket,mounts")
+    allow: str = parameter("", "what it may use: privileged,network,processes,devices,socket,mounts,files")
     resend: bool = parameter(False, "whether starts, loads and experiments may reach the hosts under outside")
     overrides: str = parameter("", "further Compose files, one a line")
     logs: str = parameter("", "the folder in which the services' logs are kept")

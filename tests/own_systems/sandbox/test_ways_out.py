@@ -5,53 +5,12 @@ import sys
 from pathlib import Path
 
 import pytest
-from labs import description, service
+from labs import service
 
-from polyarch.own_systems.description import Project, Service
+from polyarch.own_systems.description import Project
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
-from polyarch.own_systems.sandbox.named_addresses import named_outside
 from polyarch.own_systems.sandbox.plain_copies import copy_folder
 from polyarch.own_systems.system import OwnSystem
-from polyarch.runtimes.component import ComponentError
-
-
-@pytest.mark.parametrize(
-    ("variables", "address"),
-    [
-        ({"A": "postgres://me:p@ss@live.example/shop"}, "live.example:5432"),
-        ({"A": "jdbc:mysql://live:3307/shop"}, "live:3307"),
-        ({"A": "db:9092,192.0.2.1:9092"}, "192.0.2.1:9092"),
-        ({"A": "host=live.example port=5 user=me"}, "live.example:5"),
-        ({"A": "redis://localhost"}, "localhost:6379"),
-        ({"A": "http://[::1]:6379"}, "[::1]:6379"),
-        ({"PGHOST": "live"}, "live"),
-        ({"REDIS_HOST": "localhost"}, "localhost:6379"),
-        ({"MAIL_SERVER": "mail.example", "MAIL_PORT": "25"}, "mail.example:25"),
-        ({"A": "postgres://first.last:123@db/shop", "DB_HOST": "db"}, ""),
-        ({"A": "http://localhost:8000", "B": "http://localhost:3000", "HOST": "127.0.0.1"}, ""),
-        ({"A": "sqlite:///a.db", "B": "shop.wsgi:app", "C": "12:30", "APP_SERVER": "puma"}, ""),
-        ({"A": "https://listed.example/v1"}, ""),
-    ],
-)
-def test_addresses_in_settings(variables, address):
-    web = service("web", ports=(8000,), environment=variables)
-    found = named_outside(description(web, service("db"), outside=("listed.example:443",)), {6379, 8000})
-    assert [phrase.split()[0] for phrase in found] == address.split()
-
-
-def test_a_program_may_load_its_own_variables(tmp_path):
-    (tmp_path / ".env").write_text("A=https://a.example\nB=https://b.example\n")
-    web = Service(name="web", command=("run",), folder=str(tmp_path), environment={"B": ""})
-    assert named_outside(description(web), ()) == ["a.example:443 (A in .env)"]
-
-
-@pytest.mark.local
-def test_without_namespaces_another_server_needs_consent(here):
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        web = service("web", environment={"BILLING": f"http://127.0.0.1:{server.getsockname()[1]}"})
-        with pytest.raises(ComponentError, match=r"BILLING of web.*--allow network"):
-            here.open("refused", web, mode=("ports",))
-        here.run(here.open("allowed", web, mode=("ports",), allow=("network",)).close())
 
 
 @pytest.mark.parametrize(

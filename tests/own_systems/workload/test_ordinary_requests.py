@@ -272,7 +272,8 @@ def test_the_body_of_a_write_is_found_in_its_controller(project):
     ("mode", "more", "is_closed"),
     [
         ("namespaces", {}, True),
-        ("ports", {}, False),
+        ("ports", {}, True),
+        ("ports", {"allow": ("network",)}, False),
         ("namespaces", {"outside": ("db.invalid:5432",)}, True),
         ("namespaces", {"outside": ("db.invalid:5432",), "resend": True}, False),
         ("", {"project": Project(resources={})}, True),

@@ -6,5 +6,6 @@ local programs, in a *laboratory*.
 ``client`` starts the laboratory.  ``main`` makes its user, PID, mount and network namespaces, and ``server``
 runs in them: it gives each process a network (``networks``) and a copy-on-write view of the files
 (``filesystem``), and puts wires at the services' names and on their localhost.  Where namespaces are refused,
-``shared_network`` rewrites commands and variables instead.  ``power`` drops what a process has not synced.
+``shared_network`` rewrites commands and variables instead, and ``fence`` protects real files and servers.
+``power`` drops what a process has not synced.
 """

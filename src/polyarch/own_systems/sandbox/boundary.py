@@ -53,15 +53,20 @@ class Boundary:
     def lead_out(self, address: str, number: int) -> None:
         """Make an external service reachable at its usual name."""
         host, _, port = address.rpartition(":")
+        listener = listen(socket.socket(), self.addresses[host], int(port))
+        if listener is not None:
+            self.wires.listen(listener, self.wire_out(address, number), self.source)
+
+    def wire_out(self, address: str, number: int) -> Wire:
+        """The wire to an external service, whose ``number`` is its position under ``outside``."""
+        host, _, port = address.rpartition(":")
 
         def connect(_: str) -> tuple[str, socket.socket, str]:
             sock = socket.socket(socket.AF_UNIX)
             sock.setblocking(False)
             return host, sock, str(self.folder / f"out{number}")
 
-        listener = listen(socket.socket(), self.addresses[host], int(port))
-        if listener is not None:
-            self.wires.listen(listener, Wire(int(port), connect), self.source)
+        return Wire(int(port), connect)
 
     def resolve(self, server: socket.socket, process: str = "") -> None:
         """Answer a DNS query of a process."""

@@ -94,10 +94,7 @@ class Lab(Commander):
         self.mode, self.limits = hello["mode"], tuple(hello["limits"])
         if self.mode == "ports" and not mode:
             self.restriction = f"this machine restricts user namespaces ({remedy()})"
-            say(
-                f"{self.restriction}, so the services share its network and are not isolated: an address or "
-                "an absolute path in their code leads to the real one; --on docker needs no namespaces"
-            )
+            say(f"{self.restriction}, so the services share its network; --on docker needs no namespaces")
         self._listening = asyncio.get_running_loop().create_task(self._listen(reader))
         return self
 

@@ -1,4 +1,5 @@
-"""Serves the system calls that the kernel reports for a laboratory's processes: binds and syncs."""
+"""Serves the system calls that the kernel reports for a laboratory's processes: binds, syncs, and those
+that the fence judges."""
 
 from __future__ import annotations
 
@@ -9,15 +10,19 @@ import threading
 import time
 from collections.abc import Callable
 
+from polyarch.own_systems.sandbox.fence.guard import Fence
 from polyarch.own_systems.sandbox.power.disks import Disks
 from polyarch.own_systems.sandbox.processes import Instance
 from polyarch.runtimes.supervise.binds import hear_binds
+from polyarch.runtimes.supervise.seccomp import Call
 
 _CATCH_UP = 0.05
 """Seconds between two looks at the work that syncs have postponed."""
 
 
-def hear(reports: socket.socket, disks: Disks, give_up: Callable[[Instance, int], None]) -> None:
+def hear(
+    reports: socket.socket, disks: Disks, give_up: Callable[[Instance, int], None], fence: Fence | None
+) -> None:
     """Accept the report of a new process.  It gets a thread, so that syncs and wires do not wait for each
     other.  ``give_up`` frees a port that the process binds, and runs in the event loop."""
     name, descriptors, _, _ = socket.recv_fds(reports, 256, 1)
@@ -30,9 +35,15 @@ def hear(reports: socket.socket, disks: Disks, give_up: Callable[[Instance, int]
     def taken(port: int) -> None:
         asyncio.run_coroutine_threadsafe(free(port), loop).result()
 
+    def other(call: Call) -> None:
+        if fence is not None:
+            fence.judge(instance.name, call)
+        if not call.error:
+            disks.hear(instance.name, call)
+
     def follow() -> None:
         due = 0.0
-        while hear_binds(descriptor, taken, lambda call: disks.hear(instance.name, call)):
+        while hear_binds(descriptor, taken, other):
             if time.monotonic() > due:
                 due = time.monotonic() + _CATCH_UP
                 disks.catch_up()

@@ -75,11 +75,15 @@ class Sockets:
                 found.setdefault(each.port, (family, address, each.port))
         return found
 
+    def receivers(self) -> list[Socket]:
+        """The sockets that are open for UDP; empty if the kernel does not report them."""
+        with contextlib.suppress(OSError):
+            return [] if self._netlink is None else self._asked(_UNCONNECTED, socket.IPPROTO_UDP)
+        return []
+
     def datagrams(self, own: Container[int] | None = None) -> tuple[int, ...]:
         """The ports that are open for UDP; empty if the kernel does not report them."""
-        found = []
-        with contextlib.suppress(OSError):
-            found = [] if self._netlink is None else self._asked(_UNCONNECTED, socket.IPPROTO_UDP)
+        found = self.receivers()
         theirs = [each for each in found if each.address != SERVER and (own is None or each.inode in own)]
         return tuple(sorted({each.port for each in theirs if each.port < _CHOSEN_BY_THE_KERNEL}))
 

@@ -83,8 +83,8 @@ class Instance:
 
     janitor: Janitor
     network: Place
-    spaces: Mapping[str, str | int | list[str]] = {}
-    """Arguments for ``enter.run``: the namespaces in which it runs."""
+    spaces: Mapping[str, object] = {}
+    """Arguments for ``enter.run``: the namespaces in which it runs, or its fence."""
 
     others: Mapping[str, str] = {}
     """Addresses of the other services, by name."""

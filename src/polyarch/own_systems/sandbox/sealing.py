@@ -19,9 +19,8 @@ def way_past_the_wires(description: Description, *, has_namespaces: bool) -> str
     if description.project is not None:
         allowed = [kind for kind in description.project.allow if kind != "files"]
         return f"its containers run with --allow {','.join(allowed)}" if allowed else ""
-    if has_namespaces:
-        return ""
-    return "its programs share this machine's network and files"
+    allowed = [kind for kind in ("network", "files") if kind in ",".join(description.allow)]
+    return f"its programs run with --allow {','.join(allowed)}" if allowed and not has_namespaces else ""
 
 
 def require_tight_seal(description: Description, *, has_namespaces: bool) -> None:

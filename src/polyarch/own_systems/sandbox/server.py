@@ -23,6 +23,7 @@ from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.data import Data
 from polyarch.own_systems.sandbox.direct import DirectRoutes
 from polyarch.own_systems.sandbox.dns import SERVER
+from polyarch.own_systems.sandbox.fence.guard import Fence
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes, tmpfs_of
 from polyarch.own_systems.sandbox.interception import hear
 from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
@@ -65,6 +66,7 @@ class Laboratory(Routing, Data):
 
     mode = "namespaces"
     limits: tuple[str, ...] = ("Services reach each other over TCP only, not over UDP.",)
+    fence: Fence | None = None
     wires: Wires
     outside: tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -176,7 +178,7 @@ class Laboratory(Routing, Data):
 
     def hear(self, reports: socket.socket) -> None:
         """Accept the report of a new process."""
-        hear(reports, self.disks, self.give_up)
+        hear(reports, self.disks, self.give_up, self.fence)
 
     # -- processes ----------------------------------------------------------------------------------------
 

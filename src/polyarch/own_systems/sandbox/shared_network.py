@@ -1,29 +1,33 @@
 """The laboratory without namespaces: all services share the machine's network, so each gets ports of its own,
-and its command and environment are changed to refer to the others' ports."""
+and its command and environment are changed to refer to the others' ports.  A fence keeps the
+services from real files and servers."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 import re
+import shlex
 import shutil
 import socket
 import zlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
-import psutil
 
 from polyarch.own_systems.description import Note, Service
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
-from polyarch.own_systems.sandbox.named_addresses import USUAL, named_outside
+from polyarch.own_systems.sandbox.fence.guard import KINDS, Fence
+from polyarch.own_systems.sandbox.fence.network import Address
+from polyarch.own_systems.sandbox.fence.support import require_support
 from polyarch.own_systems.sandbox.networks import Ports, Sockets, listen
 from polyarch.own_systems.sandbox.plain_copies import copy_folder
 from polyarch.own_systems.sandbox.processes import Instance
 from polyarch.own_systems.sandbox.sealing import require_tight_seal
 from polyarch.own_systems.sandbox.server import PUBLIC, USER, Laboratory
+from polyarch.own_systems.stand_ins.records import OutsideHost
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.supervise.janitor import descendants
 from polyarch.runtimes.supervise.permissions import remedy
@@ -37,10 +41,13 @@ LIMITS = (
     "cannot share it.",
     "Connections are counted and disturbed only where a command or an environment variable names the service "
     "that they go to.",
-    "Services work in a copy of the project, but a path that stands in their code leads to the real file.",
-    "The network is not isolated: an address in the services' code or files leads to the real server.",
     "Other users of this machine can connect to the services.",
 )
+_USUAL_PORTS = {
+    "http": 80, "https": 443, "postgres": 5432, "postgresql": 5432, "redis": 6379, "mysql": 3306,
+    "amqp": 5672, "mongodb": 27017, "nats": 4222,
+}  # fmt: skip
+"""Default ports of URL schemes."""
 
 
 def rewritten(service: Service, own: Mapping[int, int], way: Callable[[str, int], int | None]) -> Service:
@@ -50,7 +57,7 @@ def rewritten(service: Service, own: Mapping[int, int], way: Callable[[str, int]
 
     def elsewhere(match: re.Match[str]) -> str:
         scheme, _, host, port = match.groups()
-        number = int(port) if port else USUAL.get(scheme or "", 0)
+        number = int(port) if port else _USUAL_PORTS.get(scheme or "", 0)
         there = way(host, number) if number else None
         if there is None:
             return match[0]
@@ -76,6 +83,19 @@ def rewritten(service: Service, own: Mapping[int, int], way: Callable[[str, int]
     return msgspec.structs.replace(service, command=command, environment=environment)
 
 
+def _sockets_of(pids: Iterable[int]) -> set[int]:
+    """The inodes of the sockets that these processes hold."""
+    found = set()
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            for descriptor in os.scandir(f"/proc/{pid}/fd"):
+                with contextlib.suppress(OSError):
+                    link = os.readlink(descriptor.path)
+                    if link.startswith("socket:["):
+                        found.add(int(link[8:-1]))
+    return found
+
+
 class SharedNetwork:
     """An instance's view of the machine's network; ``networks.Network`` is its counterpart with
     namespaces."""
@@ -88,16 +108,8 @@ class SharedNetwork:
         self._sockets = Sockets()
 
     def _inodes(self) -> set[int]:
-        found = set()
         process = self._instance.process
-        for pid in descendants(process.pid) if process is not None else ():
-            with contextlib.suppress(OSError):
-                for descriptor in os.scandir(f"/proc/{pid}/fd"):
-                    with contextlib.suppress(OSError):
-                        link = os.readlink(descriptor.path)
-                        if link.startswith("socket:["):
-                            found.add(int(link[8:-1]))
-        return found
+        return _sockets_of(descendants(process.pid) if process is not None else ())
 
     def listening(self) -> Ports:
         """The ports on which it listens, under the numbers in its service's description."""
@@ -123,27 +135,24 @@ class PortsLaboratory(Laboratory):
 
     mode = "ports"
     limits: tuple[str, ...] = LIMITS
+    fence: Fence
 
-    def require_consent(self) -> None:
-        """Refuse a system whose settings name an address outside the run, unless the user allows that."""
-        occupied = {one.laddr.port for one in psutil.net_connections("tcp") if one.status == "LISTEN"}
+    def build_the_fence(self) -> None:
+        """Refuse a system that cannot be fenced, unless the user lets it reach real servers and files."""
         try:
-            is_allowed = "network" in check_kinds(self.description.allow)
-            named = [] if is_allowed else named_outside(self.description, occupied)
+            allowed = check_kinds(self.description.allow)
         except ValueError as error:
             raise ComponentError(str(error)) from None
-        if named:
-            more = f" and {len(named) - 3} more" if len(named) > 3 else ""
-            raise ComponentError(
-                f"without user namespaces, they would really reach {', '.join(named[:3])}{more}: consent "
-                f"with --allow network, use --on docker, or permit namespaces ({remedy()})"
-            )
+        kinds = [kind for kind in KINDS if kind not in allowed]
+        require_support(kinds)
+        folders = [str(self.folder), str(self.folder / PUBLIC), self.description.logs or str(self.folder)]
+        self.fence = Fence(kinds, folders, lambda: _sockets_of([os.getpid(), *descendants(os.getpid())]))
 
     def make_places(self) -> None:
         require_tight_seal(self.description, has_namespaces=False)
         if self.description.replica_alias:
             raise ComponentError(f"read_replica needs --on docker, or user namespaces ({remedy()})")
-        self.require_consent()
+        self.build_the_fence()
         self.ways: dict[tuple[str, str, int], tuple[int, socket.socket]] = {}
         """By instance, service and port: a port of the machine, reserved by a socket."""
         self.at: dict[tuple[str, str, int], socket.socket] = {}
@@ -153,13 +162,15 @@ class PortsLaboratory(Laboratory):
         }
         project = {self.description.root: self.copy(self.description.root, self.folder / "project")}
         others: dict[tuple[str, ...], str] = {}
-        for instance in self.instances.values():
+        for number, instance in enumerate(self.instances.values()):
             service = instance.service
             moved = dict(project)
             places = self.folder / "volumes"
             is_other = not service.root and os.geteuid() == 0
             if is_other:  # it runs as a user without access to Polyarch's folders
                 places = Path(os.readlink(self.folder / PUBLIC))
+            scratch = places / f"tmp{number}"
+            scratch.mkdir(parents=True)
             # The innermost first, because it hides those that contain it.
             for volume in sorted(service.volumes, key=lambda volume: -len(volume.target)):
                 name = volume.name or f"{instance.name}{volume.target}"
@@ -183,7 +194,9 @@ class PortsLaboratory(Laboratory):
                     moved[volume.target] = others[key]
             if is_other:
                 theirs = [path for path in moved.values() if path.startswith(f"{places}/")]
+                theirs.append(str(scratch))
                 instance.spaces = {"user": USER, "own": theirs}
+            instance.spaces = {**instance.spaces, **self.fence.orders(is_a_product=bool(service.what))}
             text = "\0".join([*service.command, *service.environment.values()])
             own = {port: free_port() for port in service.ports if re.search(rf"(?<![\d.]){port}(?!\d)", text)}
 
@@ -204,6 +217,18 @@ class PortsLaboratory(Laboratory):
             instance.writes = [Path(path) for path in moved.values()]
             instance.tmpfs = [Path(moved[volume.target]) for volume in service.volumes if volume.tmpfs]
             instance.network = SharedNetwork(instance, own)
+            instance.told |= _scratch_variables(scratch, instance.service.environment)
+
+    def lead_out(self, address: str, number: int) -> None:
+        """Open wires to an external service.  The fence leads the connections to its address there."""
+        host, _, port = address.rpartition(":")
+        for process in self.instances:
+            listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
+            way = self.fence.exits[process, Address(host, int(port))] = listener.getsockname()[1]
+            self.wires.listen(listener, self.wire_out(address, number), _unless_stranger(process, way))
+
+    def outside_hosts(self) -> list[OutsideHost]:
+        return [*super().outside_hosts(), *self.fence.denied()]
 
     def working_folder(self, service: Service, moved: Mapping[str, str]) -> str:
         """A service never starts in a folder of which it has no copy, where its writes would be real."""
@@ -250,6 +275,15 @@ class PortsLaboratory(Laboratory):
                 if (made := listen(listener, "127.0.0.1", port)) is not None:
                     self.at[key] = made
                     self.wires.listen(made, self.wire(*key[1:]), _unless_stranger(key[0], port))
+
+
+def _scratch_variables(folder: Path, environment: Mapping[str, str]) -> dict[str, str]:
+    """The variables that lead temporary files and caches to a folder, since the machine's are fenced off."""
+    names = "TMPDIR", "XDG_CACHE_HOME", "npm_config_cache"
+    variables = {name: str(folder) for name in names if name not in environment}
+    for_java = environment.get("JAVA_TOOL_OPTIONS", "")
+    variables["JAVA_TOOL_OPTIONS"] = f"-Djava.io.tmpdir={shlex.quote(str(folder))} {for_java}".strip()
+    return variables
 
 
 def _unless_stranger(name: str, port: int) -> Callable[[Any], str | None]:

@@ -12,7 +12,11 @@ from polyarch.core.records import Record
 MAIL_PORTS, _WEB_PORTS = (25, 465, 587, 2525), (80, 443, 8080, 8443)
 _SHOWN = 12
 RESEND = "Replace that host with a stand-in or a service of yours, or add --resend if it has only test data."
-CURES = {"--resend": RESEND}
+CURES = {
+    "--resend": RESEND,
+    "--allow network": "Use a service of yours instead, or list that host under outside in polyarch.yaml.",
+    "--allow files": "Use a path in the project's folder, or add --allow files if it is only test data.",
+}
 """The ways out for a program that was stopped, by the option that would have let it through."""
 
 

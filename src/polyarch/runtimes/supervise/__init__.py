@@ -9,4 +9,5 @@ machine's kernel in QEMU with the files that the server's process loads, and ``g
 there.
 
 ``binds`` has seccomp report every ``bind`` in advance, because a service may want a port on which a wire
-listens.  ``permissions`` finds out whether namespaces may be used.  Only the janitor also works on macOS."""
+listens.  ``permissions`` finds out whether namespaces may be used, and ``landlock`` confines writes without
+them.  Only the janitor also works on macOS."""

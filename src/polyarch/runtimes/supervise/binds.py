@@ -14,21 +14,34 @@ import socket
 import struct
 from collections.abc import Callable
 
-from polyarch.runtimes.supervise.seccomp import SYNCS, Call, intercept
+from polyarch.runtimes.supervise.seccomp import SYNCS, UNSUSPENDED, Call, Calls, intercept
 
 
-def report_binds(name: str, path: str, *, skips_syncs: bool = False) -> None:
-    """Have all binds and syncs of this process and its descendants reported at a Unix socket.  It has no
-    effect where that is not supported."""
+def report_binds(name: str, path: str, judged: Calls, *, skips_syncs: bool = False) -> None:
+    """Have all binds and syncs of this process and its descendants reported at a Unix socket, with the calls
+    that a fence judges.  It has no effect where that is not supported, unless connections must be judged."""
     skipped = ("fsync", "fdatasync") if skips_syncs else ()
     # Without power cuts, no rename or write need wait for the listener, which may still refuse io_uring.
     calls = dict.fromkeys((*skipped, "io_uring_setup")) if skips_syncs else SYNCS
-    with contextlib.suppress(OSError):
-        descriptor = intercept({"bind": None, **calls}, skipped)
+    try:
+        descriptor = intercept(_either({"bind": None, **calls}, judged), skipped)
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as way:
-            way.connect(path)
-            socket.send_fds(way, [name.encode()], [descriptor])
+            rights = socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", descriptor)
+            way.sendmsg([name.encode()], [rights], UNSUSPENDED, path)
         os.close(descriptor)
+    except OSError:
+        if "connect" in judged:
+            raise
+
+
+def _either(first: Calls, second: Calls) -> Calls:
+    """The calls that at least one of two tables asks for."""
+    both = {**first, **second}
+    for name in first:
+        if name in second:
+            ours, theirs = first[name], second[name]
+            both[name] = (ours[0], ours[1] | theirs[1]) if ours and theirs else None
+    return both
 
 
 def hear_binds(

@@ -12,6 +12,8 @@ import sys
 
 from polyarch.runtimes.supervise import kernel
 from polyarch.runtimes.supervise.binds import report_binds
+from polyarch.runtimes.supervise.landlock import confine_writes
+from polyarch.runtimes.supervise.seccomp import Calls
 
 ENTER = (
     sys.executable,
@@ -47,14 +49,19 @@ def run(
     name: str = "",
     prepared: str = "",
     skips_syncs: bool = False,
+    judged: Calls | None = None,
+    writable: list[str] | None = None,
 ) -> int:
     """Run commands one after another until one fails; returns the last exit status.  ``network`` and
     ``files`` are namespaces (paths), ``host`` is a host name, ``user`` the uid as seen by the service, and
     ``own`` the folders that belong to that user.  ``binds``: the socket at which the ports that it binds are
-    reported, under a ``name``.  ``prepared``: a file that is written to before the last command starts."""
+    reported, under a ``name``.  ``prepared``: a file that is written to before the last command starts.
+    ``judged`` and ``writable`` put it behind a fence (``own_systems/sandbox/fence/``)."""
     mark = os.open(prepared or os.devnull, os.O_WRONLY | os.O_CREAT, 0o600)
     if binds:
-        report_binds(name, binds, skips_syncs=skips_syncs)
+        report_binds(name, binds, judged or {}, skips_syncs=skips_syncs)
+    if writable is not None:
+        confine_writes(writable)
     spaces = [(os.open(path, os.O_RDONLY), kind) for path, kind in
               ((network, kernel.NEW_NETWORK), (files, kernel.NEW_FILES)) if path]  # fmt: skip
     for descriptor, kind in spaces:

@@ -32,6 +32,14 @@ def _call(result: int, what: str) -> None:
         raise OSError(number, f"{what}: {os.strerror(number)}")
 
 
+def system_call(number: int, *arguments: int | bytes) -> int:
+    """syscall(2), for the calls that have one number on all processors."""
+    words = (ctypes.c_long(word) if isinstance(word, int) else word for word in arguments)
+    result: int = _libc.syscall(ctypes.c_long(number), *words)
+    _call(result, f"system call {number}")
+    return result
+
+
 def unshare(flags: int) -> None:
     """Move this thread into new namespaces."""
     _call(_libc.unshare(flags), "unshare")
@@ -183,6 +191,7 @@ def map_users(pid: int) -> None:
 
 DIE_WITH_PARENT, ADOPT = 1, 36
 """Options of prctl(2): a signal when the parent ends; whether orphaned descendants become children."""
+NO_NEW_PRIVILEGES = 38
 
 
 def control_process(option: int, value: int) -> None:

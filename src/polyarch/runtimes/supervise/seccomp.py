@@ -16,12 +16,17 @@ from polyarch.runtimes.supervise import kernel
 _GENERIC = {
     "bind": 200, "fsync": 82, "fdatasync": 83, "sync": 81, "syncfs": 267, "msync": 227, "openat": 56,
     "openat2": 437, "pwritev2": 287, "io_submit": 2, "io_uring_setup": 425, "renameat": 38, "renameat2": 276,
-    "linkat": 37,
+    "linkat": 37, "connect": 203, "sendto": 206, "sendmsg": 211, "sendmmsg": 269, "truncate": 45,
+    "mkdirat": 34, "unlinkat": 35, "symlinkat": 36, "fchmod": 52, "fchmodat": 53, "fchmodat2": 452,
+    "fchown": 55, "fchownat": 54,
 }  # fmt: skip
 _X86 = {
     "bind": 49, "fsync": 74, "fdatasync": 75, "sync": 162, "syncfs": 306, "msync": 26, "openat": 257,
     "openat2": 437, "pwritev2": 328, "io_submit": 209, "io_uring_setup": 425, "renameat": 264,
-    "renameat2": 316, "linkat": 265, "open": 2, "rename": 82, "link": 86,
+    "renameat2": 316, "linkat": 265, "open": 2, "rename": 82, "link": 86, "connect": 42, "sendto": 44,
+    "sendmsg": 46, "sendmmsg": 307, "truncate": 76, "creat": 85, "mkdir": 83, "mkdirat": 258, "rmdir": 84,
+    "unlink": 87, "unlinkat": 263, "symlink": 88, "symlinkat": 266, "chmod": 90, "fchmod": 91,
+    "fchmodat": 268, "fchmodat2": 452, "chown": 92, "fchown": 93, "lchown": 94, "fchownat": 260,
 }  # fmt: skip
 _ARCHITECTURE, _NUMBERS = {
     "x86_64": (0xC000003E, _X86), "aarch64": (0xC00000B7, _GENERIC), "riscv64": (0xC00000F3, _GENERIC),
@@ -31,8 +36,11 @@ _LOAD, _JUMP_IF_EQUAL, _JUMP_IF_SET, _RETURN = 0x20, 0x15, 0x45, 0x06
 _ALLOW, _NOTIFY, _SUCCEED = 0x7FFF0000, 0x7FC00000, 0x00050000
 _SPECULATE, _NEW_LISTENER, _UNINTERRUPTED = 4, 8, 32
 _RECEIVE, _SEND = 0xC0502100, 0xC0182101
-_NO_NEW_PRIVILEGES = 38
 
+Calls = Mapping[str, tuple[int, int] | None]
+UNSUSPENDED = 0x884
+"""Flags that no program combines: ``MSG_DONTROUTE``, ``MSG_EOR`` and ``MSG_CONFIRM``.  A ``sendmsg`` with
+exactly these is never suspended, so that a process can hand over its listener."""
 O_DSYNC, RWF_SYNCS, _MS_SYNC = 0o10000, 2 | 4, 4
 NAMING = ("rename", "renameat", "renameat2", "link", "linkat")
 SYNCS: dict[str, tuple[int, int] | None] = {
@@ -43,7 +51,7 @@ SYNCS: dict[str, tuple[int, int] | None] = {
 """The calls that tell which writes are durable."""
 
 
-def intercept(calls: Mapping[str, tuple[int, int] | None], skipped: Collection[str] = ()) -> int:
+def intercept(calls: Calls, skipped: Collection[str] = ()) -> int:
     """The descriptor at which these calls of this process and its descendants arrive.  A pair restricts a
     call: the argument at that index must have one of those bits.  The ``skipped`` calls succeed without any
     effect.  ``OSError`` if that is not supported."""
@@ -53,14 +61,16 @@ def intercept(calls: Mapping[str, tuple[int, int] | None], skipped: Collection[s
     steps = [(_LOAD, 0, 0, 4), (_JUMP_IF_EQUAL, 1, 0, _ARCHITECTURE), allow, (_LOAD, 0, 0, 0)]
     for name, only in calls.items():
         then = [(_RETURN, 0, 0, _SUCCEED) if name in skipped else notify]
-        if only is not None:
+        if name == "sendmsg":
+            then = [(_LOAD, 0, 0, 16 + 8 * 2), (_JUMP_IF_EQUAL, 0, 1, UNSUSPENDED), allow, notify]
+        elif only is not None:
             then = [(_LOAD, 0, 0, 16 + 8 * only[0]), (_JUMP_IF_SET, 0, 1, only[1]), notify, allow]
         steps += [(_JUMP_IF_EQUAL, 0, len(then), _NUMBERS[name]), *then] if name in _NUMBERS else []
     steps.append(allow)
     program = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *step) for step in steps))
     pointer = struct.pack("@HP", len(steps), ctypes.addressof(program))
     if os.geteuid():
-        kernel.control_process(_NO_NEW_PRIVILEGES, 1)
+        kernel.control_process(kernel.NO_NEW_PRIVILEGES, 1)
     with contextlib.suppress(OSError):  # before Linux 5.19
         return kernel.seccomp(1, _SPECULATE | _NEW_LISTENER | _UNINTERRUPTED, pointer)
     return kernel.seccomp(1, _SPECULATE | _NEW_LISTENER, pointer)
@@ -78,6 +88,8 @@ class Call:
         self.arguments: tuple[int, ...] = struct.unpack_from("=6Q", told, 32)
         self.error = 0
         """The errno with which it is to fail; 0 lets the kernel perform it."""
+        self.is_performed = False
+        """Whether it has been performed for the caller, and the kernel must not do so too."""
 
     def read(self, address: int, size: int) -> bytes:
         """Bytes of the caller's memory; fewer at the end of a mapping."""
@@ -86,4 +98,5 @@ class Call:
 
     def resume(self) -> None:
         """Let the caller continue."""
-        fcntl.ioctl(self._descriptor, _SEND, struct.pack("=QqiI", self._id, 0, -self.error, not self.error))
+        goes_on = not (self.error or self.is_performed)
+        fcntl.ioctl(self._descriptor, _SEND, struct.pack("=QqiI", self._id, 0, -self.error, goes_on))

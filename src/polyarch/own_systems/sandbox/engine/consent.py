@@ -14,8 +14,8 @@ from polyarch.own_systems.description import Description, Project, Service
 
 __all__ = ["KINDS", "Hazard", "check_kinds", "hazards_of", "is_inside", "refusals", "source_of"]
 
-KINDS = ("privileged", "network", "processes", "devices", "socket", "mounts")
-"""The words of ``--allow``."""
+KINDS = ("privileged", "network", "processes", "devices", "socket", "mounts", "files")
+"""The words of ``--allow``.  ``files`` concerns only local programs without namespaces."""
 
 _POWERFUL = {
     "ALL", "BPF", "DAC_READ_SEARCH", "MAC_ADMIN", "MAC_OVERRIDE", "SYS_ADMIN", "SYS_BOOT", "SYS_MODULE",
