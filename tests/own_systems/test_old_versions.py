@@ -2,6 +2,10 @@
 
 import contextlib
 import os
+import signal
+import subprocess
+import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -231,3 +235,28 @@ def test_an_unknown_migration_names_its_line(tmp_path):
 )
 def test_a_servers_error_is_read_from_its_reply(reply, text):
     assert refusal_in(reply) == text
+
+
+KILLED = """
+import os, signal, sys
+from pathlib import Path
+from polyarch.own_systems.readers.detect import read
+from polyarch.own_systems.versions.older import older_version
+
+with older_version("HEAD", read(Path(sys.argv[1])), (), str) as older:
+    print(older.tree, (older.tree / "app.py").read_text(), flush=True)
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+def test_the_old_tree_is_removed_even_after_a_kill(tmp_path):
+    write(tmp_path, APP)
+    commit(tmp_path)
+    done = subprocess.run([sys.executable, "-c", KILLED, tmp_path / "compose.yaml"], stdout=subprocess.PIPE)
+    tree, code = done.stdout.decode().split()
+    assert (done.returncode, code) == (-signal.SIGKILL, "old")
+    for _ in range(600):
+        if not Path(tree).exists():
+            break
+        time.sleep(0.05)
+    assert not Path(tree).exists()

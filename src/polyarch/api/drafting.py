@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import os
 import shutil
-import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, cast
@@ -45,6 +44,7 @@ from polyarch.own_systems.workload.recording.text import dumped, merged, setting
 from polyarch.own_systems.workload.secrets import SECRET, SECRETS, made_up_value, store
 from polyarch.own_systems.workload.visits import exchanges_in
 from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.supervise.scratch import scratch_folder
 
 
 @dataclasses.dataclass
@@ -99,8 +99,8 @@ def draft_from_use(
         question.progress = progress
         showing = Showing(question, "" if isinstance(shown, Path) else shown, "--tests")
         showing.exchanges = recorded
-        with tempfile.TemporaryDirectory() as folder, showing.kept_if_interrupted():
-            drafter = _Drafter(showing, Drafted(system, file), Path(folder))
+        with scratch_folder() as folder, showing.kept_if_interrupted():
+            drafter = _Drafter(showing, Drafted(system, file), folder)
             drafter.run()
         return drafter.drafted
 

@@ -7,7 +7,6 @@ import dataclasses
 import filecmp
 import os
 import shutil
-import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from polyarch.own_systems.readers.detect import described, is_compose_file
 from polyarch.own_systems.settings import FILE
 from polyarch.own_systems.versions import revisions
 from polyarch.runtimes.base import SessionError
+from polyarch.runtimes.supervise.scratch import scratch_folder
 
 PACKAGES = (".venv", "venv", "env", "node_modules")
 """The folders in which a project keeps what it has installed."""
@@ -59,8 +59,7 @@ def older_version(
     ``ValueError`` says what is wrong with it."""
     if new.file.startswith("$ ") or not os.path.isfile(new.file):
         raise ValueError("it needs a Compose file or a Procfile")
-    with tempfile.TemporaryDirectory(prefix="polyarch-old-") as name:
-        scratch = Path(os.path.realpath(name))
+    with scratch_folder() as scratch:
         (scratch / "empty").mkdir()
         if _is_a_path(given, new):
             older = _in_a_folder(given, Path(os.path.abspath(file_in(given))), new, scratch)
