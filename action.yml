@@ -21,7 +21,7 @@ inputs:
     description: "A revision to upgrade from in place of faults, such as a pull request's base. It needs fetch-depth: 0."
     default: ""
   runtime:
-    description: docker or local. By default, a Compose file runs in its containers if it can.
+    description: docker or local. By default, a Compose file runs in its containers if an engine answers.
     default: ""
   time-limit:
     description: No experiment begins after this time.

@@ -205,15 +205,22 @@ def test_an_image_is_pulled_and_consent_is_honoured(tmp_path):
     ("change", "reason"),
     [
         ({"compose_override_yaml": "services: {b: {privileged: true}}"}, "--allow privileged"),
-        ({"polyarch_yaml": "services: {b: python probe.py}"}, "names a local program for b"),
         ({"compose_override_yaml": "services: {b: {image: '127.0.0.1:5000/python'}}"}, "cannot be pulled"),
     ],
 )
-def test_what_the_engine_cannot_run_runs_on_local_and_one_line_says_why(tmp_path, change, reason):
-    code, out, err = polyarch("run", project(tmp_path, PAIR, **change), "--duration", 0.5, "--json", "-")
+def test_what_the_engine_cannot_run_is_an_error(tmp_path, change, reason):
+    code, _, err = polyarch("run", project(tmp_path, PAIR, **change), "--duration", 0.5)
+    assert code == 2
+    assert reason in err
+    assert "running on local" not in err
+
+
+def test_local_programs_that_the_settings_name_run_on_local_and_one_line_says_why(tmp_path):
+    file = project(tmp_path, PAIR, polyarch_yaml="services: {b: python probe.py}")
+    code, out, err = polyarch("run", file, "--duration", 0.5, "--json", "-")
     assert (code, json.loads(out)["runtime"]) == (0, "local")
     (line,) = [line for line in err.splitlines() if "running on local" in line]
-    assert reason in line
+    assert "names a local program for b" in line
 
 
 @pytest.mark.parametrize(

@@ -48,15 +48,12 @@ def test_the_remedies_keep_the_images_command_and_name_its_volume(tmp_path):
     assert [one["kind"] for one in fix["after"]] == ["down"]
 
 
-def test_a_failed_build_is_in_the_conclusion_the_record_and_junit(tmp_path, namespaces):
+def test_a_failed_build_is_an_error_and_no_reason_for_local_programs(tmp_path):
     file, junit = (
         project(tmp_path, COMPOSE, web_py=WEB, Dockerfile="FROM redis:7\nRUN false\n"),
         tmp_path / "j.xml",
     )
-    record = json.loads(polyarch("run", file, "--junit", junit, *BRIEFLY)[1])
-    assert record["runtime"] == "local"
-    assert record["sentences"][0] == record["fallback"]
-    assert record["fallback"].startswith("The images were not tested")
-    assert ElementTree.parse(junit).find(".//*[@name='the images']/skipped").text == record["fallback"]
-    assert polyarch("run", file, "--on", "docker", "--junit", junit)[0] == 2
+    code, _, error = polyarch("run", file, "--junit", junit, *BRIEFLY)
+    assert code == 2
+    assert "does not start on the engine" in error
     assert "db" in ElementTree.parse(junit).find(".//error").text

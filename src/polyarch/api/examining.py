@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import functools
 import os
-import tempfile
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -14,7 +13,6 @@ from typing import cast
 import msgspec
 
 from polyarch.api.diagnosis_options import DiagnosisOptions
-from polyarch.api.own_system import FALLBACK
 from polyarch.api.saving import with_saved_findings
 from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.api.writes import WriteTests
@@ -49,6 +47,7 @@ from polyarch.own_systems.workload.job import Requests
 from polyarch.report.own_system.for_ci import junit_xml, markdown
 from polyarch.report.own_system.sarif import sarif_json
 from polyarch.runtimes.hints import say
+from polyarch.runtimes.supervise.scratch import scratch_folder
 
 _SYSTEM_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Procfile")
 _LIMIT = 1800.0
@@ -167,7 +166,6 @@ class Examination(DiagnosisOptions):
             calls = None if found.moves else without_ignored_gaps(found.calls, ignored)
             expected = judged(of_findings, found.findings or (), unmeasured(found), calls)
             found = msgspec.structs.replace(found, expected=expected, baseline=str(self.baseline or ""))
-            found = msgspec.structs.replace(found, fallback=FALLBACK.get())
             found = msgspec.structs.replace(
                 found, repaired=repaired(found, scope), fail_on=self.fail_on or "error"
             )
@@ -205,7 +203,7 @@ class Examination(DiagnosisOptions):
         before = tuple(
             one for one in findings if (one.part, "crash" if one.fault == REPLACE else one.fault) in only
         )
-        with tempfile.TemporaryDirectory() as folder:
+        with scratch_folder() as folder:
             for file, content in files_at(override := Path(folder, "fix.yaml"))[0].items():
                 file.write_text(content)
             logs = str(Path(system.logs, "fix")) if system.logs else ""

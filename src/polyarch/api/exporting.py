@@ -42,7 +42,7 @@ def export(
 
     For your own system the Compose file is exported, with the resources that its services used while one
     after another was killed (``measured``: the record of such a run).  ``on``: ``docker`` or ``local``;
-    by default it runs in its containers if it can.
+    by default it runs in its containers if an engine answers.
     """
 
     def exported(where: str) -> Exported:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, cast
 
 from polyarch.api.applications import needs_of
 from polyarch.api.background import Progress, performed, reporting
-from polyarch.api.own_system import FALLBACK, in_a_sandbox
+from polyarch.api.own_system import in_a_sandbox
 from polyarch.api.showing import Browse, Showing, until_enter
 from polyarch.api.writes import WriteTests
 from polyarch.choosing.applications.drafts import draft
@@ -28,6 +28,7 @@ from polyarch.diagnosis.moves.findings import some
 from polyarch.diagnosis.moves.measuring import Measurement, measure, mix_of, observed
 from polyarch.diagnosis.moves.verdicts import OBSTACLES
 from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.runner.stopped import reason_and_cure
 from polyarch.diagnosis.scope import Scope
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.choice import Choice
@@ -144,7 +145,7 @@ def plan(
                 found = gated(found, copy.known.context.ignored)
             again = suggested("choose", file, only=(*_OF_THE_CHOICE, *others))
             remarks = [f"{_ASSUMED[0]} Edit the description, and run: {again}", *doubts]
-            return with_obstacles(choice, found, [*remarks, *filter(None, [FALLBACK.get()])], effort)
+            return with_obstacles(choice, found, remarks, effort)
 
         with showing.kept_if_interrupted() if showing else contextlib.nullcontext():
             return performed(planned, question.runtime, progress)
@@ -162,6 +163,10 @@ def _saved(
 
 def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple[Path, list[str], Effort]:
     """The new file, the doubts for the answer, and the cost of an average request."""
+    for step in copy.shown.journey.shown:
+        reason, cure = reason_and_cure(step.seen.gap)
+        if cure:
+            raise SessionError(f"the journey cannot be measured: at {step.name}, {reason}. {cure}")
     try:
         measured = measure(copy) if copy.learn() else None
     except OBSTACLES as why:

@@ -67,7 +67,7 @@ def break_(
     all: Annotated[bool, Option(help="Also try outages and deployments, under load.", negative=())] = False,
     on: Annotated[
         Literal["docker", "local"] | None,
-        Option(help="Where the private copy runs.  [default: in its containers, if it can]"),
+        Option(help="Where the private copy runs.  [default: in containers, if an engine answers]"),
     ] = None,
     resend: options.Resend = False,
     time_limit: Annotated[

@@ -312,7 +312,7 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     runtime: str = ""
     """``local``, ``docker`` or ``cluster``."""
     fallback: str = ""
-    """Says so, with the reason, if local programs ran because an engine did not start the containers."""
+    """Only in stored records: the warning that local programs ran because an engine had failed."""
     logs: str = ""
     """The folder with the services' logs."""
     interrupted: bool = False

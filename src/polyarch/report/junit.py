@@ -13,8 +13,6 @@ if TYPE_CHECKING:
     from polyarch.checking.stores.records import StoreCheck
     from polyarch.diagnosis.exploring import SystemCheck
 
-NOT_IN_CONTAINERS = "The images were not tested, because local programs ran in their place"
-
 
 class Case(NamedTuple):
     """A test case."""
@@ -32,11 +30,6 @@ def whole_run(name: str, exit_code: int, message: str, text: str) -> Case:
     return Case(name, "the whole run", {0: "", 1: "failure"}.get(exit_code, "error"), message, text)
 
 
-def untested_images(name: str, warnings: Iterable[str]) -> list[Case]:
-    """A skipped case if one of these sentences says that local programs stood in for the containers."""
-    return [Case(name, "the images", "skipped", w, w) for w in warnings if w.startswith(NOT_IN_CONTAINERS)]
-
-
 def of_check(record: CheckRecord | StoreCheck | SystemCheck) -> str:
     """A test case for each promise, and one for the run.  A promise without evidence is skipped."""
     if isinstance(record, CheckRecord):
@@ -51,7 +44,6 @@ def of_check(record: CheckRecord | StoreCheck | SystemCheck) -> str:
         name, verdicts = record.system, record.verdicts
     states = {True: "", False: "failure", None: "skipped"}
     cases = [Case(name, one.name, states[one.holds], one.detail, one.detail) for one in verdicts]
-    cases += untested_images(name, getattr(record, "warnings", ()))
     reasons = [f"broken: {one.name}" for one in verdicts if one.holds is False] or record.doubts
     message = "interrupted" if record.interrupted else "; ".join(reasons)
     return suite_xml(name, [*cases, whole_run(name, record.exit_code, message, record.text())], record.wall_s)

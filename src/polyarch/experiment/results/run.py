@@ -363,7 +363,7 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     regions: dict[str, tuple[str, ...]] = {}
     """With ``--latency regions``: the regions of each role's processes, and of the ``client``."""
     fallback: str = ""
-    """Says so, with the reason, if local programs ran because an engine did not start the containers."""
+    """Only in stored records: the warning that local programs ran because an engine had failed."""
     machines: tuple[Host, ...] = ()
     """On ``cluster``: the machines of its processes."""
     restart_s: dict[str, float] = {}

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
 from polyarch.report.document import Cell
-from polyarch.report.junit import Case, printable, suite_xml, untested_images, whole_run
+from polyarch.report.junit import Case, printable, suite_xml, whole_run
 from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid
 from polyarch.report.own_system.diagnosis import conclusion, events_grid, failures_grid, outcome
 from polyarch.report.own_system.moves import limit_sentences, moves_grid
@@ -42,7 +42,6 @@ def junit_xml(found: Diagnosis) -> str:
         state = "" if row.works in ("yes", "if") else "skipped"
         text = f"if {row.because}" if row.works == "if" else row.because
         cases.append(Case(found.system, row.name, state, text, text))
-    cases += untested_images(found.system, [found.fallback])
     said = " ".join(conclusion(found))
     cases.append(whole_run(found.system, found.exit_code, said, said))
     return suite_xml(found.system, cases, found.run.wall_s or 0.0)
