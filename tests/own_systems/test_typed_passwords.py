@@ -6,7 +6,7 @@ import pytest
 
 from polyarch.core import Response
 from polyarch.core.redaction import redacted, redacted_log, remember_typed, spare, without_secrets
-from polyarch.diagnosis.checkers.wording import name_of
+from polyarch.diagnosis.checkers.wording import ignore_entry, name_of
 from polyarch.diagnosis.journeys.shown import _without_ids
 from polyarch.diagnosis.record import Finding, Location
 from polyarch.diagnosis.request_names import is_called, is_listed
@@ -98,3 +98,8 @@ def test_the_output_of_the_tests_is_masked(tmp_path):
     remember_typed(["admin"])
     redact_logs(Description(name="shop", file="compose.yaml", root=".", services=(), logs=str(tmp_path)))
     assert (tmp_path / "traffic.txt").read_text() == "logging in with ***\n"
+
+
+def test_a_key_that_is_masked_whole_is_not_offered_for_ignoring():
+    remember_typed(["admin"])
+    assert ignore_entry(Kind(Place("store", "admin"), "insert", unit="key")) == ""

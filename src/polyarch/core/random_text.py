@@ -39,8 +39,8 @@ _LONG_NUMBER = re.compile(r"(?!1[5-9]\d{17}$|20\d\d[01]\d[0-3])\d{18,}")
 _MIXED = re.compile(r"(?=.*[a-z])(?=.*[A-Z])(?=.*\d[A-Za-z]+\d).{16,}")
 """Names have no digits in several places between letters of both cases."""
 _ASSET = re.compile(
-    r"[\w-]+(?:\.chunk|\.min|\.bundle)*\.(?:m?js|css|map|wasm|woff2?|ttf)\b"
-    r"|[a-z][\w-]*[.-]\w{8,12}\.(?:png|jpe?g|gif|svg|webp|avif|ico)\b",
+    r"(?<![\w-])[\w-]++(?:\.chunk|\.min|\.bundle)*\.(?:m?js|css|map|wasm|woff2?|ttf)\b"
+    r"|(?<![\w-])[a-z][\w-]*[.-]\w{8,12}\.(?:png|jpe?g|gif|svg|webp|avif|ico)\b",
     re.ASCII,
 )
 """The name of a file to which a bundler has added a hash of its content."""

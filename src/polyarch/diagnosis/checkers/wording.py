@@ -25,7 +25,7 @@ def name_of(kind: Kind, column: str = "") -> str:
 def ignore_entry(kind: Kind) -> str:
     """The entry of ``ignore`` that leaves it out; empty if that would match all of its store."""
     name = name_of(kind)
-    if name == "*":
+    if not name.strip("*"):
         return ""
     return f"{kind.place.store}:{name}" if name.startswith("*") else name
 

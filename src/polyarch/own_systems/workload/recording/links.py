@@ -223,6 +223,7 @@ def _is_small(value: str) -> bool:
     return value.isdigit() and len(value) <= _CERTAIN
 
 
+@functools.lru_cache(maxsize=256)  # it is asked for each earlier answer
 def _is_generated(slot: Slot) -> bool:
     """Whether a value looks as if a program had made it up."""
     value = slot.value
