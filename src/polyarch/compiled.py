@@ -14,8 +14,6 @@ from pathlib import Path
 from types import ModuleType
 from zlib import crc32
 
-__all__ = ["SOURCE", "SUFFIX", "UNITS", "is_current", "kernel", "stamp"]
-
 SOURCE = Path(__file__).parent
 SUFFIX = EXTENSION_SUFFIXES[0]
 

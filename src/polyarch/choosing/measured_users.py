@@ -15,8 +15,6 @@ from polyarch.own_systems.workload.job import Answer, Asking, Requests, label
 from polyarch.own_systems.workload.templates import Template
 from polyarch.own_systems.workload.visits import Script, Step
 
-__all__ = ["ModelledRequests", "name_of"]
-
 _PATIENCE = 10.0
 """The users' timeout in seconds, as in live runs."""
 

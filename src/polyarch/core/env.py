@@ -16,8 +16,6 @@ from polyarch.core.randomness import Random
 from polyarch.core.tasks import Suspension, Task, Timer
 from polyarch.core.threads import Thread
 
-__all__ = ["Env"]
-
 
 def _is_coroutine(result: Any) -> bool:
     """Whether it does nothing until it is run: a coroutine, or a remote call, which may be a generator."""

@@ -19,8 +19,6 @@ from polyarch.diagnosis.ways import EVENTS
 from polyarch.experiment.results.run import load
 from polyarch.experiment.results.targets import Judged
 
-__all__ = ["expectations", "is_new", "judged", "read_baseline", "unmeasured", "weaker_than"]
-
 _READS = ("GET ", "HEAD ", "OPTIONS ", "tcp:")
 _BY_CAUSE = ("dropped-on-stop", "dead-connections", "shared-threads")
 """These are new even if requests failed or waited in the same experiment of the baseline."""

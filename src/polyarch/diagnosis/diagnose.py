@@ -30,13 +30,15 @@ from polyarch.diagnosis.load.guessing import way_out
 from polyarch.diagnosis.load.traffic import Traffic
 from polyarch.diagnosis.load.users import Scripted, Users
 from polyarch.diagnosis.loop.driver import Loop
-from polyarch.diagnosis.record import Costs, Diagnosis, Part
+from polyarch.diagnosis.record import Costs as Costs
+from polyarch.diagnosis.record import Diagnosis as Diagnosis
+from polyarch.diagnosis.record import Part as Part
 from polyarch.diagnosis.runner.audits import Auditor
 from polyarch.diagnosis.runner.control import ControlRun
 from polyarch.diagnosis.runner.events import can_happen
 from polyarch.diagnosis.runner.perform import Runner
 from polyarch.diagnosis.runner.steady import SteadyLoad
-from polyarch.diagnosis.scope import Scope
+from polyarch.diagnosis.scope import Scope as Scope
 from polyarch.diagnosis.series import Experiment, Series, in_turns
 from polyarch.diagnosis.summary import Calm, Summary
 from polyarch.diagnosis.usual.costs import service_of
@@ -50,9 +52,7 @@ from polyarch.experiment.workers.pool import can_fork
 from polyarch.own_systems.stand_ins.records import attempts_in
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
-from polyarch.runtimes.base import SessionError
-
-__all__ = ["Costs", "Diagnosis", "Examiner", "Part", "Scope", "SessionError", "diagnose"]
+from polyarch.runtimes.base import SessionError as SessionError
 
 _AT_A_CALL, _BRIEF, _LONG = 1.0, 7.0, 25.0
 """Seconds that an experiment is expected to take; the last value: if it waits for timeouts."""

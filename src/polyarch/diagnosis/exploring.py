@@ -53,8 +53,6 @@ from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import is_confirmed
 from polyarch.runtimes.faults.kinds import FAULTS
 
-__all__ = ["Plan", "Request", "SystemCheck", "Violation", "explore"]
-
 _AIMED = 1 << 30
 """The number of the first experiment at calls.  Those of schedules are indexes of their observations."""
 _BETWEEN = 8

@@ -11,7 +11,9 @@ from pathlib import Path
 
 from polyarch.diagnosis.checkers.losses import family_of, loss_at, shown_name
 from polyarch.diagnosis.key_names import queue_name
-from polyarch.diagnosis.outages import Loss, counted, held
+from polyarch.diagnosis.outages import Loss as Loss
+from polyarch.diagnosis.outages import counted as counted
+from polyarch.diagnosis.outages import held as held
 from polyarch.diagnosis.subject import Subject
 from polyarch.diagnosis.usual.facts import Place
 from polyarch.own_systems.feeds.feed import Feed
@@ -21,12 +23,10 @@ from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.products.configuration import Login, logins
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.products.ports import ports_when_up
-from polyarch.own_systems.products.product import Contents
+from polyarch.own_systems.products.product import Contents as Contents
 from polyarch.own_systems.system import as_started
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.runtimes.component import ComponentError
-
-__all__ = ["Contents", "Loss", "Stores", "counted", "held", "loss_of"]
 
 
 class Stores:

@@ -23,8 +23,6 @@ from polyarch.own_systems.workload.setup import repeat
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.local.session import LocalSession
 
-__all__ = ["Subject", "awaited"]
-
 T = TypeVar("T")
 
 

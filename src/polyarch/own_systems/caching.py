@@ -11,8 +11,6 @@ from polyarch.own_systems.description import Description, Service, Volume
 from polyarch.own_systems.readers.images import NotInstalled, nginx_program
 from polyarch.own_systems.readers.nginx import FOLDERS
 
-__all__ = ["cache"]
-
 _PORT, _FOLDER = 8999, "/tmp/polyarch-cache"
 _IN_COMMAND = re.compile(r"(?:--port[= ]|-p ?|PORT=|:)(\d{2,5})\b")
 _CONFIGURATION = """user root root; worker_processes 1; pid cache.pid; error_log stderr;

@@ -11,22 +11,6 @@ from polyarch.core.records import Record
 from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.stand_ins.records import StandInSettings
 
-__all__ = [
-    "WEB_SERVERS",
-    "Description",
-    "Health",
-    "Note",
-    "Project",
-    "Service",
-    "Volume",
-    "chosen_front",
-    "front_of",
-    "has_only_consumers",
-    "is_dashboard",
-    "members_with",
-    "possible_fronts",
-]
-
 _SOME_PORTS, _OTHER_PORTS = 10.0, 30.0
 """Seconds for a service to open its first published port: if it has opened another published one, or none."""
 

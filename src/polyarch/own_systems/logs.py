@@ -13,8 +13,6 @@ from pathlib import Path
 from polyarch.core.listing import items_of
 from polyarch.core.printable import printable
 
-__all__ = ["cause_in", "complains", "log_folder", "with_logs"]
-
 _KEPT = 20
 """Number of runs whose logs stay in the cache."""
 _DAY = 86_400.0

@@ -13,8 +13,6 @@ from typing import Any
 from polyarch.core.redaction import redacted_log, remember, spare
 from polyarch.own_systems.description import Description, Volume
 
-__all__ = ["redact_logs", "remember_secrets"]
-
 _PIECE = 1 << 14
 """Bytes of a log, in whole lines, that are redacted at a time."""
 _SMALL = 200_000

@@ -9,8 +9,6 @@ from polyarch.own_systems.readers.located_yaml import Map, Place, load
 from polyarch.own_systems.readers.scripts import expand_script
 from polyarch.own_systems.readers.variables import interpolate, read_variables
 
-__all__ = ["FILE", "KEYS", "read_settings", "texts"]
-
 FILE = "polyarch.yaml"
 KEYS = {
     "front",

@@ -18,8 +18,6 @@ from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.commands import split
 from polyarch.own_systems.readers.variables import interpolate
 
-__all__ = ["LOCAL_ONLY", "SETUPS", "Setup", "change", "kept_for", "with_replicas"]
-
 Setup = Literal["as-is", "replicas", "workers", "cache", "timeout", "functions", "together"]
 
 LOCAL_ONLY = ("functions", "together")

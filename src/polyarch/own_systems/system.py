@@ -33,7 +33,8 @@ from polyarch.own_systems.description import (
 from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.kafka.members import Memberships
 from polyarch.own_systems.logs import log_folder
-from polyarch.own_systems.readers.detect import described, is_system
+from polyarch.own_systems.readers.detect import described
+from polyarch.own_systems.readers.detect import is_system as is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
@@ -50,8 +51,6 @@ if TYPE_CHECKING:
     from polyarch.own_systems.sandbox.engine.containers import Containers
     from polyarch.own_systems.sandbox.interface import Sandbox
     from polyarch.runtimes.supervise.guardian import Janitor
-
-__all__ = ["OwnSystem", "front_of", "is_system", "settled", "setups_of"]
 
 
 class OwnSystem(Architecture):

@@ -21,13 +21,11 @@ from nats.js.api import AckPolicy, ConsumerConfig, StreamConfig
 from nats.js.errors import BadRequestError
 
 from polyarch.catalogue.blocks.ports.queue import Delivery, M, Queue
-from polyarch.catalogue.components.nats_server import NatsServer
+from polyarch.catalogue.components.nats_server import NatsServer as NatsServer
 from polyarch.core import BadArguments, Record, Timeout, Unreachable
 from polyarch.runtimes.links.traffic import OnTraffic, SocketMeter
 from polyarch.runtimes.supervise.ports import HOST
 from polyarch.runtimes.supervise.strangers import is_stranger
-
-__all__ = ["NatsQueue", "NatsServer"]
 
 T = TypeVar("T")
 

@@ -16,21 +16,21 @@ from polyarch.checking.diagnostics.shared_state.separation import judged
 from polyarch.checking.diagnostics.unused import unused
 from polyarch.checking.loop import garbage
 from polyarch.checking.loop.driver import Budget, Loop
-from polyarch.checking.loop.examples import (
-    command,
-    example_of,
-    load,
-    portable,
-    recorded,
-    remake,
-    replay,
-    save,
-)
-from polyarch.checking.loop.records import CheckRecord, Example, FoundViolation, Replay
+from polyarch.checking.loop.examples import command as command
+from polyarch.checking.loop.examples import example_of, portable
+from polyarch.checking.loop.examples import load as load
+from polyarch.checking.loop.examples import recorded as recorded
+from polyarch.checking.loop.examples import remake as remake
+from polyarch.checking.loop.examples import replay as replay
+from polyarch.checking.loop.examples import save as save
+from polyarch.checking.loop.records import CheckRecord as CheckRecord
+from polyarch.checking.loop.records import Example as Example
+from polyarch.checking.loop.records import FoundViolation
+from polyarch.checking.loop.records import Replay as Replay
 from polyarch.checking.loop.stopwatch import TooSlow, limited
 from polyarch.checking.loop.tally import Tally, Tried, summary
 from polyarch.checking.loop.target import Batch, P, R, Searched, T, Target
-from polyarch.checking.shrinking.shrink import ScheduleReducer, describe
+from polyarch.checking.shrinking.shrink import ScheduleReducer
 from polyarch.checking.simulated.execute import Result
 from polyarch.checking.simulated.schedule import Schedule, Setting, not_tolerated
 from polyarch.checking.strategies.presets import (
@@ -49,12 +49,6 @@ from polyarch.core.relay import is_caller
 from polyarch.experiment.results.run import never
 from polyarch.runtimes.faults.random_kinds import CLIENT_CRASH, RANDOM_FAULTS
 from polyarch.runtimes.sim.agenda import no_collector
-
-__all__ = [
-    "Attempt", "CheckRecord", "Example", "FoundViolation", "Replay", "Seeds", "Simulation", "Tally", "check",
-    "command", "describe", "explore", "load", "record_of", "recorded", "remake", "replay", "save",
-    "violation",
-]  # fmt: skip
 
 _CLOSE, _CLOSE_EVERY = 8, 61  # the first schedules, and one in so many, look at what ``build`` has made too
 

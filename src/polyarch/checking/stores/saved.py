@@ -20,8 +20,6 @@ from polyarch.experiment.results.stored import STORE_CHECK, SYSTEM_CHECK
 from polyarch.own_systems.readers.detect import is_system_file
 from polyarch.runtimes.faults.programs import check_saved
 
-__all__ = ["FORMAT", "OF_SYSTEMS", "format_of", "load_round"]
-
 FORMAT, OF_SYSTEMS = STORE_CHECK.mark, SYSTEM_CHECK.mark
 
 

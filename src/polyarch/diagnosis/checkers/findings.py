@@ -18,8 +18,6 @@ from polyarch.diagnosis.ways import DEPLOY, EVENTS, IDLE_RESTART, LATE_START, WA
 from polyarch.own_systems.products.known import REMEDIES
 from polyarch.own_systems.products.product import Contents
 
-__all__ = ["NOT_TRIED", "PHRASES", "REPLACE", "Findings", "Repeat"]
-
 Repeat = Callable[[str, str], str]
 """The command that repeats the experiment with a part and a fault."""
 REPLACE = "replace"

@@ -24,8 +24,6 @@ from polyarch.own_systems.workload.shapes import ERROR_ANSWER, Shape, Shapes, sh
 from polyarch.own_systems.workload.statuses import EVENTS, Statuses, place_of, words_of
 from polyarch.runtimes.base import SessionError
 
-__all__ = ["Traffic"]
-
 _FIRST = 120.0
 """Maximum seconds until the tool's first request."""
 _CALM, _LONGEST_CALM, _ENOUGH = 6.0, 30.0, 20

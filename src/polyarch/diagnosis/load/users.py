@@ -17,8 +17,6 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.workload.statuses import NO_VERDICT, RATE_LIMITED
 from polyarch.own_systems.workload.visits import Script, label
 
-__all__ = ["Scripted", "Users"]
-
 _WINDOW = 65.0
 """Seconds for which users wait for a rate limit: enough for one that counts by the minute."""
 _SLOWEST = 0.5

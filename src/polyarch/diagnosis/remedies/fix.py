@@ -22,8 +22,6 @@ from polyarch.own_systems.products.known import REMEDIES, STORES
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.located_yaml import Map, load
 
-__all__ = ["remedies", "with_results"]
-
 _HEADING = "# Written by polyarch run --fix.  Use it with docker compose -f, after your own files.\n"
 _ARGUMENTS = {cause: remedy.command for cause, remedy in REMEDIES.items() if remedy.command}
 _PROGRAMS = "|".join(name for product in STORES.values() for name in product.programs)

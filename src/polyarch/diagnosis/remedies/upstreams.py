@@ -12,8 +12,6 @@ from polyarch.own_systems.readers.container_paths import CONFIGURATION, Files
 from polyarch.own_systems.readers.dockerfile import read_dockerfile
 from polyarch.own_systems.readers.located_yaml import Notes
 
-__all__ = ["eager_files", "with_short_timeouts"]
-
 _FOLDER = "/etc/nginx"
 _UPSTREAM = re.compile(r"\bupstream\s+\S+\s*\{[^{}]*\}")
 _SERVER = re.compile(r"#.*|(\bserver\s[^;#{}]+);")

@@ -21,8 +21,8 @@ from polyarch.diagnosis.downtimes import (
     Downtime,
     Target,
 )
-from polyarch.diagnosis.outages import is_cache
-from polyarch.diagnosis.runner.plans import Fault
+from polyarch.diagnosis.outages import is_cache as is_cache
+from polyarch.diagnosis.runner.plans import Fault as Fault
 from polyarch.diagnosis.runner.steady import SteadyLoad, Strike
 from polyarch.diagnosis.subject import awaited
 from polyarch.diagnosis.usual.costs import service_of
@@ -33,17 +33,6 @@ from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.faults import spec
 from polyarch.runtimes.faults.kinds import FAULTS
 from polyarch.runtimes.faults.programs import MOST_GIVEN, check_saved, parse_all
-
-__all__ = [
-    "PROMISES",
-    "Fault",
-    "Saved",
-    "draw",
-    "given_faults",
-    "is_cache",
-    "load_schedule",
-    "rebased",
-]
 
 PROMISES = {
     "no-lost-writes": "lost",

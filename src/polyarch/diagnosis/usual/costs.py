@@ -18,8 +18,6 @@ from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.runtimes.links.call_names import without_private
 from polyarch.runtimes.links.ledger import Exchange
 
-__all__ = ["Call", "RequestCost", "Step", "cost_of", "repeated_writes", "service_of"]
-
 _SLACK = 0.002
 """Seconds by which an answer may be observed later than the one that depends on it."""
 _MANY = 5

@@ -12,8 +12,6 @@ from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.runtimes.links.ledger import Exchange
 
-__all__ = ["Reach"]
-
 Call = tuple[str, str, str]
 """Calling service, called service, and the shape of the request."""
 _MARGIN, _SEVERAL = 1.2, 3

@@ -7,8 +7,6 @@
 
 from __future__ import annotations
 
-__all__ = ["is_side_tool", "short_name"]
-
 _SIDE_TOOLS = {
     "adminer", "cadvisor", "dozzle", "flower", "grafana", "kafdrop", "kafka-ui", "kibana", "mongo-express",
     "node-exporter", "pgadmin4", "pgweb", "phpmyadmin", "portainer", "portainer-ce", "redis-commander",

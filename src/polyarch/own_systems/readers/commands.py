@@ -14,8 +14,6 @@ from typing import NamedTuple
 
 from polyarch.own_systems.readers.container_paths import Files
 
-__all__ = ["Start", "search_path", "split"]
-
 _BESIDE = (".venv/bin", "venv/bin", "env/bin", "node_modules/.bin")
 _OPERATORS = re.compile(r"[&|;<>$`*?[(){\\\n]|(?<![^\s])[#~]")
 _LITERAL = re.compile(r"'[^']*'|\"[^\"$`\\]*\"")

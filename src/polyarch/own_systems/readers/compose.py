@@ -46,8 +46,6 @@ from polyarch.own_systems.readers.stand_ins import read_stand_ins
 from polyarch.own_systems.readers.variables import read_variables
 from polyarch.own_systems.settings import KEYS
 
-__all__ = ["read_compose"]
-
 _TOP = {"name", "services", "volumes", "networks", "secrets", "configs", "include", "version", "models"}
 _MOST_SERVICES = 500
 _FROM_IMAGE = {"VIRTUAL_ENV", "HOME", "GOPATH", "NODE_PATH", "JAVA_HOME", "LD_LIBRARY_PATH"}

@@ -15,8 +15,6 @@ from polyarch.own_systems.readers.compose_values import as_text, command_words
 from polyarch.own_systems.readers.located_yaml import Map, Place, Text, place_of
 from polyarch.own_systems.sandbox.engine.connection import NotStarted, compose_program
 
-__all__ = ["Rejected", "ask_compose", "composes_model", "located"]
-
 _PATIENCE = 60
 _WARNING = re.compile(r'level=warning msg="(.*variable is not set.*?)"$', re.MULTILINE)
 _COMMANDS = ("command", "entrypoint")

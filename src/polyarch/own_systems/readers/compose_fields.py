@@ -9,8 +9,6 @@ from collections.abc import Collection, Iterable, Iterator
 from polyarch.own_systems.readers.compose_values import as_number, as_text, as_texts, is_true, like
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place
 
-__all__ = ["aliases_of", "check_name", "restart_policy", "unknown_fields"]
-
 _READ = {
     "build", "command", "configs", "container_name", "depends_on", "deploy", "entrypoint", "env_file",
     "environment", "expose", "extends", "healthcheck", "hostname", "image", "links", "network_mode",

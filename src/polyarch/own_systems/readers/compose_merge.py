@@ -28,8 +28,6 @@ from polyarch.own_systems.readers.located_yaml import (
 from polyarch.own_systems.readers.variables import interpolate, read_variables
 from polyarch.own_systems.settings import KEYS
 
-__all__ = ["OURS", "Resolved", "Sources", "overrides_of"]
-
 OURS = "polyarch.yaml"
 _DEFAULTS = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 _OVERRIDES = tuple(

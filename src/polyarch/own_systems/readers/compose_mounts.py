@@ -16,8 +16,6 @@ from polyarch.own_systems.readers.dockerfile import Image
 from polyarch.own_systems.readers.images import Program
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place
 
-__all__ = ["Mounts", "with_own_folders"]
-
 _DOCKER = "/var/run/docker.sock"
 _MACHINES_OWN = {
     f"/etc/{name}" for name in ("localtime", "timezone", "passwd", "group", "hosts", "resolv.conf")

@@ -8,8 +8,6 @@ from pathlib import Path
 
 from polyarch.core.limits import Limit
 
-__all__ = ["CONFIGURATION", "IMAGE_FOLDERS", "MACHINE", "Files"]
-
 CONFIGURATION = Limit("a server's configuration file", 5)
 
 MACHINE = frozenset({

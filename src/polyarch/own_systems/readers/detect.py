@@ -15,16 +15,6 @@ from polyarch.core.text import decoded
 from polyarch.own_systems.description import Description, Note
 from polyarch.own_systems.masking import remember_secrets
 
-__all__ = [
-    "described",
-    "is_application_file",
-    "is_compose_file",
-    "is_system",
-    "is_system_file",
-    "read",
-    "read_command",
-]
-
 _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
 _SERVICES = re.compile(r"^(services|include)\s*:", re.MULTILINE)

@@ -22,8 +22,6 @@ from polyarch.own_systems.readers.dockerfile_syntax import (
 )
 from polyarch.own_systems.readers.located_yaml import Notes, Place
 
-__all__ = ["Image", "ignored", "read_dockerfile"]
-
 SHELL = ("/bin/sh", "-c")
 _NO_EFFECT = ("LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "USER")
 _MOST = 5000

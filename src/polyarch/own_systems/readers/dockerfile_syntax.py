@@ -12,8 +12,6 @@ from typing import NamedTuple
 
 from polyarch.core.limits import DOCKERFILE
 
-__all__ = ["Instruction", "Words", "escape_of", "ignored_in", "instructions", "listed"]
-
 _DIRECTIVE = re.compile(r"#[ \t]*(syntax|escape|check)[ \t]*=[ \t]*(\S+)[^\n]*\n", re.IGNORECASE)
 _HEREDOC = re.compile(
     r"""'[^']*'|"(?:[^"\\]|\\.)*+"|(?<!\S)\d?<<(-?)[ \t]*(['"]?)([A-Za-z_][\w.-]*)\2(?!\S)"""

@@ -15,8 +15,6 @@ from polyarch.core.limits import COMPOSE, Limit
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Note
 
-__all__ = ["Map", "Notes", "Override", "Place", "Plain", "Text", "documents", "load", "merge", "place_of"]
-
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _NOTHING = ("", "~", "null", "Null", "NULL")
 _REPLACED = ("command", "entrypoint", "test")

@@ -10,8 +10,6 @@ from polyarch.core.limits import PastLimit
 from polyarch.own_systems.readers.container_paths import CONFIGURATION, Files
 from polyarch.own_systems.readers.located_yaml import Notes, Place
 
-__all__ = ["FOLDERS", "GREETING", "PAGES", "nginx_files"]
-
 _MAIN = """worker_processes 2;
 events { worker_connections 1024; }
 http {

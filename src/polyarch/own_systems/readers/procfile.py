@@ -15,8 +15,6 @@ from polyarch.own_systems.description import Description, Note, Service
 from polyarch.own_systems.readers.commands import Start, search_path, split
 from polyarch.own_systems.readers.variables import read_variables
 
-__all__ = ["PROCESS", "read_command_line", "read_procfile"]
-
 PROCESS = re.compile(r"(?P<name>[A-Za-z0-9_-]{1,128}):\s*(?P<command>.+)")
 _VARIABLE = re.compile(r"\$\{?(\w+)")
 _PORT = re.compile(

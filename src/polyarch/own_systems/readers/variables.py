@@ -9,8 +9,6 @@ from pathlib import Path
 
 from polyarch.core.limits import ENV_FILE
 
-__all__ = ["interpolate", "read_variables", "variables_of"]
-
 _REFERENCE = re.compile(
     r"\$(?:(?P<dollar>\$)|(?P<plain>[A-Za-z_]\w*)|\{(?:(?P<name>[A-Za-z_]\w*)(?P<operator>:?[-?+]|\}))?)",
     re.ASCII,

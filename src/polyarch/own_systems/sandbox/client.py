@@ -21,18 +21,16 @@ from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.masking import redact_logs
 from polyarch.own_systems.sandbox.commands import Commander, receive
 from polyarch.own_systems.sandbox.interface import require_local_sandbox
-from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Started, Usage
+from polyarch.own_systems.sandbox.messages import Rule as Rule
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say
-from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.processors import spent
 from polyarch.runtimes.supervise.guardian import Janitor, Process
 from polyarch.runtimes.supervise.janitor import parents
 from polyarch.runtimes.supervise.permissions import remedy
-
-__all__ = ["Ended", "Exchange", "Lab", "Rule", "Started", "Usage"]
 
 
 class Lab(Commander):

@@ -17,8 +17,6 @@ from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange, told
 from polyarch.runtimes.links.protocols.http import request_name
 
-__all__ = ["Commander", "obey", "receive", "send"]
-
 
 async def receive(reader: asyncio.StreamReader) -> bytes:
     """The next frame; IncompleteReadError at the end of the stream."""

@@ -6,8 +6,6 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable, Mapping
 
-__all__ = ["SERVER", "answer"]
-
 SERVER = "127.0.0.11"
 _TTL = (1).to_bytes(4)
 _ADDRESS, _INTERNET = b"\0\1", b"\0\1"

@@ -12,8 +12,6 @@ from pathlib import Path
 
 from polyarch.runtimes.supervise.strangers import is_stranger
 
-__all__ = ["Outside", "joined"]
-
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 

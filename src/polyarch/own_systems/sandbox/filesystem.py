@@ -22,8 +22,6 @@ from polyarch.own_systems.sandbox.foreign_owners import copy_up
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.supervise import kernel
 
-__all__ = ["make_view", "make_volumes", "tmpfs_of"]
-
 Volumes = dict[tuple[str, ...], str]
 """Paths of shared volumes, by their keys."""
 

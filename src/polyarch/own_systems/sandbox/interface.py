@@ -17,8 +17,6 @@ from polyarch.runtimes.links.ledger import Exchange
 if TYPE_CHECKING:
     import psutil
 
-__all__ = ["Sandbox", "require_local_sandbox"]
-
 
 def require_local_sandbox() -> None:
     """``SessionError`` unless services can run as programs of this machine."""

@@ -25,8 +25,6 @@ from polyarch.own_systems.sandbox.shared_network import PortsLaboratory
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.supervise import kernel
 
-__all__ = ["main"]
-
 LADDER = (kernel.ALL, kernel.ALL & ~kernel.NEW_PIDS, kernel.ALL & ~kernel.NEW_USERS, 0)
 """Sets of namespaces to try, the best first: some containers forbid mounting ``/proc``, and some machines
 permit namespaces only to root."""

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from polyarch.core.records import Record
-from polyarch.runtimes.links.wires import Rule
-
-__all__ = ["CLIENT", "Ended", "Rule", "Started", "State", "Usage"]
+from polyarch.runtimes.links.wires import Rule as Rule
 
 CLIENT = "client"
 """The process name of the users' clients."""

@@ -11,8 +11,6 @@ from typing import Any
 from polyarch.jobs.pay_per_use import Tally, billed, figures, latencies
 from polyarch.own_systems.sandbox.messages import CLIENT
 
-__all__ = ["Meter"]
-
 Span = tuple[float, float]
 """Begin and end, in seconds of the monotonic clock."""
 

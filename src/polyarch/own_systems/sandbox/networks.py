@@ -17,8 +17,6 @@ from typing import NamedTuple
 from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.runtimes.supervise import kernel
 
-__all__ = ["Network", "Ports", "Sockets", "ignore", "listen"]
-
 Ports = dict[int, tuple[int, str, int]]
 """The ports on which a service listens: family, address and port for connections."""
 

@@ -17,8 +17,6 @@ from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
 from polyarch.runtimes.component import ComponentError
 
-__all__ = ["Blocked", "Obstacles", "keep_log_files"]
-
 _LOG_FILE = re.compile(r"\.(log|err|out)$|(^|/)logs?/|_log$")
 _MOST_FILES, _MOST_BYTES = 20, 1 << 20
 

@@ -28,8 +28,6 @@ from polyarch.runtimes.supervise.enter import ENTER
 from polyarch.runtimes.supervise.guardian import Janitor, Process
 from polyarch.runtimes.supervise.janitor import descendants
 
-__all__ = ["BINDS", "Instance"]
-
 BINDS = "binds"
 """A socket in the laboratory's folder, at which processes report the ports that they bind."""
 _HEALTH = "health.log"

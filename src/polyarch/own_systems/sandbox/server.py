@@ -45,8 +45,6 @@ from polyarch.runtimes.links.wires import REMEMBERED, Wire, Wires
 from polyarch.runtimes.supervise import kernel
 from polyarch.runtimes.supervise.guardian import Janitor
 
-__all__ = ["DESCRIPTION", "DOOR", "PUBLIC"]
-
 DESCRIPTION, DOOR, PUBLIC = "description.json", "lab", "public"
 """In the laboratory's folder: the description, the socket for commands, and a link to a folder that is
 accessible to all users, if a service needs one."""

@@ -34,8 +34,6 @@ from polyarch.runtimes.supervise.permissions import remedy
 from polyarch.runtimes.supervise.ports import free_port
 from polyarch.runtimes.supervise.strangers import is_stranger
 
-__all__ = ["PortsLaboratory", "rewritten"]
-
 LIMITS = (
     "Services run in the machine's own network: a port that stands in their code must be free, and replicas "
     "cannot share it.",

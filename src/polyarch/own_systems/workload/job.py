@@ -31,36 +31,20 @@ from polyarch.own_systems.workload.read_back import key_of
 from polyarch.own_systems.workload.secrets import secrets_for
 from polyarch.own_systems.workload.setup import perform
 from polyarch.own_systems.workload.statuses import NO_VERDICT, words_of
-from polyarch.own_systems.workload.user import KEPT, Answer, Asking, User, UsualAnswers, confirms
+from polyarch.own_systems.workload.user import KEPT as KEPT
+from polyarch.own_systems.workload.user import Answer as Answer
+from polyarch.own_systems.workload.user import Asking as Asking
+from polyarch.own_systems.workload.user import UsualAnswers, confirms
 from polyarch.own_systems.workload.visits import (
     Manner,
     Script,
     journey_in,
-    label,
     operation_of,
     scripts_in,
     scripts_of,
     step_of,
 )
-
-__all__ = [
-    "ACCEPTED",
-    "CONFIRMED",
-    "KEPT",
-    "ONCE",
-    "Answer",
-    "Asking",
-    "Audit",
-    "Requests",
-    "User",
-    "asked",
-    "is_confirmed",
-    "label",
-    "names_of",
-    "operation",
-    "refusal",
-    "write_of",
-]
+from polyarch.own_systems.workload.visits import label as label
 
 ACCEPTED = "requests are accepted"
 CONFIRMED, ONCE = "what was confirmed is there", "nothing is done twice"

@@ -14,8 +14,6 @@ from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.shapes import shape_of
 from polyarch.own_systems.workload.visits import Manner
 
-__all__ = ["ReadBacks", "key_of"]
-
 Send = Callable[[Session, str, str, dict[str, str], str, str], Awaitable[Response]]
 _GONE = (404, 410)
 _FORBIDDEN = 403

@@ -9,8 +9,6 @@ from urllib.parse import urlsplit
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted_data
 
-__all__ = ["Statuses", "place_of", "words_of"]
-
 CONNECTIONS = 1024
 """The most connections to one port.  Further requests wait in the client."""
 _QUOTED = 200

@@ -24,8 +24,6 @@ from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.own_systems.workload.formats.curl import Field, Options
 
-__all__ = ["KINDS", "TCP", "Asked", "Template", "template", "unique_value"]
-
 TCP = "tcp:"
 """In place of a method: the target is a line of text for a plain TCP server."""
 WEBSOCKET = "WS"

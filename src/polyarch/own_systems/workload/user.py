@@ -28,8 +28,6 @@ from polyarch.own_systems.workload.statuses import (
 from polyarch.own_systems.workload.templates import TIMEOUT
 from polyarch.own_systems.workload.visits import SETUP, Expected, Manner
 
-__all__ = ["KEPT", "Answer", "Asking", "User", "confirms"]
-
 KEPT = 4_000
 """Maximum number of characters of a body in histories."""
 _SEVERAL, _READING = 400.0, 600.0

@@ -37,8 +37,6 @@ from polyarch.own_systems.workload.templates import (
     unique_value,
 )
 
-__all__ = ["SETUP", "USERS", "Manner", "Script", "Step", "label", "operation_of", "scripts_in", "scripts_of"]
-
 SETUP = "setup"
 """The user who performs the setup, and whose cookies and values all others begin with."""
 USERS = 4

@@ -19,8 +19,6 @@ from polyarch.report.own_system.writes import (
     requests_grid,
 )
 
-__all__ = ["junit_xml", "markdown"]
-
 
 def junit_xml(found: Diagnosis) -> str:
     """A test case for each experiment, and one for the run.  A case fails if its findings fail the run; it is

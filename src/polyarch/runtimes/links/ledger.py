@@ -11,8 +11,6 @@ from polyarch.core.records import Record
 from polyarch.runtimes.links.protocols.http import status_of, trace_of
 from polyarch.runtimes.links.protocols.known import label_of, summary_of
 
-__all__ = ["Exchange", "told"]
-
 
 class Exchange(Record, frozen=True, array_like=True):
     """A round trip: a client's request, and the server's answer."""

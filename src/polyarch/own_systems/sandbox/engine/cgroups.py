@@ -8,8 +8,6 @@ from pathlib import Path
 
 from polyarch.own_systems.sandbox.messages import Usage
 
-__all__ = ["MOUNT", "usage_of"]
-
 MOUNT = "/cgroups"
 """Where the hub sees the control groups of the engine's machine, read-only."""
 

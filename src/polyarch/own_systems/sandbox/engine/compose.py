@@ -25,8 +25,6 @@ from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.supervise.guardian import Janitor, Process
 
-__all__ = ["Compose"]
-
 _SOURCES = "polyarch.sources"
 """The label of a built image that identifies the files from which it was built."""
 _MOST_FILES = 20_000

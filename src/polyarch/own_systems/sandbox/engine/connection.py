@@ -17,8 +17,6 @@ from typing import Any, NamedTuple
 from polyarch.own_systems.logs import with_logs
 from polyarch.runtimes.base import SessionError
 
-__all__ = ["Engine", "NotStarted", "compose_program", "connect", "find_engine", "reason_of"]
-
 _PATIENCE = 5
 """Seconds within which an engine must answer its first request."""
 _ANY_VERSION = "1.41"

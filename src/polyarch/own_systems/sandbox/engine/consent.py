@@ -12,8 +12,6 @@ from typing import Any, NamedTuple
 
 from polyarch.own_systems.description import Description, Project, Service
 
-__all__ = ["KINDS", "Hazard", "check_kinds", "hazards_of", "is_inside", "refusals", "source_of"]
-
 KINDS = ("privileged", "network", "processes", "devices", "socket", "mounts", "files")
 """The words of ``--allow``.  ``files`` concerns only local programs without namespaces."""
 

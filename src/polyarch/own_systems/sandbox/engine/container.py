@@ -23,8 +23,6 @@ from polyarch.own_systems.sandbox.engine.hub_client import HubClient
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.runtimes.component import ComponentError
 
-__all__ = ["Container"]
-
 _LOG_FILE = re.compile(r"\.(log|err|out|txt)$|/logs?/")
 _MOST_FILES, _MOST_BYTES, _MOST_LINES = 20, 1 << 20, 20_000
 

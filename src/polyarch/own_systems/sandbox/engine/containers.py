@@ -55,8 +55,6 @@ from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.supervise.guardian import Janitor
 
-__all__ = ["Containers"]
-
 _LONGEST_START = 900.0
 """Seconds for which one-off tasks and health checks may delay the start."""
 _PATIENCE = 30.0

@@ -16,8 +16,6 @@ from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import is_inside, source_of
 
-__all__ = ["MOST_BYTES", "copied_paths", "device_of", "given_files", "write_archive"]
-
 MOST_BYTES = 4 << 30
 """The size limit of all copies together."""
 _SETTINGS = (".cnf", ".conf", ".yaml", ".yml")

@@ -17,8 +17,6 @@ from polyarch.own_systems.sandbox.engine.consent import check_kinds, source_of
 from polyarch.own_systems.sandbox.engine.copies import copied_paths, device_of, given_files
 from polyarch.own_systems.sandbox.engine.project import base_images
 
-__all__ = ["SHARED", "Derived", "Member", "Run", "derive", "outside_addresses"]
-
 SHARED = "polyarch-sockets"
 """The volume in which the holders find the hub."""
 _OF_THE_NETWORK = (

@@ -27,8 +27,6 @@ from typing import NamedTuple
 from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.runtimes.supervise.kernel import attribute
 
-__all__ = ["LISTENERS", "OURS", "PORT", "PROTOCOL", "Cut", "Firewall"]
-
 PROTOCOL = 12
 """NETLINK_NETFILTER"""
 LISTENERS = {socket.AF_INET: "127.77.0.1", socket.AF_INET6: "::1"}

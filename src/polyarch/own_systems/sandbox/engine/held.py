@@ -16,8 +16,6 @@ from polyarch.own_systems.sandbox.engine.holder import ORDER
 from polyarch.own_systems.sandbox.networks import Sockets
 from polyarch.runtimes.supervise.kernel import Netlink
 
-__all__ = ["Activity", "Attachment", "HeldNetwork"]
-
 _BATCH = 32
 """Sockets that are ordered at a time."""
 _PATIENCE = 5.0

@@ -37,8 +37,6 @@ from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.steering import steer
 from polyarch.runtimes.links.wires import Wire, Wires
 
-__all__ = ["DOORS", "PROBE", "Hub", "main"]
-
 DOORS = "/doors"
 """The folder that the hub shares with Polyarch, if they share a kernel."""
 PROBE = "probe"

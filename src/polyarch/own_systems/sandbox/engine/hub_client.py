@@ -25,8 +25,6 @@ from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
 from polyarch.own_systems.sandbox.messages import CLIENT
 from polyarch.runtimes.links.ledger import Exchange
 
-__all__ = ["COPIES", "HubClient"]
-
 COPIES = "polyarch-copies"
 """The volume with the copies of mounted files, and its place in the hub."""
 _THE_HOST = ("host.docker.internal", "host.containers.internal")

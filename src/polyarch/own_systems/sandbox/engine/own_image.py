@@ -31,8 +31,6 @@ from polyarch.own_systems.sandbox.engine.libraries import (
     with_requirements,
 )
 
-__all__ = ["HOLDER", "HUB", "image_name", "make_image"]
-
 BASE = f"docker.io/library/python:3.{sys.version_info.minor}-slim"
 SITE = "/polyarch/lib"
 """The folder of Polyarch and the libraries in an image."""

@@ -21,8 +21,6 @@ from polyarch.own_systems.sandbox.engine.connection import NotStarted
 from polyarch.own_systems.sandbox.engine.consent import hazards_of
 from polyarch.own_systems.settings import FILE, read_settings, texts
 
-__all__ = ["base_images", "local_programs", "read_project"]
-
 _DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 """The files that Compose looks for, in its order."""
 _GOALS: dict[str, Literal["started", "healthy", "completed"]] = {

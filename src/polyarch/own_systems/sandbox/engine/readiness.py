@@ -12,8 +12,6 @@ from polyarch.own_systems.sandbox.engine.held import Activity
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.runtimes.component import ComponentError
 
-__all__ = ["Readiness", "first_start"]
-
 _LOOK = 0.05
 _MORE_PORTS = 0.5
 """Seconds in which a service may open its other declared ports after the first."""

@@ -18,8 +18,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-__all__ = ["LABEL", "RUN", "abandoned", "start_sweeper", "sweep"]
-
 LABEL = "com.docker.compose.project"
 BORROWS = "polyarch.borrows"
 """Marks a container that mounts another one's volumes.  It is removed first, or anonymous ones would stay."""

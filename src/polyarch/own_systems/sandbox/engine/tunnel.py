@@ -11,8 +11,6 @@ import itertools
 from collections.abc import Callable
 from pathlib import Path
 
-__all__ = ["Tunnel"]
-
 Frame = tuple[int, str | bytes | None]
 """A channel, and the name of the socket to connect it to, or data (empty at the end), or None for a reset."""
 

@@ -14,8 +14,6 @@ import yaml
 
 from polyarch.core.limits import OPENAPI, Limit
 
-__all__ = ["Documents", "LeftOut", "parsed"]
-
 _TAG = "tag:yaml.org,2002:"
 _SCALARS = {
     "null": r"~|null|Null|NULL|",

@@ -25,8 +25,6 @@ from polyarch.own_systems.workload.formats.curl import HEADER_NAME
 from polyarch.own_systems.workload.templates import Template
 from polyarch.runtimes.hints import say
 
-__all__ = ["arrivals", "from_har", "from_log", "is_log", "lines_of", "tell"]
-
 _VARIABLE = re.compile(r"(?<=[/=,])([0-9]{1,15}|[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{24,64})(?=[/?&,.]|$)")
 _WITH_BODY = ("POST", "PUT", "PATCH")
 _MOST_SHAPES = 40

@@ -16,8 +16,6 @@ from polyarch.own_systems.workload.formats.documents import Documents, LeftOut
 from polyarch.own_systems.workload.formats.schemas import Number, Values, Varying
 from polyarch.own_systems.workload.templates import Template
 
-__all__ = ["from_openapi"]
-
 _METHODS = ("get", "post", "put", "patch")
 _OTHERS = {"delete": "Polyarch sends no delete unless you name it"} | dict.fromkeys(
     ("head", "options", "trace"), "HEAD, OPTIONS and TRACE are not sent"

@@ -9,8 +9,6 @@ from collections.abc import Iterable
 from re import _parser  # type: ignore[attr-defined]
 from typing import Any
 
-__all__ = ["matching"]
-
 _LONGEST = 2000
 _CANDIDATES = string.ascii_lowercase + string.digits[::-1] + string.ascii_uppercase + string.punctuation + " "
 _CLASSES = {"DIGIT": string.digits, "WORD": string.ascii_letters + string.digits + "_", "SPACE": " "}

@@ -12,8 +12,6 @@ from typing import Any
 from polyarch.own_systems.workload.formats.documents import Documents, LeftOut, as_written
 from polyarch.own_systems.workload.formats.patterns import matching
 
-__all__ = ["Number", "Values", "Varying"]
-
 Schema = dict[str, Any]
 
 _DEEPEST = 12

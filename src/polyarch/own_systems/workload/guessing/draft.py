@@ -11,8 +11,6 @@ from polyarch.own_systems.workload.guessing.routes import guessed, guessed_write
 from polyarch.own_systems.workload.guessing.writes import ID
 from polyarch.own_systems.workload.sending.logins import LOGIN
 
-__all__ = ["draft"]
-
 _MOST_WRITES = 12
 _VISITS = """
 # A write with a read-back shows whether confirmed work is lost.  Each visit is made by a new user, who keeps

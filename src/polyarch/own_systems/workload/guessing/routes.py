@@ -14,8 +14,6 @@ from polyarch.own_systems.workload.guessing.bodies import Body, of_python, value
 from polyarch.own_systems.workload.guessing.proxies import configuration, mounts_of, through
 from polyarch.own_systems.workload.guessing.writes import ID, Write
 
-__all__ = ["guessed"]
-
 _MOST = 12
 _EFFECT = re.compile(
     r"delete|remove|logout|reset|create|add|update|clear|admin|static|crash|shutdown|callback"

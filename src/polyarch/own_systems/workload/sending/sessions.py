@@ -18,8 +18,6 @@ from polyarch.own_systems.workload.formats.curl import Field
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.own_systems.workload.templates import ESCAPES
 
-__all__ = ["Session", "check_capture"]
-
 URL_ENCODED = "POLYARCH_URLENCODED_"
 """Begins the name of a secret that is stored percent-encoded, because it has unprintable characters."""
 _NAME = re.compile(r"\{((?:env:)?\w+|U\+00[0-9A-F]{2})\}")
