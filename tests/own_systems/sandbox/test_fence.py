@@ -111,6 +111,15 @@ def test_no_real_server_is_reached(here, tmp_path):
         assert attempt(here, "allowed", lines[:1], allow=("network",)) == ([0], set())
 
 
+def test_a_server_on_all_addresses_hears_only_this_machine(here):
+    lines = [
+        "server = socket.create_server(('', 0))",
+        "assert server.getsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, 16) == b'lo' + bytes(1)",
+        "socket.create_connection(('127.0.1.1', server.getsockname()[1]))",
+    ]
+    assert attempt(here, "loopback", lines) == ([0, 0, 0], set())
+
+
 def test_consent_to_the_network_is_none_to_the_files(here, tmp_path):
     lines = [f"open('{tmp_path}/new', 'w')"]
     assert attempt(here, "network", lines, allow=("network",))[0] == [errno.EACCES]

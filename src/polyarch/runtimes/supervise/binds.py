@@ -47,8 +47,8 @@ def _either(first: Calls, second: Calls) -> Calls:
 def hear_binds(
     descriptor: int, taken: Callable[[int], None], other: Callable[[Call], None] = lambda _: None
 ) -> bool:
-    """Handle a notification of a process: report the port that it binds, or any ``other`` call, and let it
-    continue.  False: the process has ended."""
+    """Handle a notification of a process: pass its call to ``other``, report the port that it binds, and
+    let it continue.  False: the process has ended."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
     events = sum(event for _, event in poll.poll(100))
@@ -57,8 +57,8 @@ def hear_binds(
     with contextlib.suppress(OSError, struct.error):  # the call was interrupted, or is invalid
         call = Call(descriptor)
         try:
+            other(call)
             if call.name != "bind":
-                other(call)
                 return True
             where = call.read(call.arguments[1], min(call.arguments[2], 8))
             family, port = struct.unpack_from("=H", where)[0], struct.unpack_from("!H", where, 2)[0]

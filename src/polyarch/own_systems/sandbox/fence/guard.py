@@ -61,6 +61,8 @@ class Fence:
         """Make a call fail if it would reach real data."""
         if call.name == "io_uring_setup":  # its operations are no system calls
             call.error = errno.EPERM
+        elif call.name == "bind" and "network" in self.kinds and network.is_tcp(call):
+            network.keep_on_loopback(call)
         elif call.name in network.CALLS:
             call.error = errno.EACCES  # in case its address cannot be read
             self._judge_address(process, call)

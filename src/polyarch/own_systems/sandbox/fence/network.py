@@ -84,16 +84,27 @@ def _family(host: str) -> socket.AddressFamily:
 
 def redirect(call: Call, port: int) -> None:
     """Perform a ``connect`` for its caller, but to a port of the loopback address."""
-    status = Path(f"/proc/{call.thread}/status").read_text()
-    process = kernel.system_call(_PIDFD_OPEN, int(status.partition("\nTgid:")[2].split()[0]), 0)
+    with _socket_of(call) as theirs:
+        host = "127.0.0.1" if theirs.family == socket.AF_INET else "::ffff:127.0.0.1"
+        call.error = theirs.connect_ex((host, port))
+    call.is_performed = True
+
+
+def keep_on_loopback(call: Call) -> None:
+    """Hide the socket of a ``bind`` from other machines.  A database in a run often has no password."""
+    with _socket_of(call) as theirs:
+        theirs.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+
+
+def _socket_of(call: Call) -> socket.socket:
+    """A duplicate of the caller's socket."""
+    status = Path(f"/proc/{call.thread}/status").read_bytes()
+    process = kernel.system_call(_PIDFD_OPEN, int(status.partition(b"\nTgid:")[2].split()[0]), 0)
     try:
         descriptor = kernel.system_call(_PIDFD_GETFD, process, ctypes.c_int(call.arguments[0]).value, 0)
     finally:
         os.close(process)
-    with socket.socket(fileno=descriptor) as theirs:
-        host = "127.0.0.1" if theirs.family == socket.AF_INET else "::ffff:127.0.0.1"
-        call.error = theirs.connect_ex((host, port))
-    call.is_performed = True
+    return socket.socket(fileno=descriptor)
 
 
 class Servers:
