@@ -25,6 +25,7 @@ from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Started, Usag
 from polyarch.own_systems.sandbox.messages import Rule as Rule
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
+from polyarch.own_systems.stand_ins.records import is_about_the_seal
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.processors import spent
@@ -102,7 +103,7 @@ class Lab(Commander):
         try:
             started = msgspec.convert(await self.ask("start", process=process), Started)
         except ComponentError as error:
-            if not self.restriction or process in self._ever_ready:
+            if not self.restriction or process in self._ever_ready or is_about_the_seal(str(error)):
                 raise
             heading = f"{self.description.file} does not start"
             cause = f"services may not find each other, because {self.restriction}; or use --on docker"
