@@ -29,6 +29,7 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.invariants import port_variable
 from polyarch.own_systems.logs import cause_in
 from polyarch.own_systems.settings import FILE
+from polyarch.own_systems.stand_ins.records import about_the_seal
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.recording.exchanges import Exchange
@@ -158,7 +159,9 @@ class Showing:
                 if end.status:
                     self.notes.insert(0, f"{end.process} has ended with status {end.status} ({end.cause})")
             where = "$POLYARCH_URL" if isinstance(self.shown, str) else relay.addresses.get("", front)
-            raise BadUse("; ".join([f"no request came to {where}, so nothing was written", *self.notes]))
+            stopped = about_the_seal(await subject.sandbox.outside_hosts())
+            said = [f"no request came to {where}, so nothing was written", *self.notes, stopped]
+            raise BadUse("; ".join(dict.fromkeys(filter(None, said))))
         if relay.is_full:
             self.notes.append(f"Only the first {MOST:,} requests were saved")
         if names := sorted(name or front for name in ports.unrecorded):

@@ -7,7 +7,7 @@ import struct
 from unittest.mock import Mock
 
 import pytest
-from labs import ask, script, service
+from labs import Here, ask, script, service
 
 from polyarch.own_systems.sandbox.fence import support
 from polyarch.own_systems.sandbox.fence.guard import Fence
@@ -63,12 +63,17 @@ def test_no_real_file_is_changed(here, tmp_path):
     assert (file.read_text(), file.stat().st_mode, [*folder.iterdir()]) == ("real", before, [])
 
 
-def test_ordinary_work_is_neither_denied_nor_named(here, tmp_path):
+def test_ordinary_work_is_neither_denied_nor_named(request, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / "kept").touch()
+    request.addfinalizer((here := Here()).close)  # its janitor has that home
     lines = [
         f"os.makedirs('{tmp_path}', exist_ok=True)",
         "open('/dev/null', 'w'); open('/dev/stdout', 'a'); open('/proc/self/comm', 'w')",
         "os.chmod(tempfile.mkstemp()[1], 0o644); tempfile.TemporaryFile()",
         "sqlite3.connect(tempfile.mktemp()).execute('CREATE TABLE notes (text)')",
+        "os.mkdir(os.path.expanduser('~/.new-program'))",
+        f"assert os.path.samefile(os.path.expanduser('~/kept'), '{tmp_path}/kept')",
         "import multiprocessing; multiprocessing.Lock()",
         "ends = socket.socketpair(); ends[0].sendmsg([b'x']); ends[0].send(b'x')",
         "server = socket.create_server(('127.0.0.1', 0)); socket.create_connection(server.getsockname())",

@@ -273,6 +273,7 @@ def test_the_body_of_a_write_is_found_in_its_controller(project):
     [
         ("namespaces", {}, True),
         ("ports", {}, True),
+        ("", {}, False),
         ("ports", {"allow": ("network",)}, False),
         ("namespaces", {"outside": ("db.invalid:5432",)}, True),
         ("namespaces", {"outside": ("db.invalid:5432",), "resend": True}, False),

@@ -71,13 +71,19 @@ class Outside(NamedTuple):
         return list(found.values())
 
 
+def _unseen(host: OutsideHost) -> str:
+    if host.stopped:
+        return f"{host.service} was kept from reaching {host.name}, so that work was not seen."
+    return f"What {host.service} sends to {host.name} was not seen."
+
+
 def gaps_outside(hosts: Sequence[OutsideHost], ignored: Collection[str]) -> list[Gap]:
     """A gap for each stand-in or sealed host that a service could not talk to."""
     return [
         Gap(
             f"{one.service} at {one.name}",
             PROMISED,
-            f"What {one.service} sends to {one.name} was not seen.",
+            _unseen(one),
             (one.name,),
         )
         for one in hosts

@@ -26,7 +26,10 @@ def way_out(sandbox: Sandbox) -> str:
     description = sandbox.description
     if description.outside and description.resend:
         return f"the system can reach {description.outside[0]}"
-    return way_past_the_wires(description, has_namespaces=getattr(sandbox, "mode", "") == "namespaces")
+    mode = getattr(sandbox, "mode", "")
+    if description.project is None and not mode:
+        return "the services run on other machines"
+    return way_past_the_wires(description, has_namespaces=mode == "namespaces")
 
 
 class Guesser:

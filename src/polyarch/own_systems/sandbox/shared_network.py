@@ -7,7 +7,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import shlex
 import shutil
 import socket
 import zlib
@@ -21,6 +20,7 @@ from polyarch.own_systems.description import Note, Service
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.fence.guard import KINDS, Fence
 from polyarch.own_systems.sandbox.fence.network import Address
+from polyarch.own_systems.sandbox.fence.scratch import make_scratch
 from polyarch.own_systems.sandbox.fence.support import require_support
 from polyarch.own_systems.sandbox.networks import Ports, Sockets, listen
 from polyarch.own_systems.sandbox.plain_copies import copy_folder
@@ -167,8 +167,7 @@ class PortsLaboratory(Laboratory):
             is_other = not service.root and os.geteuid() == 0
             if is_other:  # it runs as a user without access to Polyarch's folders
                 places = Path(os.readlink(self.folder / PUBLIC))
-            scratch = places / f"tmp{number}"
-            scratch.mkdir(parents=True)
+            scratch = places / f"own{number}"
             # The innermost first, because it hides those that contain it.
             for volume in sorted(service.volumes, key=lambda volume: -len(volume.target)):
                 name = volume.name or f"{instance.name}{volume.target}"
@@ -215,7 +214,7 @@ class PortsLaboratory(Laboratory):
             instance.writes = [Path(path) for path in moved.values()]
             instance.tmpfs = [Path(moved[volume.target]) for volume in service.volumes if volume.tmpfs]
             instance.network = SharedNetwork(instance, own)
-            instance.told |= _scratch_variables(scratch, instance.service.environment)
+            instance.told |= make_scratch(scratch, instance.service.environment)
 
     def lead_out(self, address: str, number: int) -> None:
         """Open wires to an external service.  The fence leads the connections to its address there."""
@@ -273,15 +272,6 @@ class PortsLaboratory(Laboratory):
                 if (made := listen(listener, "127.0.0.1", port)) is not None:
                     self.at[key] = made
                     self.wires.listen(made, self.wire(*key[1:]), _unless_stranger(key[0], port))
-
-
-def _scratch_variables(folder: Path, environment: Mapping[str, str]) -> dict[str, str]:
-    """The variables that lead temporary files and caches to a folder, since the machine's are fenced off."""
-    names = "TMPDIR", "XDG_CACHE_HOME", "npm_config_cache"
-    variables = {name: str(folder) for name in names if name not in environment}
-    for_java = environment.get("JAVA_TOOL_OPTIONS", "")
-    variables["JAVA_TOOL_OPTIONS"] = f"-Djava.io.tmpdir={shlex.quote(str(folder))} {for_java}".strip()
-    return variables
 
 
 def _unless_stranger(name: str, port: int) -> Callable[[Any], str | None]:
