@@ -55,5 +55,6 @@ def test_a_failed_build_is_an_error_and_no_reason_for_local_programs(tmp_path):
     )
     code, _, error = polyarch("run", file, "--junit", junit, *BRIEFLY)
     assert code == 2
-    assert "does not start on the engine" in error
+    assert "db-build.txt" in error
+    assert "running on local" not in error
     assert "db" in ElementTree.parse(junit).find(".//error").text
