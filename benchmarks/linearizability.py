@@ -3,9 +3,7 @@
     python benchmarks/linearizability.py [--histories FOLDER] [--json FILE]
 
 The given histories of etcd (a register) and of Porcupine's key-value test, each as ``polyarch verify``
-decides it, key by key; then what cannot be divided: Porcupine's histories of 10 clients with all keys as one
-object, and a generated one of 10 clients.  Porcupine (Go) needs 2.1 s for its own slowest one without
-partitioning by key; it does not run here, so that figure is quoted and not measured.
+decides it, key by key; then a generated history of 10 clients.
 """
 
 from __future__ import annotations
@@ -20,7 +18,7 @@ from common import spread as spread_of
 from polyarch.core.randomness import Random
 from polyarch.jobs.consistency.calls import Call, Model
 from polyarch.jobs.consistency.histories import MODELS, read_history
-from polyarch.jobs.consistency.linearizability import KV, check, whole
+from polyarch.jobs.consistency.linearizability import KV, check
 
 PORCUPINE_S = 2.1
 """Porcupine on its slowest history of 10 clients, not partitioned: quoted."""
@@ -51,11 +49,6 @@ def generated(clients: int, operations: int, keys: int, seed: int = 0) -> list[C
     return calls
 
 
-def undivided(calls: list[Call]) -> list[Call]:
-    """The same calls on one object."""
-    return [dataclasses.replace(c, arguments=(c.key, *c.arguments), key=None) for c in calls]
-
-
 def main() -> None:
     parser = arguments(__doc__ or "", runs=3)
     parser.add_argument(
@@ -66,11 +59,8 @@ def main() -> None:
     for path in sorted(options.histories.glob("*.[lt][ox][gt]")):
         name, calls, initial = read_history(path.read_text())
         cases.append((path.name, calls, dataclasses.replace(MODELS[name], initial=initial)))
-    for name, calls, model in list(cases):
-        if name.startswith("kv_c10") and not options.quick:
-            cases.append((f"{name}, undivided", undivided(calls), whole(model)))
     hard = generated(10, 120 if options.quick else 400, 10)
-    cases.append((f"generated: 10 clients, {len(hard)} operations, undivided", undivided(hard), whole(KV)))
+    cases.append((f"generated: 10 clients, {len(hard)} operations", hard, KV))
     rows, results = [], []
     for name, calls, model in cases:
         seconds = []
