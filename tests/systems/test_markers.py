@@ -60,6 +60,7 @@ CASES = {
     "calibrate": (f"calibrate compose.yaml {ASK} --busy", {}, STARTS, []),
     "export": (f"export compose.yaml {ASK} --to kubernetes --output ../exported", {}, STARTS, []),
     "choose": (f"choose . {USE} --rate 10", {}, STARTS, []),
+    "allow": ("run . --serve --duration 0.1 --allow network", {}, STARTS, []),
     "resend": (f"run . {ASK} --duration 0.1 --resend", {}, STARTS, None),
 }
 
@@ -142,7 +143,8 @@ def test_real_data_stays_as_it_is(request, tmp_path, real, sandbox, case):
     said = " ".join((done.stdout + done.stderr).split())
 
     logs = "".join(log.read_text() for log in (tmp_path / "polyarch/logs").rglob("*.log"))
-    assert "marking migration" in logs, said
+    is_refused = case == "allow" and sandbox != "namespaces"
+    assert ("marking migration" in logs) != is_refused, said
     assert contents(real.folder) == before
     assert (project / "own").read_text() == (old / "own").read_text() == "real"
     with pytest.raises(BlockingIOError):
@@ -154,6 +156,6 @@ def test_real_data_stays_as_it_is(request, tmp_path, real, sandbox, case):
     assert rows == real.requests == reaches, said
     if (sandbox, case) == ("fence", "break-since"):
         assert "need user namespaces" in said
-    elif case != "run-serve":
+    elif is_refused or "--serve" not in line:
         assert "--resend" in said
         assert done.returncode != 0 or case == "init", said

@@ -17,7 +17,6 @@ import msgspec
 
 from polyarch.core import Broken, Done, Failure, Job, Random, System, Task, Verdict
 from polyarch.core.control import Caused, Experimenter
-from polyarch.core.unawaited import asking
 from polyarch.experiment.interrupts import InEvent, Interrupted, between_events, look
 from polyarch.experiment.load.churn import Churning
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult, Timing, advance
@@ -34,6 +33,7 @@ from polyarch.experiment.trial.judge import Findings, examine, heal, judge, run_
 from polyarch.experiment.trial.power import prepare_power_cuts, results_of_power_cuts
 from polyarch.experiment.trial.prediction import predicted
 from polyarch.experiment.trial.rules import ask_progress, ask_rules, deadlines_of
+from polyarch.experiment.trial.sandboxed import prepare_job, run_load
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, promised_by
 from polyarch.runtimes import open_session
 from polyarch.runtimes.base import Session, SessionError
@@ -162,9 +162,7 @@ class Trial:
             if missing:
                 raised = "".join(f"; {bug}" for bug in (await x.control.traffic()).bugs[:1])
                 raise SessionError(f"{name} is not ready for work: {missing}{raised}")
-            if (sandbox := getattr(self.session, "wires", None)) and hasattr(q.job, "prepare_live"):
-                return await q.job.prepare_live(x.client, sandbox, self.phase)  # type: ignore[no-any-return]
-            await asking(q.job.prepare, x.client)
+            await prepare_job(x, q.job, self.session, self.phase)
         except Failure as failure:
             if failure.__cause__ is not None:  # a bug, not an answer of the system
                 raise
@@ -236,11 +234,7 @@ class Trial:
             watch = partial(watched, x, self.system, load.settle, load.duration, together=together)
             watching = [x.spawn(watch())] if utilisation else []
             self.under_way = [*injected, *watching]
-            loading = partial(x.at("loadclient", LoadClient).run, load)
-            sandbox = getattr(self.session, "wires", None)
-            if sandbox and not faults and hasattr(q.job, "load_live"):
-                loading = partial(q.job.load_live, loading, sandbox)
-            result: LoadResult = await loading()
+            result = await run_load(x, q.job, self.session, load, has_faults=bool(faults))
             for task in injected:
                 await task
             return msgspec.structs.replace(result, utilisation=await watching[0] if watching else {})
