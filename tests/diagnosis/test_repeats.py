@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from paper_system import PaperSystem
 
 from polyarch.diagnosis.baseline import is_new, judged
+from polyarch.diagnosis.copies.merging import ranked
 from polyarch.diagnosis.kinds import repeats
 from polyarch.diagnosis.repairs import is_gone
 from polyarch.diagnosis.request_names import is_listed
@@ -41,6 +42,17 @@ def test_a_repeat_that_moves_an_amount_is_a_warning_and_misses_its_target(serve)
     assert not is_new(warning, False, replace(found, findings=()))
     assert is_gone(replace(warning, cause="retry", severity="error"), found)
     assert not is_gone(warning, found)
+
+
+def test_that_warning_neither_hides_nor_accepts_an_error():
+    found = repeated(gives(amount=5))
+    (warning,) = found.findings
+    at_a_call = replace(warning, cause="retry", severity="error")
+    under_load = replace(at_a_call, cause="totals", call="", request="", damage=())
+    assert ranked([warning, at_a_call]) == (at_a_call,)
+    assert ranked([warning, under_load]) == (under_load, warning)
+    assert is_new(at_a_call, False, found)
+    assert is_new(under_load, False, found)
 
 
 @pytest.mark.parametrize("serve", [gives(text="hello"), gives(price_id=5)])

@@ -45,20 +45,22 @@ def test_a_new_django_project(project: Path, examine: Examine, server: str):
 def test_json_server(project: Path, examine: Examine):
     (project / "db.json").write_text(json.dumps({"posts": [{"id": 1, "title": "one"}]}))
     (project / "Procfile").write_text("api: json-server --host 0.0.0.0 --port 3000 db.json\n")
-    seen = examine("Procfile", "--ask", "GET /posts/1", "--ask", 'POST /posts {"title": "{word}"}', "--quick")
+    asked = "--ask", "GET /posts/1", "--ask", 'POST /posts {"title": "{word}"}'
+    seen = examine("Procfile", *asked, "--quick", code=3)
+    assert [*seen.found.unjudged] == ["POST /posts"]
     assert (seen.single_points, seen.round_trips) == ({"api"}, [1, 1])
 
 
 @pytest.mark.parametrize("project", ["queue"], indirect=True)
 def test_an_rq_worker_can_be_away_but_redis_cannot(examine: Examine):
-    seen = examine("compose.yaml", "--ask", "POST /jobs/{1-9}", "--quick")
+    seen = examine("compose.yaml", "--ask", "POST /jobs/{1-9}", "--quick", code=1)
     assert seen.single_points == {"web", "redis"}
     assert any(step.startswith("redis ") for step in seen.steps)
 
 
 @pytest.mark.parametrize("project", ["nodes"], indirect=True)
 def test_nginx_survives_one_of_two_node_servers(examine: Examine):
-    seen = examine("compose.yaml", "--quick")
+    seen = examine("compose.yaml", "--quick", code=1)  # Redis loses the count
     assert seen.single_points == {"proxy", "redis"}
     assert seen.round_trips == [3]
     assert "redis INCR hits" in seen.steps
@@ -89,7 +91,7 @@ def test_orders_in_postgresql_survive_a_kill(examine: Examine):
 
 @pytest.mark.parametrize("project", ["prices"], indirect=True)
 def test_calls_of_grpc_are_named_and_counted(examine: Examine):
-    seen = examine("Procfile", "--ask", "GET /price/{1-9}", "--quick")
+    seen = examine("Procfile", "--ask", "GET /price/{1-9}", "--quick", code=3)
     assert seen.single_points == {"web", "prices"}
     (call,) = (call for call in seen.found.requests[0].calls if call.target == "prices")
     assert (call.what, call.count) == ("shop.Prices/Get", 1)
@@ -103,6 +105,6 @@ def test_a_front_that_speaks_grpc_is_named(examine: Examine):
 
 @pytest.mark.parametrize("project", ["echo"], indirect=True)
 def test_a_websocket_behind_a_page(examine: Examine):
-    seen = examine("Procfile", "--ask", "GET /say/{word}", "--quick")
+    seen = examine("Procfile", "--ask", "GET /say/{word}", "--quick", code=3)
     assert seen.single_points == {"web", "echo"}
     assert "echo GET /echo" in seen.steps

@@ -168,7 +168,7 @@ def test_a_counter_that_starts_again_is_lost_and_the_remedy_is_tried(project, tm
         ("risk", "store", "no-volume"),
     ]
     assert "sold" in found.sentences[0]
-    assert found.exit_code == 0
+    assert found.exit_code == 1
     assert [one.kind for one in found.fix.after] == ["down"]
     assert [one.advice.rpartition("(")[2] for one in found.findings[:2]] == [
         "Tried: the finding is gone.)",

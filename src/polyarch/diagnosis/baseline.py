@@ -51,6 +51,9 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
         return not any(_same(name, finding.request) for name in baseline.calls.done_again)
     if finding.damage and knows_damage(baseline):
         return not _is_accepted(finding, baseline)
+    if finding.severity == "error":
+        errors = tuple(old for old in baseline.findings or () if old.severity == "error")
+        baseline = replace(baseline, findings=errors)
     if finding.cause == "race" and _damages_other_tables(finding, baseline):
         return True
     place = finding.part, finding.fault

@@ -12,7 +12,7 @@ from polyarch.diagnosis.aims import AT_A_CALL
 from polyarch.diagnosis.call_records import Calls, RequestCalls
 from polyarch.diagnosis.calls.coverage import UNMATCHED
 from polyarch.diagnosis.damage import merged_by
-from polyarch.diagnosis.record import CONFIRMED, RACE_ERROR, Diagnosis, Finding
+from polyarch.diagnosis.record import CONFIRMED, RACE_ERROR, REPEATED_AMOUNT, Diagnosis, Finding
 from polyarch.own_systems.workload.job import ACCEPTED
 
 
@@ -137,10 +137,14 @@ def combined(verdicts: Iterable[Verdict]) -> list[Verdict]:
 
 def ranked(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """The worst first.  Wrong totals are left out if a fault at one call, or a read-back, shows the same.  A
-    loss stays, or its experiment would look harmless."""
+    loss stays, or its experiment would look harmless.  An error also stands for the warning about a plain
+    repeat of its request, but no warning stands for an error."""
+    errors = [finding for finding in findings if finding.severity == "error"]
 
     def is_explained(one: Finding) -> bool:
-        others = (other for other in findings if other.kind == one.kind and other.cause != "totals")
+        if one.cause == REPEATED_AMOUNT:
+            return any((error.kind, error.request) == (one.kind, one.request) for error in errors)
+        others = (other for other in errors if other.kind == one.kind and other.cause != "totals")
         return one.cause == "totals" and any(
             other.place == one.place or (other.call and one.kind != "lost" and other.request in one.evidence)
             for other in others
