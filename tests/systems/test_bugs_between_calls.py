@@ -195,7 +195,7 @@ def test_a_large_table_sqlite_and_a_retry_are_seen_live(namespaces, tmp_path, mo
         (n, bugs[n][0]) for n in visits
     }
     assert [one.split()[2] for one in found.remarks if "matches nothing" in one] == ["'jurnal'"]
-    assert found.exit_code == 0
+    assert found.exit_code == 1
 
 
 def test_a_load_with_a_fault_is_judged_by_its_totals(namespaces):
