@@ -193,7 +193,7 @@ def sessions(db, request):
         ("/tenant /export", "no", {"session setting": ("GET /tenant",), "session cursor": ("GET /export",)}),
         ("/go", "no", {"session unnamed": ("GET /go",)}),
         ("/lock", "no", {"session lock": ()}),
-        ("/timeout", "yes", {"session setting": ()}),
+        ("/timeout", "if", {"session setting": ()}),
         ("/local /tls", "unknown", {}),
         ("/static", "unknown", {}),
     ],

@@ -119,6 +119,13 @@ def test_the_baseline_of_an_earlier_release_accepts_its_unreached_worker(old):
     assert gated(OPEN["worker"], (), replace(CLEAN, **old)).exit_code == 0
 
 
+@pytest.mark.parametrize(("loads", "code"), [(0, 3), (1, 0)])
+def test_a_broken_worker_needs_a_look_at_its_work(loads, code):
+    proof = replace(CLEAN.proof, indirect={CLEAN.failures[0].role: "queue"})
+    found = replace(CLEAN, proof=proof, workers_unchecked=True, calls=replace(CLEAN.calls, loads=loads))
+    assert gated(found, ()).exit_code == code
+
+
 def test_a_lack_of_time_is_neither_offered_nor_accepted_by_a_baseline():
     late = with_gap("lost", "It was not fully tested: the time limit was reached.")
     found = gated(late, (), late)

@@ -39,7 +39,7 @@ def test_the_remedies_keep_the_images_command_and_name_its_volume(tmp_path):
     settings = "requirepass plum-7-orchard\ndir /srv/redis\n"
     file = project(tmp_path, COMPOSE, web_py=WEB, Dockerfile=REDIS, redis_conf=settings)
     code, out, err = polyarch("run", file, "--on", "docker", "--fix", *BRIEFLY)
-    assert code == 0, err
+    assert code == 1, err  # Redis loses the count
     fix = json.loads(out)["fix"]
     assert yaml.safe_load(fix["override"])["services"]["db"] == {
         "command": "redis-server /etc/own/redis.conf --appendonly yes",

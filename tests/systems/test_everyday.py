@@ -29,7 +29,8 @@ def twins(monkeypatch, tmp_path):
     def run(*bugs):
         monkeypatch.chdir(tmp_path)
         sound, flawed = (examined(monkeypatch, bugs, planted=planted) for planted in (False, True))
-        assert (alarms(sound), sound.exit_code) == (set(), 0), sound.text()
+        assert (alarms(sound), sound.exit_code) == (set(), 3), sound.text()
+        assert [*sound.unjudged] == ["POST /orders/{unique}"]  # its worker leaves nothing that can be read
         assert alarms(flawed) >= {BUGS[bug] for bug in bugs}, flawed.text()
         return sound, flawed
 

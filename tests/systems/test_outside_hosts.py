@@ -33,7 +33,7 @@ def test_a_refusal_is_an_outage_or_else_a_risk(project):
         ("down", "api.pay.test", "http-503"),
         ("risk", "smtp.mail.test", "http-503"),
     ]
-    assert found.exit_code == 0
+    assert (found.exit_code, [*found.unjudged]) == (3, ["POST /sound"])
     earlier = replace(found, failures=(), examined={"http-503": ("web",)})
     assert [
         was_examined(found.findings[0], one, prolonged=False, quick=False) for one in (found, earlier)
@@ -53,8 +53,8 @@ def test_no_target_is_met_if_a_client_rejects_a_stand_in(project):
         parts="api.pay.test",
         ask="POST /sound",
         fault_kinds="mute",
-        expect="twice=0",
+        expect="partial=0",
     )
     assert "rejected the certificate of the stand-in for smtp.mail.test" in found.remarks[1]
-    assert "web at smtp.mail.test" in found.calls.unknown("twice")
-    assert found.exit_code == 3
+    assert "web at smtp.mail.test" in found.calls.unknown("partial")
+    assert (found.exit_code, found.expected[0].met) == (3, None)

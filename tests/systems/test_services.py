@@ -21,8 +21,10 @@ def test_the_example_has_a_late_call_and_an_ignored_refusal(tmp_path):
     assert causes(found) == {
         ("POST /orders/ada", "late", "late-arrival"),
         ("POST /orders/ada", "refused", "ignored-refusal"),
+        ("POST /orders/ada", "mute", "repeated-amount"),
     }, found.text()
-    assert all(finding.sequence and finding.severity == "error" for finding in found.findings)
+    assert [finding.severity for finding in found.findings] == ["error", "error", "warning"]
+    assert all(finding.sequence for finding in found.findings[:2])
     assert "While products refuses, GET /products/kettle and POST /orders/ada fail." in found.text()
 
     # The first copy has made the refusals and the kills, and the second the others, each only once.

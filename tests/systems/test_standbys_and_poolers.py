@@ -24,7 +24,7 @@ def needs(program):
 @needs("pgbouncer")
 def test_a_kept_session_follows_gets_to_a_standby_but_breaks_behind_a_pooler(project):
     found = pa.break_(project, on="local", as_="read-replica,pooler")
-    assert [row.works for row in found.moves] == ["yes", "no"], found.text()
+    assert [row.works for row in found.moves] == ["if", "no"], found.text()
     pages = {finding.cause: finding.pages for finding in found.findings}
     assert pages["primary-after-a-write"] == ("GET /notes",)
     assert pages["primary-always"] == ("GET /welcome",)

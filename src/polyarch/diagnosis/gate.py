@@ -91,6 +91,17 @@ def _questions(found: Diagnosis) -> Iterator[_Question]:
         yield _Question(name, "step", reason)
     for name in found.unreached:
         yield _Question(name, "program", _UNREACHED)
+    for name in _unchecked_workers(found):
+        yield _Question(name, "work", "a job that it loses would not be noticed")
+
+
+def _unchecked_workers(found: Diagnosis) -> list[str]:
+    """The workers that were broken, although neither a read-back nor the stores' totals show their work."""
+    has_totals = found.calls and found.calls.loads
+    if not found.proof or not found.workers_unchecked or has_totals:
+        return []
+    broken = {card.role for card in found.experiments}
+    return [name for name in found.proof.indirect if name in broken]
 
 
 def _older_questions(baseline: Diagnosis) -> Iterator[_Question]:

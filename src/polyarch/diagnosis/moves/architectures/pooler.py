@@ -16,7 +16,17 @@ from polyarch.diagnosis.moves.databases import attached_poolers
 from polyarch.diagnosis.moves.findings import finding, some
 from polyarch.diagnosis.moves.move import Move
 from polyarch.diagnosis.moves.plays import play
-from polyarch.diagnosis.moves.steps import Attach, Detach, NoStart, Remark, Report, Restart, Send, Withhold
+from polyarch.diagnosis.moves.steps import (
+    Attach,
+    Detach,
+    NoStart,
+    Remark,
+    Report,
+    Require,
+    Restart,
+    Send,
+    Withhold,
+)
 from polyarch.diagnosis.moves.unchanged import Difference, Unchanged
 from polyarch.diagnosis.record import Finding
 from polyarch.diagnosis.stores import counted
@@ -87,8 +97,9 @@ def experiments(known: Unchanged) -> Steps[str]:
     for feature in doubts:
         yield Report(_without_a_symptom(known, first, feature))
     yield Remark(f"This was {first.pooler}. Its version decides whether prepared statements work.")
-    condition = ", but sessions keep state" if doubts else ""
-    return f"{counted(len(known.compared), 'step')} went as usual behind {first.pooler}{condition}"
+    if doubts:
+        yield Require(f"nothing depends on {_uses(first.state, doubts)} in a later transaction")
+    return f"{counted(len(known.compared), 'step')} went as usual behind {first.pooler}"
 
 
 def _behind(known: Unchanged, mode: Mode) -> Steps[_Pass]:
