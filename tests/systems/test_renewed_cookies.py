@@ -58,5 +58,5 @@ def test_a_write_after_two_renewals_is_repeated(tmp_path, monkeypatch):
     for name, text in ("compose.yaml", COMPOSE), ("web.py", WEB), ("use.py", USE):
         (tmp_path / name).write_text(text)
     found = pa.break_(on="local", tests="python use.py", as_="cdn")
-    assert [move.works for move in found.moves] == ["yes"], found.text()
+    assert [move.works for move in found.moves] == ["if"], found.text()
     assert "writes: true" in (tmp_path / ".polyarch/polyarch.yaml").read_text()
