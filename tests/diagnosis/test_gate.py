@@ -119,6 +119,12 @@ def test_the_baseline_of_an_earlier_release_accepts_its_unreached_worker(old):
     assert gated(OPEN["worker"], (), replace(CLEAN, **old)).exit_code == 0
 
 
+def test_only_a_baseline_from_before_the_table_of_writes_accepts_all_its_cells():
+    without_calls = replace(CLEAN, calls=None)
+    assert gated(with_gap("lost"), (), without_calls).exit_code == 3
+    assert gated(with_gap("lost"), (), replace(without_calls, examined={})).exit_code == 0
+
+
 @pytest.mark.parametrize(("loads", "code"), [(0, 3), (1, 0)])
 def test_a_broken_worker_needs_a_look_at_its_work(loads, code):
     proof = replace(CLEAN.proof, indirect={CLEAN.failures[0].role: "queue"})

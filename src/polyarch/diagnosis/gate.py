@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.call_records import PROMISED, Calls
-from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.request_names import is_called, is_listed
 
 ACCEPTS = "? "
@@ -112,6 +112,10 @@ def _older_questions(baseline: Diagnosis) -> Iterator[_Question]:
             programs += named[1].split(", ")
     for name in programs:
         yield _Question(name, "program", _UNREACHED)
+    if baseline.calls is None and not baseline.examined:  # its release judged no single call
+        for asked in baseline.proof.asked if baseline.proof else ():
+            request = " ".join(asked.request.split()[:2])
+            yield from (_Question(request, kind, "") for kind in OF_WRITES)
     if baseline.calls and not baseline.calls.gaps:
         for request in baseline.calls.unjudged:
             yield from (_Question(request, kind, "") for kind in PROMISED)

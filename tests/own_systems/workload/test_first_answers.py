@@ -73,10 +73,10 @@ def answer(request, body, headers):
 """
 
 
-def test_a_guessed_write_behind_a_login_shows_a_loss_and_leaves_the_exit_code_alone(tmp_path):
+def test_a_guessed_write_behind_a_login_shows_a_loss_and_fails_the_run(tmp_path):
     found = pa.run(system(tmp_path, web=FORGETFUL + SERVER), fault_kinds="crash")
     assert [one.request for one in found.proof.asked] == ['POST /notes {"text": "{unique}"}']
-    assert (found.findings[0].kind, found.exit_code) == ("lost", 0)
+    assert (found.findings[0].kind, found.exit_code) == ("lost", 1)
 
 
 FORMS = """
