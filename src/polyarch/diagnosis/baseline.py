@@ -51,30 +51,21 @@ def is_new(finding: Finding, stopped: bool, baseline: Diagnosis, lost: int = 0) 
         return not any(_same(name, finding.request) for name in baseline.calls.done_again)
     if finding.damage and knows_damage(baseline):
         return not _is_accepted(finding, baseline)
-    if finding.severity == "error":
-        errors = tuple(old for old in baseline.findings or () if old.severity == "error")
-        baseline = replace(baseline, findings=errors)
+    olds = [old for old in baseline.findings or () if old.severity in ("error", finding.severity)]
     if finding.cause == "race" and _damages_other_tables(finding, baseline):
         return True
     place = finding.part, finding.fault
-    known = [one for one in baseline.findings or () if (one.part, one.fault) == place]
+    known = [one for one in olds if (one.part, one.fault) == place]
     cards = baseline.events if finding.fault in EVENTS else baseline.failures
     card = next((card for card in cards if (card.role, card.way) == place), None)
     if finding.cause == "totals":  # under load, chance decides which fault shows it
-        return not any(one.kind == finding.kind for one in baseline.findings or ())
+        return not any(one.kind == finding.kind for one in olds)
     if finding.kind == "risk" and finding.call:
-        return not any(
-            one.cause == finding.cause and _same(one.request, finding.request)
-            for one in baseline.findings or ()
-        )
+        return not any(one.cause == finding.cause and _same(one.request, finding.request) for one in olds)
     if finding.cause == "race-error":  # the search of a pair ends at wrong data, so a record may lack it
-        return not any(
-            one.kind == "race" and _same(one.request, finding.request) for one in baseline.findings or ()
-        )
+        return not any(one.kind == "race" and _same(one.request, finding.request) for one in olds)
     if finding.cause in ("race", "user-retry", "repeated-mail", *_OF_WIDER_RACES):
-        same = (
-            one for one in baseline.findings or () if (one.kind, one.cause) == (finding.kind, finding.cause)
-        )
+        same = (one for one in olds if (one.kind, one.cause) == (finding.kind, finding.cause))
         return not any(_same(one.request, finding.request) for one in same)
     if finding.call and finding.cause != "invariant" and (outcomes := _at_its_call(finding, baseline)):
         return finding.kind not in outcomes
