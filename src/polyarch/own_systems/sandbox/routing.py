@@ -31,6 +31,7 @@ class Routing(Boundary):
                 lambda _: self.choose(service, port),
                 patience=patience,
                 replicas=(lambda source: self.replicas_for(source, service)) if is_balanced else None,
+                is_own=True,
             )
         return self.known_wires[service, port]
 
@@ -44,7 +45,7 @@ class Routing(Boundary):
         """Let the address of the read replica lead to its database."""
         alias = self.description.replica_alias
         if alias and (listener := listen(socket.socket(), alias.address, alias.port)):
-            wire = Wire(alias.port, lambda _: self.choose(alias.store, alias.port))
+            wire = Wire(alias.port, lambda _: self.choose(alias.store, alias.port), is_own=True)
             wire.alias = alias.address
             self.wires.listen(listener, wire, self.source)
 

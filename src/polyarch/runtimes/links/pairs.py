@@ -14,6 +14,7 @@ import select
 import socket
 import struct
 import time
+from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
 BUFFER = 64 << 10
@@ -31,6 +32,8 @@ class End:
 
     peer: Any
     """The other end, if it exists yet."""
+    recv: Callable[[int], bytes]
+    send: Callable[[bytes], int]
     unsent: bytes
     """Data that this socket has not accepted yet."""
     state: str

@@ -64,11 +64,14 @@ class Wire:
         *,
         patience: float = 0.0,
         replicas: Callable[[str], int] | None = None,
+        is_own: bool = False,
     ) -> None:
         """``connect``: returns for a source the process, a socket to it, and its address; None: there is
         none, and the connection is refused; ``later``: the client waits for ``Wires.retry``.  ``patience``:
         seconds after which an unanswered request is given up with its connection; 0: never.  ``replicas``:
-        returns for a source the number of processes that take turns at its HTTP requests."""
+        returns for a source the number of processes that take turns at its HTTP requests.  ``is_own``:
+        whether it leads to a service of the run, whose TLS may be ended at the proxy."""
+        self.is_own = is_own
         self.replicas = replicas
         self.port = port
         self.connect = connect

@@ -26,6 +26,7 @@ from polyarch.runtimes.links.call_faults import Conversation, Orders, Seen, Watc
 from polyarch.runtimes.links.call_names import SESSION, Namer
 from polyarch.runtimes.links.pairs import AGAIN, BUFFER, READ, WRITE, Pairs
 from polyarch.runtimes.links.protocols.decoder import Framed
+from polyarch.runtimes.links.protocols.mysql_tls import MySqlTls
 from polyarch.runtimes.links.rules import RELAYED as RELAYED
 from polyarch.runtimes.links.rules import Link as Link
 from polyarch.runtimes.links.rules import Rule as Rule
@@ -76,6 +77,7 @@ class Wires(Pairs[Side]):
         self.agenda: list[tuple[float, int, Callable[[Side], None], Side]] = []
         self.numbers = itertools.count()
         self.alarm = Alarm()
+        self.tls = MySqlTls()
         self.epoll.register(self.alarm.fd, select.EPOLLIN)
         asyncio.get_running_loop().add_reader(self.epoll.fileno(), self.turn)
 
@@ -453,6 +455,8 @@ class Wires(Pairs[Side]):
                     exchange[8] = data[:12]
                 exchange[7] += len(data)
                 exchange[5] = now
+            else:
+                self.tls.hear_greeting(end, data)
         streams = end.streams if end.client else end.peer.streams
         calls = None if streams is None else streams.feed(data, end.client, now)
         if self.watching is not None and self.intercepts(self.watching, end, data, calls):

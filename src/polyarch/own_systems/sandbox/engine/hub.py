@@ -138,7 +138,7 @@ class Hub:
             return self.aliases[address, port]
         if (address, port) in self.outside:
             return Wire(port, leave)
-        return Wire(port, enter, patience=self.patience[process])
+        return Wire(port, enter, patience=self.patience[process], is_own=True)
 
     def twin_of(self, process: str) -> str:
         """The instance of its service that gets the requests in its place, if one runs."""
@@ -178,7 +178,8 @@ class Hub:
             return None
 
         replicas = (lambda _: len(processes)) if len(processes) > 1 else None
-        return Wire(port, connect, patience=self.patience.get(processes[0], 0.0), replicas=replicas)
+        patience = self.patience.get(processes[0], 0.0)
+        return Wire(port, connect, patience=patience, replicas=replicas, is_own=True)
 
     def follow(self, process: str, network: HeldNetwork) -> None:
         """Keep the rules of a network up to date with its listeners, where that is necessary."""
