@@ -119,3 +119,21 @@ def test_a_form_that_is_shown_again_confirms_nothing():
     statuses.is_unusual("POST /notes", 303, "/notes/N")
     statuses.learning = False
     assert statuses.is_unusual("POST /notes", 200)
+
+
+@pytest.mark.parametrize(
+    ("attributes", "date", "is_kept"),
+    [
+        ("Expires=Mon, 03 Mar 2025 09:00:00 GMT", "", False),
+        ("expires=Mon, 03-Mar-2025 10:00:00 -0000", "Mon, 03 Mar 2025 10:00:00 GMT", False),
+        ("Expires=Mon, 03 Mar 2025 11:00:00 GMT", "Mon, 03 Mar 2025 10:00:00 GMT", True),
+        ("Max-Age=60; Expires=Thu, 01 Jan 1970 00:00:00 GMT", "", True),
+        ("Expires=Fri, 01 Jan 2999 00:00:00 GMT; Max-Age=0", "", False),
+        ("Max-Age=soon; Expires=Thu, 01 Jan 1970 00:00:00 GMT", "", False),
+        ("Expires=never", "", True),
+    ],
+)
+def test_a_cookie_expires_as_in_a_browser(attributes, date, is_kept):
+    user = Session({"id": "old"})
+    user.keep_cookies(Response(200, headers={"date": date}, cookies=(f"id=new; {attributes}",)))
+    assert user.cookies == ({"id": "new"} if is_kept else {})

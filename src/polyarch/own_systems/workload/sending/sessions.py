@@ -7,6 +7,7 @@ import dataclasses
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from html.parser import HTMLParser
 from pathlib import Path
@@ -24,8 +25,6 @@ _NAME = re.compile(r"\{((?:env:)?\w+|U\+00[0-9A-F]{2})\}")
 _FORM = re.compile(r"[\w.%\[\]-]+=[^&\s]*(&[\w.%\[\]-]+=[^&]*)*")
 _FIELD = re.compile(rb"""<!--.*?(?:-->|\Z)|(<(?:input|meta)\s(?:"[^"]*+"|'[^']*+'|[^<>])*+>)""", re.I | re.S)
 _FORM_TYPE = "application/x-www-form-urlencoded"
-_LONG_AGO = 2020
-"""A server deletes a cookie by letting it expire before this year."""
 
 
 class Sent(NamedTuple):
@@ -128,7 +127,7 @@ class Session:
             paths = [one[5:].rstrip("/") for one in attributes if one.lower().startswith("path=/")]
             name += f";{paths[-1]}" if paths and paths[-1] else ""
             self.cookies[name] = value
-            if any(map(_has_expired, attributes)):
+            if _has_expired(attributes, response.headers.get("date", "")):
                 del self.cookies[name]
 
     def capture(self, wanted: Mapping[str, str], response: Response) -> str:
@@ -165,14 +164,23 @@ def _in_json(value: str) -> str:
     return json.dumps(value)[1:-1]
 
 
-def _has_expired(attribute: str) -> bool:
-    name, _, value = attribute.partition("=")
+def _has_expired(attributes: Sequence[str], date: str) -> bool:
+    """Whether a cookie is dead on arrival (RFC 6265, 5.3).  ``date``: that of the answer, which may be an old
+    recording."""
+    pairs = (attribute.partition("=") for attribute in attributes)
+    values = {name.strip().lower(): value.strip() for name, _, value in pairs}
     with contextlib.suppress(ValueError):
-        if name.lower() == "max-age":
-            return int(value) <= 0
-        if name.lower() == "expires":
-            return parsedate_to_datetime(value).year < _LONG_AGO
-    return False
+        return int(values.get("max-age", "")) <= 0
+    end = _moment(values.get("expires", ""))
+    return end is not None and end <= (_moment(date) or datetime.now(UTC))
+
+
+def _moment(text: str) -> datetime | None:
+    try:
+        moment = parsedate_to_datetime(text)
+    except (ValueError, OverflowError):
+        return None
+    return moment.replace(tzinfo=moment.tzinfo or UTC)
 
 
 def _json(_: Session, response: Response, path: str) -> str | None:
