@@ -53,11 +53,17 @@ RECORDS = {
         ("rq:job:a", rq_job("finished"), []),
         ("rq:job:b", rq_job("started"), [(WAITING, "shop.ship")]),
         ("rq:job:c", rq_job("failed"), [(FAILED, "shop.ship")]),
+        ("rq:job:d", rq_job("ready_to_enqueue"), [(WAITING, "shop.ship")]),
         ("rq:finished:default", ("a",), []),
+        ("rq:rl-keys", {"mail"}, []),
+        ("rq:rl:mail", {"concurrency": "2"}, []),
+        ("rq:rl:mail:allowed", ("b",), []),
+        ("rq:rl:mail:rate_limited", ("d",), []),
     ],
     "BullMQ": [
         ("bull:mails:meta", {"opts.maxLenEvents": "10000"}, []),
         ("bull:mails:id", "3", []),
+        ("bull:mails:dn:ada", {"name": "ship", "data": "{}", "opts": "{}"}, [(WAITING, "ship")]),
         ("bull:mails:active", ["3"], [(WAITING, "bull:mails")]),
         ("bull:mails:1", BULL_JOB | {"returnvalue": "null"}, []),
         ("bull:mails:2", BULL_JOB | {"failedReason": "no"}, [(FAILED, "ship")]),
@@ -67,6 +73,7 @@ RECORDS = {
         ("retry", (SIDEKIQ,), [(WAITING, "ShipJob")]),
         ("dead", (SIDEKIQ,), [(FAILED, "ShipJob")]),
         ("stat:processed", "4", []),
+        (f"it-{'4f2a' * 6}", {"ex": "1", "c": "7"}, []),
     ],
 }
 NAMESAKES = [
@@ -78,6 +85,8 @@ NAMESAKES = [
     key("bull:market:id", "3"),
     key("bull:mails:credit", "3"),
     key("queue:bakery", ["ada"]),
+    key("it-department", {"budget": "5"}),
+    key("rl:ada", {"requests": "5"}),
 ]
 
 

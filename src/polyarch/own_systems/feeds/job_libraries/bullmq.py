@@ -28,6 +28,8 @@ class BullMq(Library):
 
     def jobs_in(self, key: Key) -> list[Job] | None:
         name, kind = key.name, key.kind
+        if name.startswith("dn:") and key.has_fields(b"name", b"data"):  # it waits for its active duplicate
+            return [named(WAITING, key.value[b"name"])]
         if key.has_fields(b"name", b"data", b"opts", b"timestamp"):
             if b"finishedOn" not in key.value:
                 return []

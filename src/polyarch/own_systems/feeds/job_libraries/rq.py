@@ -10,17 +10,19 @@ from polyarch.own_systems.feeds.job_libraries.library import LONG_AGO, Job, Key,
 
 _PROOF = re.compile(r"(.+?:)(?:job|worker):.+")
 _UPKEEP = {
-    "set": re.compile(r"queues|workers(:.+)?|worker:.+:executions|job:.+:depend(ents|encies)|groups?(:.+)?"),
+    "set": re.compile(
+        r"queues|workers(:.+)?|worker:.+:executions|job:.+:depend(ents|encies)|groups?(:.+)?|rl-keys"
+    ),
     "zset": re.compile(
         r"(wip|finished|failed|deferred|ready|scheduled|canceled|executions|cron_job):.+|cron_\w+"
-        r"|worker:.+:executions"
+        r"|worker:.+:executions|rl:.+:(allowed|rate_limited)"
     ),
-    "hash": re.compile(r"(execution|scheduler|cron_scheduler):.+"),
+    "hash": re.compile(r"(execution|scheduler|cron_scheduler|rl):.+"),
     "string": re.compile(r"clean_\w+(:.+)?|scheduler-lock:.+|queue:.+:first_seen:.+"),
 }
 _OF_A_WORKER = {b"birth", b"last_heartbeat", b"state", b"current_job", b"successful_job_count"}
 """Any one will do, because a rewind removes the record of a restarted worker, which then refills it."""
-_PENDING = (b"queued", b"started", b"deferred", b"scheduled", b"ready", b"rate_limited")
+_PENDING = (b"queued", b"started", b"deferred", b"scheduled", b"ready_to_enqueue", b"rate_limited")
 _NOTHING = re.compile(rb"(gA[RU]OLg==|bnVsbA==)?")
 """None as a pickle or as JSON, in Base64."""
 

@@ -12,7 +12,7 @@ _PROOF = re.compile(rf"(.*?)(?:queue:.+|schedule|retry|dead|{_PROCESS})")
 _UPKEEP = {
     "set": re.compile(r"queues|processes"),
     "string": re.compile(r"stat:(processed|failed)(:\d{4}-\d\d-\d\d)?|process_cleanup|h\|.+-[\d:-]+"),
-    "hash": re.compile(rf"{_PROCESS}(:work(ers)?)?|j\|[\d|:]+"),
+    "hash": re.compile(rf"{_PROCESS}(:work(ers)?)?|j\|[\d|:]+|it-[0-9a-f]{{24}}"),
 }
 
 
