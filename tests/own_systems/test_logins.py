@@ -42,3 +42,23 @@ def test_user_password_and_database_may_come_from_files():
     assert logins(STORES["PostgreSQL"].accounts, db, [db])[0] == ("USER", "PASSWORD")
     found = postgresql.settings(Layout({"db": db}, {"db": ()}, ["db"], []))
     assert (found["login"], found["passwords"]) == ({"user": "USER", "database": "DB"}, ["PASSWORD"])
+
+
+@pytest.mark.parametrize(
+    ("product", "variables", "first"),
+    [
+        ("MySQL", {"MARIADB_ALLOW_EMPTY_ROOT_PASSWORD": "1"}, ("root", "")),
+        ("MySQL", {"MYSQL_ALLOW_EMPTY_PASSWORD": "yes"}, ("root", "")),
+        ("MySQL", {"MYSQL_ALLOW_EMPTY_PASSWORD": "yes", "MYSQL_ROOT_PASSWORD": "top"}, ("root", "top")),
+        ("MySQL", {"MARIADB_ROOT_USER": "boss", "MARIADB_ROOT_PASSWORD": "top"}, ("boss", "top")),
+        ("MySQL", {"MYSQL_RANDOM_ROOT_PASSWORD": "yes"}, ("app", "secret")),
+        ("PostgreSQL", {"POSTGRESQL_POSTGRES_PASSWORD": "top"}, ("postgres", "top")),
+        ("PostgreSQL", {"POSTGRES_HOST_AUTH_METHOD": "trust", "POSTGRES_USER": "boss"}, ("boss", "")),
+        ("PostgreSQL", {}, ("app", "secret")),
+    ],
+)
+def test_the_administrator_is_tried_before_the_applications_user(product, variables, first):
+    users = {"MYSQL_USER": "app", "POSTGRESQL_USERNAME": "app"}
+    passwords = {"MYSQL_PASSWORD": "secret", "POSTGRESQL_PASSWORD": "secret"}
+    db = store(["start"], users | passwords | variables, {})
+    assert logins(STORES[product].accounts, db, [db])[0] == first

@@ -38,6 +38,10 @@ class Account(NamedTuple):
     """The variables of an image."""
     directive: str = ""
     """A pattern for what precedes the password in a command or a configuration file."""
+    waivers: tuple[str, ...] = ()
+    """The variables that let the user in without a password."""
+    is_optional: bool = False
+    """Whether the user exists only if its password or a waiver is set."""
 
 
 def text_of(service: Service, path: str) -> str:
@@ -79,9 +83,15 @@ def files_named_by(service: Service) -> list[str]:
 
 def logins(accounts: Sequence[Account], store: Service, services: Collection[Service]) -> list[Login]:
     """The users and passwords with which a project sets a store up or connects to it, the likeliest first.
-    The last has no password."""
+    One has no password."""
+    accounts = [a for a in accounts if not a.is_optional or variable(store, a.password, *a.waivers)]
     users = [variable(store, account.user) or account.default for account in accounts]
-    found = [Login(user, variable(store, account.password)) for user, account in zip(users, accounts)]
+    declared = [
+        Login(user, variable(store, account.password))
+        for user, account in zip(users, accounts)
+        if variable(store, account.password, *account.waivers)
+    ]
+    found = []
     for user, account in zip(users, accounts):
         found += [Login(user, word) for word in _after(account.directive, store)] if account.directive else []
     hosts = "|".join(map(re.escape, (store.name, *store.aliases)))
@@ -92,7 +102,8 @@ def logins(accounts: Sequence[Account], store: Service, services: Collection[Ser
     words = [variable(store, name[1]) for name in map(_SECRET.fullmatch, store.environment) if name]
     words += [text_of(store, path).rstrip("\r\n") for path in _secrets(store)]
     found += [Login(users[0], word) for word in words if "\n" not in word]
-    return [*dict.fromkeys(login for login in found if login.password), Login(users[0], "")]
+    guessed = [login for login in found if login.password]
+    return list(dict.fromkeys([*declared, *guessed, Login(users[0], "")]))
 
 
 def _texts(service: Service, paths: Sequence[str]) -> list[str]:

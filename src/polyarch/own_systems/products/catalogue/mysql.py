@@ -15,8 +15,10 @@ from polyarch.own_systems.products.guarantees import LEVELS, Guarantees, isolati
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product, Remedy
 from polyarch.own_systems.products.programs import Container, Program, bash, command_of, first_files, required
 
+_NO_PASSWORD = ("MYSQL_ALLOW_EMPTY_PASSWORD", "MARIADB_ALLOW_EMPTY_ROOT_PASSWORD", "ALLOW_EMPTY_PASSWORD")
 _ACCOUNTS = (
-    *(Account("root", "", f"{name}_ROOT_PASSWORD") for name in ("MYSQL", "MARIADB")),
+    Account("root", "MYSQL_ROOT_USER", "MYSQL_ROOT_PASSWORD"),
+    Account("root", "MARIADB_ROOT_USER", "MARIADB_ROOT_PASSWORD", waivers=_NO_PASSWORD),
     *(Account("root", f"{name}_USER", f"{name}_PASSWORD") for name in ("MYSQL", "MARIADB")),
 )
 _FLUSH, _SNAPSHOTS = "innodb_flush_log_at_trx_commit", "innodb_snapshot_isolation"

@@ -33,7 +33,12 @@ from polyarch.own_systems.products.programs import (
 from polyarch.runtimes.component import installed_postgresql
 
 _ACCOUNTS = (
-    Account("postgres", "POSTGRES_USER", "POSTGRES_PASSWORD"),
+    # In Bitnami's image, the user that the other variables name is no superuser.
+    Account("postgres", "", "POSTGRES_POSTGRES_PASSWORD", is_optional=True),
+    Account(
+        "postgres", "", "POSTGRESQL_POSTGRES_PASSWORD", waivers=("ALLOW_EMPTY_PASSWORD",), is_optional=True
+    ),
+    Account("postgres", "POSTGRES_USER", "POSTGRES_PASSWORD", waivers=("POSTGRES_HOST_AUTH_METHOD",)),
     Account("postgres", "POSTGRESQL_USERNAME", "POSTGRESQL_PASSWORD"),
 )
 
