@@ -8,7 +8,7 @@ from polyarch.own_systems.attachments.postgresql_wire import Message, query
 from polyarch.own_systems.attachments.preparation import ready_for_a_standby
 from polyarch.own_systems.attachments.session_state import SessionState
 from polyarch.own_systems.attachments.splitter import begins_a_statement, session_changes
-from polyarch.own_systems.attachments.standbys.mysql import in_dialect
+from polyarch.own_systems.attachments.standbys.mysql import in_dialect, settings_to_copy
 from polyarch.own_systems.description import Description, Service
 
 
@@ -89,3 +89,12 @@ def test_a_missing_pgbouncer_is_named_with_its_package(monkeypatch):
     monkeypatch.setattr(pooler, "installed", lambda *_: "")
     with pytest.raises(Unavailable, match="apt install pgbouncer"):
         pooler.find_pgbouncer()
+
+
+def test_a_standby_gets_the_settings_of_its_primary_but_keeps_its_role():
+    primary = {"time_zone": "Asia/Tokyo", "group_concat_max_len": "9", "read_only": "OFF", "server_id": "1"}
+    standby = dict.fromkeys(primary, "other")
+    assert settings_to_copy(primary | {"wait_timeout": "5"}, standby | {"wait_timeout": "5"}) == [
+        "SET GLOBAL time_zone = 'Asia/Tokyo'",
+        "SET GLOBAL group_concat_max_len = 9",
+    ]

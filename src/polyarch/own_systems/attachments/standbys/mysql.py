@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
+from collections.abc import Mapping
 
 from polyarch.own_systems.attachments.database import PATIENCE, Database, Unavailable
 from polyarch.own_systems.attachments.standbys.standby import ACCOUNT, PORT, Standby
@@ -37,8 +39,16 @@ _WRITABLE = "SET SESSION TRANSACTION READ WRITE"
 _COPIED = (
     "character_set_server", "collation_server", "enforce_gtid_consistency", "gtid_mode",
     "lower_case_table_names", "max_allowed_packet", "max_connections", "sql_mode", "transaction_isolation",
-    "default_authentication_plugin",
+    "default_authentication_plugin", "ft_max_word_len", "ft_min_word_len", "ft_query_expansion_limit",
+    "innodb_ft_enable_stopword", "innodb_ft_max_token_size", "innodb_ft_min_token_size", "innodb_page_size",
+    "innodb_rollback_on_timeout", "innodb_strict_mode", "ngram_token_size",
 )  # fmt: skip
+"""The settings that must be in force while the copy is loaded, or cannot be changed later."""
+_ITS_OWN = re.compile(
+    r"read_only|server_id|gtid|(^|_)log(_|$)|binlog|relay|replica|slave|master|source|rpl_|wsrep|sync|flush"
+    r"|file$|dir$|ssl|tls|event_scheduler|buffer_pool|redo|offline_mode"
+)
+"""The settings of a server's role, identity and files."""
 _OPTIONS = (
     f"--port={PORT}", f"--server-id={PORT}", "--skip-log-bin", "--relay-log=relay", "--loose-mysqlx=OFF",
     "--innodb-flush-log-at-trx-commit=0", "--secure-file-priv=", "--loose-mysql-native-password=ON",
@@ -56,6 +66,18 @@ def in_dialect(statement: str, version: str) -> str:
     ):  # fmt: skip
         statement = statement.replace(old, new)
     return statement
+
+
+def settings_to_copy(primary: Mapping[str, str], standby: Mapping[str, str]) -> list[str]:
+    """The statements that give a standby its primary's settings, such as the time zone."""
+    from pymysql.converters import escape_string
+
+    statements = []
+    for name, value in primary.items():
+        if standby.get(name, value) != value and not _ITS_OWN.search(name):
+            literal = value if re.fullmatch(r"-?\d+(\.\d+)?", value) else f"'{escape_string(value)}'"
+            statements.append(f"SET GLOBAL {name} = {literal}")
+    return statements
 
 
 class MySqlStandby(Standby):
@@ -98,7 +120,12 @@ class MySqlStandby(Standby):
             await self._worded(follow),
         ]
         options = [f"--loose-{name}={values[name]}" for name in _COPIED if name in values]
+        if values.get("ft_stopword_file", "(built-in)") != "(built-in)":
+            options.append(f"--ft-stopword-file={values['ft_stopword_file']}")
         await self.launch(values["datadir"], _SCRIPT, [*arguments, *options, *_OPTIONS])
+        for statement in settings_to_copy(values, dict(await self.server.fetch("SHOW GLOBAL VARIABLES"))):
+            with contextlib.suppress(Unavailable):  # it is fixed at the start, as the port is
+                await self.server.fetch(statement)
 
     async def hold(self) -> None:
         await self.server.fetch(_WRITABLE, await self._worded("STOP SLAVE SQL_THREAD"))
