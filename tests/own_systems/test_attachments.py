@@ -98,3 +98,19 @@ def test_a_standby_gets_the_settings_of_its_primary_but_keeps_its_role():
         "SET GLOBAL time_zone = 'Asia/Tokyo'",
         "SET GLOBAL group_concat_max_len = 9",
     ]
+
+
+@pytest.mark.parametrize(
+    ("version", "loses_the_style", "carries_statements"),
+    [("1.18.0", True, False), ("1.20.1", False, False), ("1.21.0", False, True), ("1.25.1", False, True)],
+)
+def test_pgbouncer_does_what_its_version_can(tmp_path, version, loses_the_style, carries_statements):
+    program = tmp_path / "pgbouncer"
+    program.write_text(f"#!/bin/sh\necho PgBouncer {version}; echo libevent 2.1.12")
+    program.chmod(0o755)
+    found = pooler.version_of(str(program))
+    state = pooler.Pooler(tmp_path, "PgBouncer", "transaction", found).state
+    state.hear_client(query("SET intervalstyle = iso_8601"))
+    assert ("setting" in state.used) == loses_the_style
+    settings = pooler.configuration(tmp_path, "transaction", found)
+    assert ("max_prepared_statements = 200" in settings) == carries_statements

@@ -11,6 +11,7 @@ import os
 import re
 import secrets
 import signal
+import subprocess
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
@@ -65,13 +66,28 @@ def find_pgbouncer() -> str:
     raise Unavailable("PgBouncer is not installed: run apt install pgbouncer, or brew install pgbouncer")
 
 
+def version_of(program: str) -> tuple[int, ...]:
+    """The major and minor version of a PgBouncer; empty if it does not tell."""
+    said = subprocess.run([program, "--version"], capture_output=True, errors="replace").stdout
+    found = re.search(r"(\d+)\.(\d+)", said)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+def configuration(folder: Path, mode: Mode, version: tuple[int, ...]) -> str:
+    """The settings.  Every version that can carry prepared statements does so, as 1.24 does by default."""
+    text = _CONFIGURATION.format(folder=folder, mode=mode)
+    if version >= (1, 21):
+        text += "max_prepared_statements = 200\n"
+    return text
+
+
 class Pooler:
     """A running PgBouncer."""
 
-    def __init__(self, folder: Path, name: str, mode: Mode) -> None:
+    def __init__(self, folder: Path, name: str, mode: Mode, version: tuple[int, ...] = ()) -> None:
         self.name = name
         """With its version, which decides whether prepared statements work."""
-        self.state = SessionState()
+        self.state = SessionState(pooler_version=version)
         self._folder, self._mode = folder, mode
         self._pools: dict[tuple[str, str], asyncio.Task[None]] = {}
 
@@ -119,6 +135,7 @@ async def pooler(
 ) -> AsyncIterator[Pooler]:
     """Lead the new connections of these processes through PgBouncer."""
     program, log = find_pgbouncer(), database.log("pgbouncer")
+    version = await asyncio.to_thread(version_of, program)
     user = NOBODY if os.geteuid() == 0 else None  # it refuses to run as root
     folder = database.new_folder()
     if user is not None:
@@ -129,14 +146,14 @@ async def pooler(
         serving(joined(database.streams), folder / ".s.PGSQL.1"),
     ):
         (folder / "users").write_text(_users_file(passwords))
-        (folder / "ini").write_text(_CONFIGURATION.format(folder=folder, mode=mode))
+        (folder / "ini").write_text(configuration(folder, mode, version))
         if user is not None:
             for path in folder / "users", folder / "ini", folder:
                 os.chown(path, user, user)
         earlier = len(log.read_bytes()) if log.exists() else 0
         process = await database.janitor.spawn([program, folder / "ini"], log=log, user=user)
         try:
-            running = Pooler(folder, await _until_up(log, earlier, lambda: process.exited), mode)
+            running = Pooler(folder, await _until_up(log, earlier, lambda: process.exited), mode, version)
             async with database.detour(running.serve, sources):
                 yield running
         finally:

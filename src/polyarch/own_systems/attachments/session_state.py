@@ -20,6 +20,7 @@ _CARRIED = (
     "application_name",
 )
 """The settings that every version of PgBouncer gives to a client's next session."""
+_CARRIED_SINCE = {"intervalstyle": (1, 20)}
 _OF_THE_TRANSACTION = ("local", "transaction", "constraints")
 _SET = re.compile(r'(?i)SET\s+(?:SESSION\s+)?"?([\w.]+)')
 _SET_CONFIG = re.compile(
@@ -54,6 +55,12 @@ class SessionState:
     used: dict[Feature, set[str]] = dataclasses.field(default_factory=dict)
     errors: list[Feature] = dataclasses.field(default_factory=list)
     statements: int = 0
+    pooler_version: tuple[int, ...] = ()
+
+    def _is_carried(self, setting: str) -> bool:
+        if setting in _CARRIED_SINCE:
+            return self.pooler_version >= _CARRIED_SINCE[setting]
+        return setting in _CARRIED
 
     def hear_client(self, message: Message) -> None:
         """Take in a message to the server."""
@@ -62,7 +69,7 @@ class SessionState:
         if message.kind == b"P" and message.text(0):
             self.used.setdefault("prepared", set()).add("named statements")
         for statement in message.statements:
-            if (name := setting_in(statement)) and name not in _CARRIED:
+            if (name := setting_in(statement)) and not self._is_carried(name):
                 self.used.setdefault("setting", set()).add(name)
             code = re.sub(r"'[^']*'", "''", statement)
             for feature, pattern in _USES.items():
