@@ -141,7 +141,9 @@ def test_sarif_has_what_github_requires(tmp_path, monkeypatch):
     assert located["artifactLocation"]["uri"] == "app.py"
     assert located["region"] == {"startLine": 2, "startColumn": 1, "endLine": 2, "endColumn": 10}
     assert unlocated["region"].keys() == located["region"].keys()
-    assert len({result["partialFingerprints"]["primaryLocationLineHash"] for result in run["results"]}) == 2
+    first, second = (result["partialFingerprints"] for result in run["results"])
+    assert first != second
+    assert list(first) == ["polyarchFinding/v1"]
 
 
 def test_not_even_a_finding_in_the_cache_holds_a_command(tmp_path, monkeypatch):

@@ -94,11 +94,8 @@ def _result(finding: Finding, system: str, project: Path) -> dict[str, Any]:
         "message": {"text": _plain(text)},
         "locations": places[:1] or [whole],
         "relatedLocations": [{"id": number, **one} for number, one in enumerate(places[1:], 1)],
-        # GitHub reads only the second.  A hash of the line would merge different findings in one line.
-        "partialFingerprints": {
-            "polyarchFinding/v1": fingerprint,
-            "primaryLocationLineHash": f"{fingerprint[:16]}:1",
-        },
+        # GitHub's upload-sarif adds primaryLocationLineHash, and warns of any value but its own.
+        "partialFingerprints": {"polyarchFinding/v1": fingerprint},
     }
     if finding.new is not None:
         result["baselineState"] = "new" if finding.new else "unchanged"
