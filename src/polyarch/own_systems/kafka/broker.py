@@ -22,6 +22,8 @@ _FETCH, _LIST_OFFSETS, _METADATA, _OFFSET_COMMIT, _OFFSET_FETCH = (1, 4), (2, 1)
 _LEAVE_GROUP, _DESCRIBE_GROUPS, _LIST_GROUPS = (13, 0), (15, 0), (16, 0)
 _OUT_OF_RANGE, _BEING_CREATED = 1, (3, 5, 6)
 """Error codes.  A new topic is listed before its partitions have a leader."""
+_COMMITTING = ("", "consumer", "streams")
+"""The kinds of group that commit offsets."""
 _BYTES = 8 << 20
 """Of a partition's backlog, so much is counted."""
 _TRANSACTIONAL, _CONTROL = 0x10, 0x20
@@ -97,7 +99,9 @@ class Broker:
         """The groups that consume any of these partitions, or are about to."""
         _check(reply := self._ask(_LIST_GROUPS))
         listed = _array(reply, lambda: (reply.text(), reply.text()))
-        return {name: self._group(name, partitions) for name, kind in listed if kind in ("", "consumer")}
+        if shared := [name for name, kind in listed if kind == "share"]:
+            raise ValueError(f"the backlog of the share group {shared[0]} cannot be read")
+        return {name: self._group(name, partitions) for name, kind in listed if kind in _COMMITTING}
 
     def _group(self, name: str, partitions: Collection[Partition]) -> Group:
         reply = self._ask(_DESCRIBE_GROUPS, _int(1) + string(name))
