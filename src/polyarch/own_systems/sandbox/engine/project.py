@@ -12,6 +12,7 @@ from typing import Any, Literal
 from polyarch.own_systems.description import Description, Note, Project, Service, Volume
 from polyarch.own_systems.products import is_side_tool
 from polyarch.own_systems.products.known import product_of
+from polyarch.own_systems.products.signs import store_among
 from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.compose_values import as_seconds, host_ports
@@ -140,7 +141,8 @@ def _service(
             for key, value in container.get("environment", {}).items()
             if value is not None
         },
-        what=product_of(base or container.get("image", ""), command or default),
+        what=product_of(base or container.get("image", ""), command or default)
+        or store_among(name, containers),
         replicas=_replicas(container),
         ports=tuple(dict.fromkeys((*ports, *exposed))),
         published=tuple(dict.fromkeys(ports)),

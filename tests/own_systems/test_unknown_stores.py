@@ -1,0 +1,42 @@
+"""Stores whose images have names that Polyarch does not know."""
+
+import pytest
+
+from polyarch.own_systems.description import Description
+from polyarch.own_systems.sandbox.engine.project import _service
+
+
+def volume(target):
+    return {"type": "volume", "source": "data", "target": target}
+
+
+def project(root, db, address="", **web):
+    """The description of Compose's model of an application and one further service."""
+    definitions = {"web": {"image": "shop", "environment": {"ADDRESS": address}, **web}, "db": db}
+    services = tuple(_service(name, definitions, {}, root, {}) for name in definitions)
+    return Description(name="shop", file="compose.yaml", root=str(root), services=services)
+
+
+PROBED = {"healthcheck": {"test": ["CMD-SHELL", "pg_isready -U app"]}}
+DATA = {"volumes": [volume("/var/lib/postgresql/data")]}
+
+
+@pytest.mark.parametrize(
+    ("image", "fields", "address", "product"),
+    [
+        ("zulip/zulip-postgresql:14", DATA, "", "PostgreSQL"),
+        ("mongodb/mongodb-community-server", {}, "mongodb://ada:x@db/shop", "MongoDB"),
+        ("corp/database", DATA, "postgresql+asyncpg://db/shop", "PostgreSQL"),
+        ("paradedb/paradedb", DATA | PROBED, "", "PostgreSQL"),
+        ("percona/percona-server", {"ports": [{"target": 3306}]}, "", "MySQL"),
+        ("dragonfly", {"expose": ["6379"], "volumes": [volume("/data")]}, "db:6379", "Redis"),
+        ("edoburu/pgbouncer", {"expose": ["5432"], **PROBED}, "postgres://db/shop", ""),
+        ("pgcat", {"expose": ["5432"], **PROBED}, "postgres://db/shop", ""),
+        ("corp/postgres-tools", DATA | {"depends_on": {"web": {}}}, "", ""),
+        ("corp/node-mongo-api", {"ports": [{"target": 3000}]}, "http://db:3000", ""),
+        ("corp/api", {"volumes": [volume("/data/db")]}, "mongodb://db.example.com", ""),
+    ],
+)
+def test_a_store_is_known_by_what_it_keeps_and_speaks(tmp_path, image, fields, address, product):
+    found = project(tmp_path, {"image": image, **fields}, address)
+    assert [service.what for service in found.services] == ["", product]
