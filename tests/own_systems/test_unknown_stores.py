@@ -4,6 +4,7 @@ import pytest
 
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.engine.project import _service
+from polyarch.own_systems.spares import programs_in
 
 
 def volume(target):
@@ -40,3 +41,29 @@ DATA = {"volumes": [volume("/var/lib/postgresql/data")]}
 def test_a_store_is_known_by_what_it_keeps_and_speaks(tmp_path, image, fields, address, product):
     found = project(tmp_path, {"image": image, **fields}, address)
     assert [service.what for service in found.services] == ["", product]
+
+
+@pytest.mark.parametrize(
+    ("source", "fields", "is_doubled"),
+    [
+        ("data", {}, False),
+        ("not-yet-there", {}, False),
+        ("config.toml", {"volumes": [volume("/index")]}, False),
+        ("config.toml", {}, True),
+        ("code", {}, True),
+        ("data", {"working_dir": "/mounted"}, True),
+        ("data", {"environment": {"SHOP": "http://web:8000"}}, True),
+    ],
+)
+def test_a_store_that_keeps_its_files_in_a_folder_is_not_doubled(tmp_path, source, fields, is_doubled):
+    for name in "data/VERSION", "code/main.py", "config.toml":
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).touch()
+    mounts = [
+        {"type": "bind", "source": str(tmp_path / source), "target": "/mounted"},
+        *fields.get("volumes", ()),
+    ]
+    found = project(
+        tmp_path, {"image": "getmeili/meilisearch", **fields, "volumes": mounts}, "http://db:7700"
+    )
+    assert programs_in(found, "web") == (["web", "db"] if is_doubled else ["web"])
