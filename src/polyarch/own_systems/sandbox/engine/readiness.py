@@ -7,6 +7,8 @@ import time
 from collections.abc import Collection
 from typing import Any
 
+from polyarch.own_systems.description import Service
+from polyarch.own_systems.products.known import STORES, product_of
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.held import Activity
 from polyarch.own_systems.sandbox.messages import Started
@@ -28,6 +30,16 @@ _HEALTH = 15.0
 """Seconds for which a health check is awaited if no service depends on it."""
 _CRASHES = 4
 """Restarts, while no other service is starting, after which a service is given up."""
+_FIRST_SCRIPTS = 1800.0
+"""Seconds for which a store may compute before it listens, as it does while it loads a dump."""
+
+
+def _is_a_store(service: Service) -> bool:
+    """Whether it runs a store's server, and not a tool or a script in that store's image."""
+    words = [*(service.container.get("entrypoint") or ()), *(service.container.get("command") or ())]
+    words = [word for word in words if not word.endswith("docker-entrypoint.sh")]
+    runs_the_server = not words or words[0].startswith("-") or product_of("", words) == service.what
+    return service.what in STORES and runs_the_server
 
 
 class Readiness:
@@ -38,10 +50,13 @@ class Readiness:
         self.container, self.others, self.began = container, others, began
         self.service, first = container.service, container.started
         self.again = first is not None
+        self.is_a_store = _is_a_store(self.service)
         self.expected = self.service.ports if first is None else first.ports
         self.health_matters = any(one.service.needs.get(self.service.name) == "healthy" for one in others)
         self.quiet_since = self.measured = self.listening_since = self.working_since = time.monotonic()
         self.computed = 0.0
+        self.computed_at = began
+        """When it was last seen computing without a port."""
         self.restarts: int | None = None
 
     async def wait(self) -> Started:
@@ -60,6 +75,8 @@ class Readiness:
         container, service = self.container, self.service
         found, seen, now = await container.inspect(), await container.activity(), time.monotonic()
         state, progress = found["State"], max([self.began, *(one.ready_at for one in self.others)])
+        if self.is_a_store and not self.again:
+            progress = max(progress, min(self.computed_at, self.began + _FIRST_SCRIPTS))
         late = now > progress + service.start_seconds
         down = state.get("Restarting") or not state["Running"]
         if down and state["ExitCode"] == 0 and (service.completes or not self.expected):
@@ -99,11 +116,14 @@ class Readiness:
             computed = await self.container.computed()
             if abs(computed - self.computed) > _IDLE * (now - self.measured):
                 self.quiet_since = now
+                self.computed_at = now
             self.computed, self.measured = computed, now
         if self.expected and self.container.member.network:
             return (
                 seen.connected and not self.service.what and self.measured - self.quiet_since > _UNUSED_PORT
             )
+        if self.is_a_store and not self.again:  # unless it has only a Unix socket, it will listen
+            return self.measured - self.quiet_since > self.service.start_seconds * 0.75
         announced = found["Config"].get("ExposedPorts") and not seen.datagrams
         quiet = _QUIET_CONNECTED if seen.connected else _ALONE if announced else _QUIET
         return self.again or self.measured - self.quiet_since > quiet or now - self.began > _BUSY_WORKER
