@@ -219,7 +219,7 @@ class Containers(Boundary, Spares):
     def _copy(self, paths: list[Path]) -> None:
         rootless = any("rootless" in option for option in self.client.info().get("SecurityOptions") or ())
         file = self.janitor.folder / "copies.tar"
-        for path in write_archive(paths, file, rootless=rootless):
+        for path in write_archive(paths, file, rootless=rootless, services=self.description.services):
             self.limits += (f"you may not read {path}, so the run has an empty folder in its place",)
         with file.open("rb") as archive:
             self.client.put_archive(self.hub.container, f"/{COPIES}", archive)

@@ -70,7 +70,29 @@ def copied_paths(description: Description, shares_files: bool = True) -> list[Pa
     return sorted(path for path in copied if not any(other in path.parents for other in copied))
 
 
-def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> list[Path]:
+def _key_owners(services: Sequence[Service]) -> dict[Path, int]:
+    """For the mounts of the servers that refuse a key which others can read: the user of that server."""
+    owners: dict[Path, int] = {}
+    for service in services:
+        if service.what in ("PostgreSQL", "MongoDB"):
+            mounted = (Path(os.path.realpath(volume.source)) for volume in service.volumes if volume.source)
+            owners |= dict.fromkeys(mounted, _user_of(service))
+    return owners
+
+
+def _user_of(store: Service) -> int:
+    user = str(store.container.get("user", "")).partition(":")[0]
+    image = store.container.get("image", "")
+    if user.isdigit() and int(user):
+        return int(user)
+    if "bitnami" in image:
+        return 1001
+    return 70 if "alpine" in image else 999  # as in the official images
+
+
+def write_archive(
+    paths: list[Path], file: Path, *, rootless: bool, services: Sequence[Service] = ()
+) -> list[Path]:
     """Pack the paths with their owners and modes; a missing one becomes an empty folder, as with Docker.
     ``rootless``: the engine shows the user's own files as root's.  Returns the folders that are packed
     empty because the user may not read them, such as the data folder of a database."""
@@ -82,6 +104,7 @@ def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> list[Path
             f"(the largest file is {largest}): use a named volume, or make them read-only if the engine "
             "shares this machine's files"
         )
+    owners = _key_owners(services)
     with tarfile.open(file, "w") as archive:
         for path, _ in entries:
             if not os.path.lexists(path):
@@ -93,13 +116,22 @@ def write_archive(paths: list[Path], file: Path, *, rootless: bool) -> list[Path
             if rootless:
                 entry.uid = entry.gid = 0
             if sys.platform != "linux":
-                entry.mode = _for_every_user(entry.mode, path)
+                _make_usable(entry, path, owners)
             if entry.isreg():
                 with path.open("rb") as content:
                     archive.addfile(entry, content)
             else:
                 archive.addfile(entry)
     return [path for path, _ in entries if path.is_dir() and not os.access(path, os.R_OK | os.X_OK)]
+
+
+def _make_usable(entry: tarfile.TarInfo, path: Path, owners: Mapping[Path, int]) -> None:
+    """A private file of a server with ``owners`` stays private, and becomes that server's."""
+    owner = next((owners[place] for place in (path, *path.parents) if place in owners), None)
+    if owner is not None and entry.isreg() and not entry.mode & 0o077:
+        entry.uid = owner
+    else:
+        entry.mode = _for_every_user(entry.mode, path)
 
 
 def _for_every_user(mode: int, path: Path) -> int:
