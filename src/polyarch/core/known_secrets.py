@@ -93,7 +93,7 @@ class KnownSecrets:
         """Add a value that a user has sent."""
         if secret.isdecimal() and len(secret) < _SHORTEST_NUMBER:
             return
-        for spelling in {*spellings(secret), *_as_in_names(secret)}:
+        for spelling in sorted({*spellings(secret), *_as_in_names(secret)}):
             if self._is_common(spelling):
                 self._common.add(spelling, is_a_word=True)
             else:
@@ -119,13 +119,15 @@ class KnownSecrets:
             spared = self.routes
         verb = found[0].removesuffix(found["operand"]) if found["operand"] else ""
         path, mark, query = found[0].removeprefix(verb).partition("?")
-        is_spared = any(self._common.masked(word) == MASK and is_word_of(word, path) for word in spared)
+        is_spared = any(
+            self._common.masked(word) == MASK and is_word_of(word, path) for word in sorted(spared)
+        )
         return verb + (path if is_spared else self._common.masked(path)) + mark + self._common.masked(query)
 
     def _is_common(self, value: str) -> bool:
         if len(value) < _DISTINCT and not value.isalpha():
             return True
-        if value in self.routes or any(value in name for name in self.names):
+        if value in self.routes or any(value in name for name in sorted(self.names)):
             return True
         return is_own_word(value)
 
