@@ -16,8 +16,8 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.measure.fitting import least_squares
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.profile import Checked, Profile
-from polyarch.experiment.results.run import environment
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.runtimes.sim.calibrated import Costs, Machine

@@ -15,7 +15,8 @@ from polyarch.core import Done, Response
 from polyarch.diagnosis.moves import setups
 from polyarch.diagnosis.moves.findings import finding
 from polyarch.experiment.results import targets
-from polyarch.experiment.results.run import Comparison, RunRecord, Spread, by_kind, environment, operations_of
+from polyarch.experiment.results.environment import environment
+from polyarch.experiment.results.run import Comparison, RunRecord, Spread, by_kind, operations_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
 from polyarch.diagnosis.limits import loading, survey
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span, read
-from polyarch.experiment.results.run import environment
 from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine

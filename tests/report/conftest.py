@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
+from polyarch.experiment.results.environment import Environment
 from polyarch.experiment.results.run import (
     BlastRadius,
     Comparison,
     Cost,
-    Environment,
     Latency,
     Operations,
     RunRecord,

@@ -12,6 +12,7 @@ import pytest
 from polyarch.experiment import catalogue
 from polyarch.experiment.results import run as record
 from polyarch.experiment.results.base import dumps, save
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.run import BadRecord, Comparison, Cost, Operations, RunRecord, Spread
 
 from .conftest import make_card, make_run
@@ -82,5 +83,5 @@ def test_a_spread_is_the_median_and_the_range_of_its_rounds() -> None:
 
 
 def test_the_environment_is_the_same_when_asked_twice() -> None:
-    assert record.environment() == record.environment()
-    assert record.environment().cpus >= 1
+    assert environment() == environment()
+    assert environment().cpus >= 1

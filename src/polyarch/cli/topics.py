@@ -15,7 +15,7 @@ from polyarch.evidence.machines.topic import Found, Topic, Value
 from polyarch.evidence.topics import topics
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord, save
-from polyarch.experiment.results.run import Environment, environment
+from polyarch.experiment.results.environment import Environment, environment
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.resolve import make
 from polyarch.report.document import Grid

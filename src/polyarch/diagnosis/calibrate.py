@@ -22,8 +22,8 @@ from polyarch.diagnosis.limits.survey import Survey, doubled, survey
 from polyarch.diagnosis.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.probes.saturation import throughput
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.profile import Checked, Learned, Profile
-from polyarch.experiment.results.run import environment
 from polyarch.experiment.trial.prediction import keep_delays
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial

@@ -10,9 +10,9 @@ from polyarch.choosing.applications.reader import read
 from polyarch.diagnosis.describe import check_describable, write_description
 from polyarch.diagnosis.limits.survey import with_work
 from polyarch.diagnosis.usual.spans import learned, tree_of
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Profile
-from polyarch.experiment.results.run import environment
 from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.local.usage import measured
 from polyarch.runtimes.sim.calibrated import Machine

@@ -18,7 +18,7 @@ from polyarch.choosing.applications.targets import is_availability, target_of
 from polyarch.choosing.search import outlook
 from polyarch.choosing.search.search import Found, Needs, Search, survivor, with_kills
 from polyarch.experiment.results.choice import Choice, Outlook
-from polyarch.experiment.results.run import environment
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.workers.pool import spread_out
 
 

@@ -29,8 +29,8 @@ from polyarch.core.placement import Placement
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.measure.fitting import least_squares
 from polyarch.experiment.probes.saturation import Effort, Saturated, saturated, throughput
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.profile import Checked, Profile
-from polyarch.experiment.results.run import environment
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial

@@ -18,7 +18,7 @@ from polyarch.core.regions import names
 from polyarch.core.system import System
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.base import ResultRecord
-from polyarch.experiment.results.run import Environment, environment
+from polyarch.experiment.results.environment import Environment, environment
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial

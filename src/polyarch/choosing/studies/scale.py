@@ -30,18 +30,10 @@ from polyarch.experiment.measure.scalability import Usl, bottleneck, fit
 from polyarch.experiment.probes.saturation import Effort, Saturated, at_saturation, saturated, throughput
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.environment import Environment, environment
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import source_of_costs
-from polyarch.experiment.results.run import (
-    Cost,
-    Environment,
-    Latency,
-    Operations,
-    Prediction,
-    Spread,
-    environment,
-    placement,
-)
+from polyarch.experiment.results.run import Cost, Latency, Operations, Prediction, Spread, placement
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
 from polyarch.experiment.trial.aggregate import backlog_in, cost_of, latency_of, outcomes_of

@@ -31,7 +31,7 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.results.backlog import FEW, grows
 from polyarch.experiment.results.choice import Choice, Sized
-from polyarch.experiment.results.run import environment
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.targets import Target
 from polyarch.experiment.results.utilisation import FULL, Utilisation, fullest, in_words
 from polyarch.experiment.settings import resolve

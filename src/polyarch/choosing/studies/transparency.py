@@ -26,7 +26,8 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.probes.outage import broken, damage
 from polyarch.experiment.probes.timing import Pace
 from polyarch.experiment.results.base import ResultRecord
-from polyarch.experiment.results.run import Environment, RunRecord, environment
+from polyarch.experiment.results.environment import Environment, environment
+from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings.resolve import Chosen
 from polyarch.experiment.trial.aggregate import latency_of
 from polyarch.experiment.trial.spec import Question, load_of

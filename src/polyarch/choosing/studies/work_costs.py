@@ -19,8 +19,8 @@ from msgspec.structs import replace
 
 from polyarch.choosing.studies.calibration import observe
 from polyarch.experiment.load.generator import Load
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.profile import Profile
-from polyarch.experiment.results.run import environment
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

@@ -12,8 +12,9 @@ import msgspec
 from polyarch.core.records import Record
 from polyarch.core.system import System
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.environment import Environment
 from polyarch.experiment.results.limits import Capacity, Limit
-from polyarch.experiment.results.run import Environment, Prediction
+from polyarch.experiment.results.run import Prediction
 from polyarch.experiment.results.stored import PROFILE, Format
 from polyarch.runtimes.processors import BUSY
 from polyarch.runtimes.sim.calibrated import Machine

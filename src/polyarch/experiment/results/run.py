@@ -11,7 +11,6 @@ changed.  Three rules hold for every field:
 
 from __future__ import annotations
 
-import platform
 import statistics
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -25,12 +24,12 @@ from polyarch.core.system import NO_EXCEPTION
 from polyarch.experiment.measure.rounds import differ, differ_in_pairs
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.environment import Environment
 from polyarch.experiment.results.latency import Latency as Latency
 from polyarch.experiment.results.stored import RECORD
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import Utilisation
 from polyarch.runtimes.base import Host as Host
-from polyarch.runtimes.processors import processors
 
 
 class BadRecord(ValueError):
@@ -208,21 +207,6 @@ def placement(runtime: str, together: bool = False) -> str:
     own = "each process has its own machine; on a single machine the order may differ"
     one = "all processes share one machine; on separate machines the order may differ"
     return (one if together else own) if runtime == "sim" else ""
-
-
-class Environment(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """The environment of a measurement, which shows whether figures are comparable."""
-
-    polyarch: str
-    """Version of Polyarch."""
-    python: str
-    """Implementation and version: ``CPython 3.11.7``."""
-    platform: str
-    """Operating system, its release, and the machine: ``Linux 6.1.0 x86_64``."""
-    cpus: int
-    """Logical processors that this process may use."""
-    cpu_model: str | None = None
-    """The processor's name, if the system reports it."""
 
 
 class Churned(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -570,32 +554,3 @@ def loads(text: str | bytes, of: type[R], *, name: str = "record") -> R:
 def load(file: str | Path, of: type[R]) -> R:
     """Read a file written by ``save``.  ``BadRecord`` if it is not such a file, ``OSError`` if unreadable."""
     return loads(RECORD.limit.json(file), of, name=str(file))
-
-
-def environment() -> Environment:
-    """The environment of this process.  It contains no time, so identical runs write identical records."""
-    from importlib import metadata
-
-    try:
-        version = metadata.version("polyarch")
-    except metadata.PackageNotFoundError:  # run from a source tree that was never installed
-        version = "unknown"
-    return Environment(
-        polyarch=version,
-        python=f"{platform.python_implementation()} {platform.python_version()}",
-        platform=f"{platform.system()} {platform.release()} {platform.machine()}",
-        cpus=len(processors()),
-        cpu_model=_cpu_model(),
-    )
-
-
-def _cpu_model() -> str | None:
-    """The processor's name on Linux; on other systems ``platform`` may have it."""
-    try:
-        for line in Path("/proc/cpuinfo").read_text(errors="replace").splitlines():
-            key, _, value = line.partition(":")
-            if key.strip() == "model name" and value.strip() not in ("", "unknown"):
-                return value.strip()
-    except OSError:
-        pass
-    return platform.processor() or None

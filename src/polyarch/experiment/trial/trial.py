@@ -25,8 +25,9 @@ from polyarch.experiment.measure.histogram import Histogram
 from polyarch.experiment.recording.live import LiveRecorder, recorder_of, recording_of
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.results.backlog import Backlog
+from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.profile import source_of_costs
-from polyarch.experiment.results.run import RunRecord, by_kind, environment, operations_of
+from polyarch.experiment.results.run import RunRecord, by_kind, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate, waiting
 from polyarch.experiment.trial.judge import Findings, examine, heal, judge, run_audit, wait_until_ready

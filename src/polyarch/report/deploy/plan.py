@@ -15,16 +15,9 @@ from polyarch.core import Architecture, Dns, Record, System
 from polyarch.diagnosis.diagnose import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
+from polyarch.experiment.results.environment import Environment, environment
 from polyarch.experiment.results.files import write_file
-from polyarch.experiment.results.run import (
-    BlastRadius,
-    Comparison,
-    Environment,
-    RunRecord,
-    environment,
-    load,
-    loads,
-)
+from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, load, loads
 from polyarch.experiment.results.stored import RECORD
 from polyarch.experiment.settings.paths import check_folder, check_readable
 from polyarch.experiment.trial.spec import Question
