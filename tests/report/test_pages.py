@@ -11,10 +11,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from polyarch.experiment.results.run import Comparison, LoadPoint, Measure, loads
+from polyarch.experiment.results.run import BlastRadius, Comparison, LoadPoint, Measure, loads
 from polyarch.report import display  # noqa: F401  (so that records can be reported)
 from polyarch.report.charts import Axis, Line, lines
-from polyarch.report.comparison import pictures
+from polyarch.report.comparison import _failures, pictures
 from polyarch.report.verdict import answer
 
 from .conftest import make_card, make_run
@@ -131,7 +131,7 @@ def test_a_jobs_own_figures_are_in_the_tables_and_in_pictures(comparison: Compar
     measures = (Measure("imbalance", "the busiest handles {} times the mean", better="low"),)
     judged = msgspec.structs.replace(comparison, runs=runs, measures=measures)
     page = judged.report(tmp_path).read_text()
-    assert '<td>imbalance</td><td class="number best">31.2</td>' in page
+    assert re.search('<td>imbalance</td><td class="number best" data-name="[a-z_]+">31.2</td>', page)
     assert "the busiest handles 31.2 times the mean" in page.lower()
     assert pictures(judged)[0].title == "Imbalance"
 
@@ -175,3 +175,12 @@ def test_latency_is_drawn_against_load(comparison: Comparison) -> None:
     runs = tuple(msgspec.structs.replace(run, under_load=points) for run in comparison.runs)
     drawn = {p.title: p.svg for p in pictures(msgspec.structs.replace(comparison, runs=runs))}
     assert "client_server: 2.42, 4.40" in drawn["Mean latency against load (ms)"]
+
+
+def test_a_row_does_not_say_that_nothing_fails_beside_lost_operations():
+    card = BlastRadius(
+        architecture="replicated", role="logic", process="logic-0", runtime="sim", attempted=141, lost=1,
+        unknown=0, recovery_s=0.01, single_point_of_failure=False,
+    )  # fmt: skip
+    (row,) = _failures(Comparison(job="shop", runtime="sim", runs=(), blast_radius=(card,))).rows
+    assert (row[2].text, row[3]) == ("only a few, briefly", "1 of 141")

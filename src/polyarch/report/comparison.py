@@ -260,10 +260,11 @@ def _failures(c: Comparison) -> Grid:
         one for dead in c.blast_radius for one in [dead, *machines.get((dead.architecture, dead.role), ())]
     ):
         lost = card.lost + card.unknown
+        spared = Cell("only a few, briefly") if lost else Cell("nothing", "good")
         rows.append([
             "" if card.architecture == previous else card.architecture,
             card.role if card.way == "crash" else f"{card.role} ({card.way.replace('power', 'silent')})",
-            Cell(what, "bad") if (what := affected(card)) else Cell("nothing", "good"),
+            Cell(what, "bad") if (what := affected(card)) else spared,
             f"{number(lost)} of {number(card.attempted)}" if lost else "0",
             recovery(card),
         ])  # fmt: skip

@@ -13,6 +13,9 @@ from polyarch.report.verdict import weaknesses
 from polyarch.report.wiring import ARROWHEAD, Place, layers_of
 
 _HEIGHT, _DOWN, _GAP, _LETTER = 26, 54, 8, 6.8
+_PHONE = 340
+"""The widest drawing whose labels can be read on a phone."""
+_INDENT, _ROW = 26, 32
 _BOTTLENECK = 'fill="var(--warn)" fill-opacity=".35"'
 _VITAL = 'stroke="var(--bad)" stroke-width="2.5"'
 _NEEDED = 'stroke="var(--bad)" stroke-width="1.5" stroke-dasharray="4 3"'
@@ -56,11 +59,53 @@ def _svg(run: RunRecord, cards: Sequence[BlastRadius]) -> str:
                 f'<path d="{path}" fill="none" stroke="currentColor" opacity=".5" marker-end="url(#end)"/>'
             )
     for role, label in labels.items():
-        (x, y), size = centres[role], sizes[role]
-        box = f'x="{x - size / 2:.1f}" y="{y - _HEIGHT / 2}" width="{size:.1f}" height="{_HEIGHT}" rx="6"'
-        marks += [f"<rect {box} {_style(role, run, cards)}/>", text(x, y + 4, label, "middle")]
+        marks.append(_box(label, centres[role], sizes[role], _style(role, run, cards)))
     said = "; ".join(f"{role} to {', '.join(targets)}" for role, targets in run.wires.items() if targets)
-    return drawing(run.architecture, said, width, (len(layers) - 1) * _DOWN + _HEIGHT + 4, marks)
+    layered = drawing(run.architecture, said, width, (len(layers) - 1) * _DOWN + _HEIGHT + 4, marks)
+    if width <= _PHONE:
+        return layered
+    outline = drawing(run.architecture, said, *_outline(run, cards, labels, sizes))
+    return f'<div class="not-on-phones">{layered}</div><div class="on-phones">{outline}</div>'
+
+
+def _box(label: str, centre: tuple[float, float], size: float, style: str) -> str:
+    x, y = centre
+    box = f'x="{x - size / 2:.1f}" y="{y - _HEIGHT / 2}" width="{size:.1f}" height="{_HEIGHT}" rx="6"'
+    return f"<rect {box} {style}/>{text(x, y + 4, label, 'middle')}"
+
+
+def _outline(
+    run: RunRecord, cards: Sequence[BlastRadius], labels: Mapping[str, str], sizes: Mapping[Place, float]
+) -> tuple[float, float, list[str]]:
+    """The width, the height and the marks of a narrow drawing: each role is indented below its first caller,
+    and further calls pass on the right."""
+    corners: dict[str, tuple[float, float]] = {}
+    callers: dict[str, str] = {}
+
+    def place(role: str, depth: int) -> None:
+        corners[role] = 2 + depth * _INDENT, len(corners) * _ROW + _HEIGHT / 2 + 2
+        new = [target for target in run.wires[role] if target not in corners and target not in callers]
+        callers.update(dict.fromkeys(new, role))
+        for target in new:
+            place(target, depth + 1)
+
+    for role in (CLIENTS, *run.wires):
+        if role not in corners:
+            place(role, 0)
+    side = max(x + sizes[role] for role, (x, _) in corners.items()) + 50
+    marks = [ARROWHEAD.replace('id="end"', 'id="tip"')]  # that of the hidden drawing cannot be used
+    for role, (x, y) in corners.items():
+        for target in run.wires[role]:
+            to_x, to_y = corners[target]
+            path = f"M{x + 8},{y + _HEIGHT / 2}V{to_y}H{to_x - 1}"
+            if callers.get(target) != role:
+                start, end = x + sizes[role], to_x + sizes[target] + 1
+                path = f"M{start:.0f},{y + 4}C{side:.0f},{y + 4} {side:.0f},{to_y - 4} {end:.0f},{to_y - 4}"
+            marks.append(
+                f'<path d="{path}" fill="none" stroke="currentColor" opacity=".5" marker-end="url(#tip)"/>'
+            )
+        marks.append(_box(labels[role], (x + sizes[role] / 2, y), sizes[role], _style(role, run, cards)))
+    return side, len(corners) * _ROW, marks
 
 
 def _arrow(

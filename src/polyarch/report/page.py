@@ -5,7 +5,7 @@ dark mode and small screens.  Notebooks show the same content without the surrou
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from html import escape
 from importlib.resources import files
 from pathlib import Path
@@ -15,6 +15,8 @@ from polyarch.experiment.results.base import dumps
 from polyarch.experiment.results.files import write_file
 from polyarch.report.document import Cell, Document, Grid, Picture
 
+_NARROW = 3
+"""The most columns of a table that fits a phone."""
 _HEADLINE = 300
 """The most characters of an answer that is set in large type."""
 
@@ -60,8 +62,8 @@ def elements(document: Document) -> str:
     start = len(parts)
     if d.opening is not None:
         parts.append(f'<section class="opening">{picture_element(d.opening)}</section>')
-    if said := " ".join(d.answer):
-        parts.append(f'<p class="answer"{" data-long" * (len(said) > _HEADLINE)}>{escape(said)}</p>')
+    if any(d.answer):
+        parts.append(_answer_element(d.answer))
     pictures = (
         [f'<section class="pictures">{"".join(map(picture_element, d.pictures))}</section>']
         if d.pictures
@@ -75,7 +77,7 @@ def elements(document: Document) -> str:
     if d.gallery:
         parts.append(f'<section class="gallery">{"".join(map(picture_element, d.gallery))}</section>')
         parts.append(f"<p><small>{escape(d.gallery_key)}</small></p>")
-    parts += [grid_element(grid) for grid in d.wide_brief or d.brief]
+    parts += [grid_element(grid, stacks=True) for grid in d.wide_brief or d.brief]
     parts += [f"<pre><code>{escape(line)}</code></pre>" for line in d.commands]
     parts += pictures
     if d.source:
@@ -84,8 +86,19 @@ def elements(document: Document) -> str:
         charts = f'<section class="pictures">{"".join(map(picture_element, d.more_pictures))}</section>'
         parts.append(folded("More charts", charts))
     for grid in filter(lambda grid: grid.rows, d.details):
-        parts.append(folded(grid.title, table_element(grid)))
+        parts.append(folded(grid.title, table_element(grid, stacks=True)))
     return "\n".join([*parts, *(f"<p><small>{escape(note)}</small></p>" for note in d.notes)])
+
+
+def _answer_element(sentences: Sequence[str]) -> str:
+    """An answer in large type.  Of a long one, that is only the first sentence, and the others are a list."""
+    first, *others = filter(None, sentences)
+    if len(" ".join(sentences)) <= _HEADLINE:
+        return f'<p class="answer">{escape(" ".join([first, *others]))}</p>'
+    size = " data-long" if len(first) > _HEADLINE else ""
+    items = "".join(f"<li>{escape(sentence)}</li>" for sentence in others)
+    rest = f'<ul class="further">{items}</ul>' if others else ""
+    return f'<p class="answer"{size}>{escape(first)}</p>{rest}'
 
 
 def folded(title: str, content: str) -> str:
@@ -102,20 +115,26 @@ def picture_element(picture: Picture) -> str:
     )
 
 
-def grid_element(grid: Grid) -> str:
+def grid_element(grid: Grid, *, stacks: bool = False) -> str:
     """A table with its title."""
-    return (f"<h2>{escape(grid.title)}</h2>" if grid.title else "") + table_element(grid)
+    return (f"<h2>{escape(grid.title)}</h2>" if grid.title else "") + table_element(grid, stacks=stacks)
 
 
-def table_element(grid: Grid) -> str:
-    """A table without its title."""
+def table_element(grid: Grid, *, stacks: bool = False) -> str:
+    """A table without its title.  ``stacks``: on a phone, each row of a wide table becomes a block, in which
+    each cell has the name of its column."""
+    stacks = stacks and len(grid.names) > _NARROW and any(grid.names)
 
     def cells(tag: str, row: Iterable[str | Cell]) -> str:
         made = []
         for at, cell in enumerate(row):
             text, tone = (cell, "") if isinstance(cell, str) else cell
             number = "number " * (at >= grid.texts and not grid.words)
-            made.append(f'<{tag} class="{number}{tone}">{escape(text)}</{tag}>'.replace(' class=""', ""))
+            named = stacks and tag == "td" and 0 < at < len(grid.names)
+            name = f' data-name="{escape(grid.names[at])}"' if named else ""
+            made.append(
+                f'<{tag} class="{number}{tone}"{name}>{escape(text)}</{tag}>'.replace(' class=""', "")
+            )
         return "".join(made)
 
     head = f"<thead><tr>{cells('th', grid.names)}</tr></thead>" if any(grid.names) else ""
@@ -126,4 +145,5 @@ def table_element(grid: Grid) -> str:
         note = note.partition("* best")[0].strip() if not note.startswith("*") else ""
         note = f"{note} Green and bold: the best, or not distinguishable from it.".lstrip()
     note = f"<p><small>{escape(note).replace(chr(10), '<br>')}</small></p>" if note else ""
-    return f'<div class="scroll"><table>{head}<tbody>\n{body}\n</tbody></table></div>{note}'
+    table = '<table class="stacks">' if stacks else "<table>"
+    return f'<div class="scroll">{table}{head}<tbody>\n{body}\n</tbody></table></div>{note}'
