@@ -30,7 +30,7 @@ KINDS = "none,container,vm"
 def main() -> None:
     """Write a file for each architecture and topic."""
     files = {name: FOLDER / f"{name}.md" for name in catalogue.architectures()}
-    files |= {name: FOLDER / "topics" / f"{name}.md" for name in (*SUBJECTS, "isolation")}
+    files |= {name: FOLDER / "topics" / f"{name}.md" for name in (*SUBJECTS, "isolation", "transparency")}
     for name in sys.argv[1:] or [name for name, file in files.items() if not file.exists()]:
         print(name, flush=True)
         files[name].parent.mkdir(exist_ok=True)
@@ -39,13 +39,14 @@ def main() -> None:
 
 def about_machines(name: str) -> Iterator[str]:
     """The answer to a question about machines, as measured on this one."""
-    parts = list(topics()[name](kinds=KINDS).measure(lambda *_: None))
+    options = {"kinds": KINDS} if name == "isolation" else {}
+    parts = list(topics()[name](**options).measure(lambda *_: None))
     yield f"**{parts[0].sentences[0]}**\n"
     for part in parts:
         yield f"### {part.asks}\n"
         yield from table(grid_of(part))
         yield f"{' '.join(part.sentences)}\n"
-    yield origin("Measured", f"{name} --kinds {KINDS}")
+    yield origin("Measured", f"{name} --kinds {KINDS}") if options else origin("Simulated with seed 0", name)
 
 
 def origin(how: str, name: str) -> str:

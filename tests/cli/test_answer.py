@@ -11,7 +11,9 @@ from rich.console import Console
 
 from polyarch.choosing.studies.plans import ComparisonRequest, contestants, vary
 from polyarch.cli.answer import Seen, _print, question_of
+from polyarch.cli.questions import topic_of
 from polyarch.cli.stored_answers import print_grid
+from polyarch.cli.syllabus import SYLLABUS
 from polyarch.evidence import answers
 from polyarch.evidence.answers import answers_of
 from polyarch.evidence.answers.spec import Shown
@@ -151,6 +153,41 @@ def test_what_speaks_against_it_is_indented_when_it_is_long() -> None:
     seen = Seen(asks="Why?", command="polyarch", sentences=(), figures=(), cons=against)
     _print(seen, Grid("", ["", "a"], [["cores", "1"]]), out)
     assert "\n   - everything stops without data, logic, or\n     front\n" in out.file.getvalue()  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize(
+    ("question", "topic"),
+    [
+        ("When does BitTorrent stall?", "swarm"),
+        ("how does chord scale", "chord"),
+        ("What is a distributed hash table?", "chord"),
+        ("Why is Raft slow after a crash?", "raft"),
+        ("What happens if the coordinator crashes?", "two_phase_commit"),
+        ("what is transparency", "transparency"),
+        ("What is the capital of France?", None),
+    ],
+)
+def test_a_question_in_words_finds_its_topic(question, topic):
+    assert topic_of(question) == topic
+
+
+def test_every_listed_question_finds_its_own_answer(polyarch):
+    for questions in SYLLABUS.values():
+        for words, question in questions.items():
+            if words != "live_migration":  # it has no stored answer
+                _, direct, _ = polyarch("answer", words, "--stored")
+                code, out, _ = polyarch("answer", *question.split(), "--stored")
+                assert code == 0
+                assert out.partition("Stored answer")[2] == direct.partition("Stored answer")[2] != ""
+
+
+@pytest.mark.parametrize("topic", ["transparency", "bully"])
+def test_a_table_that_is_measured_as_stored_is_printed_once(polyarch, topic):
+    code, out, _ = polyarch("answer", topic)
+    stored, _, measured = out.partition("Measured now")
+    assert code == 0
+    assert measured.count("The figures are the same as those above.") == stored.count("─\n") > 0
+    assert "─" not in measured
 
 
 def test_an_unknown_heading_is_not_taken_for_a_misspelling(polyarch):

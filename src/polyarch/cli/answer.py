@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import textwrap
 from typing import Annotated, Any
@@ -14,7 +15,16 @@ from rich.markup import escape
 from polyarch import api
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.cli import options, output
-from polyarch.cli.stored_answers import MEASURED_NOW, print_grid, print_stored, stored_answer, stored_topic
+from polyarch.cli.questions import is_question, topic_of
+from polyarch.cli.stored_answers import (
+    MEASURED_NOW,
+    is_stored,
+    print_grid,
+    print_stored,
+    print_unchanged,
+    stored_answer,
+    stored_topic,
+)
 from polyarch.cli.syllabus import print_syllabus
 from polyarch.cli.topics import answer_topic
 from polyarch.cli.topics import question_of as question_of_topic
@@ -69,7 +79,7 @@ def answer_(
     architecture: Annotated[
         str | None,
         Option(
-            help="An architecture, a textbook's heading, or a Python file.  [default: list the questions]",
+            help="An architecture, a heading, a question, or a Python file.  [default: list the questions]",
             show_default=False,
         ),
     ] = None,
@@ -86,7 +96,8 @@ def answer_(
 
     The stored answer, which comes with Polyarch, appears at once.  Then its comparisons run again, most of
     them on the simulator.  Their commands are printed, so that you can try other values.
-    A textbook's headings lead to their topics: peer to peer, vertical distribution, caching, security.
+    A textbook's headings lead to their topics: peer to peer, transparency, caching, security.
+    So does a question in words.
     Questions about machines (isolation, live_migration) are answered by measuring on this one.
     """
     if architecture is None:
@@ -98,6 +109,8 @@ def answer_(
     architecture = " ".join([architecture, *more])
     if stored and (json or seed):
         raise BadUse(f"--stored measures nothing, so it cannot be used with {'--json' if json else '--seed'}")
+    if is_question(architecture) and not os.path.isfile(architecture):
+        architecture = _nearest_topic(architecture, quiet=json == "-")
     word = word_for(architecture)
     name, example = catalogue.TOPIC_WORDS.get(word, word), ""
     if name in topics() and not stored:
@@ -136,8 +149,13 @@ def answer_(
             result = api.compare(shown.job, shown.who, seed=seed, progress=tell, **shown.keywords)
         codes.append(result.exit_code)
         seen.append(answered(shown, result, seed))
-        if not quiet:
-            _print(seen[-1], answer_grid(shown, result), out)
+        if quiet:
+            continue
+        found, grid = seen[-1], answer_grid(shown, result)
+        if is_stored(found.asks, grid, (*found.sentences, *found.pros, *found.cons), text):
+            print_unchanged(found.asks, out)
+        else:
+            _print(found, grid, out)
     sentences = tuple(sentence for one in seen[: subject.in_short] for sentence in one.sentences[:1])
     if not quiet:
         out.print(f"[bold]In short[/]  {escape(' '.join(sentences))}")
@@ -145,6 +163,15 @@ def answer_(
     if json:
         save(Answer(architecture=name, question=question, sentences=sentences, seen=tuple(seen)), json)
     return worst(codes)
+
+
+def _nearest_topic(question: str, *, quiet: bool) -> str:
+    topic = topic_of(question)
+    if topic is None:
+        raise BadUse(f"no topic fits the question {question!r}; polyarch answer lists the questions")
+    if not quiet:
+        output.console().print(f"The nearest topic is {topic}.\n")
+    return topic
 
 
 def _print_own_question(name: str, out: Console) -> None:

@@ -60,9 +60,9 @@ def list_(
 
 def _questions() -> dict[str, str]:
     from polyarch.cli.topics import question_of
-    from polyarch.evidence.topics import topics
+    from polyarch.evidence.topics import machine_topics
 
-    return {name: question_of(kind) for name, kind in topics().items()}
+    return {name: question_of(kind) for name, kind in machine_topics().items()}
 
 
 @app.command(group=EXPLORE)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
+from collections.abc import Sequence
 from dataclasses import replace
 
 from rich.console import Console
@@ -55,9 +56,28 @@ def print_stored(text: str, out: Console) -> None:
     out.print(Text.assemble(("In short (stored)", "bold"), "  ", gist.strip("*")))
 
 
+def is_stored(asks: str, grid: Grid, sentences: Sequence[str], text: str) -> bool:
+    """Whether a stored answer has this question with the same table and the same sentences."""
+    section = text.partition(f"### {asks}\n\n")[2].partition("\n### ")[0]
+    table, _, rest = section.partition("\n\n")
+    if not table.startswith("|"):
+        return False
+    return _cells(_grid(table.splitlines())) == _cells(grid) and all(said in rest for said in sentences)
+
+
+def print_unchanged(asks: str, out: Console) -> None:
+    """Print a question whose measurement has confirmed the stored answer."""
+    out.print(Text(asks, "bold"))
+    out.print("The figures are the same as those above.\n")
+
+
+def _cells(grid: Grid) -> list[list[str]]:
+    return [list(grid.names), *([c if isinstance(c, str) else c.text for c in row] for row in grid.rows)]
+
+
 def print_grid(grid: Grid, out: Console) -> None:
     """Print the table of an answer; long headings and labels are wrapped if it is too wide."""
-    rows = [list(grid.names), *([c if isinstance(c, str) else c.text for c in row] for row in grid.rows)]
+    rows = _cells(grid)
     if sum(max(map(len, column)) + 3 for column in zip(*rows)) > out.width + 1:
         names, *body = (
             [textwrap.fill(text, 16 if at else 12, break_long_words=False) for text in row]

@@ -12,6 +12,7 @@ SYLLABUS = {
         "two_tier": "Should clients be thin or fat?",
         "vertical distribution": "What does each tier cost?",
         "horizontal distribution": "How much do more servers help?",
+        "transparency": "What is hidden from clients?",
     },
     "Services and functions": {
         "service_oriented": "What does finding a service cost?",
@@ -78,4 +79,5 @@ def print_syllabus() -> None:
             out.print(Text.assemble(f"  {question:<{width}}  ", command), soft_wrap=True)
         out.print()
     out.print("Every architecture in polyarch list has an answer too.")
+    out.print('You can also ask in words: polyarch answer "How does a DHT scale?"')
     out.print("Add --stored to read an answer without measuring it again.")

@@ -10,7 +10,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from polyarch.cli import output
-from polyarch.cli.stored_answers import MEASURED_NOW, print_stored, stored_topic
+from polyarch.cli.stored_answers import MEASURED_NOW, is_stored, print_stored, print_unchanged, stored_topic
 from polyarch.evidence.machines.topic import Found, Topic, Value
 from polyarch.evidence.topics import topics
 from polyarch.experiment.errors import BadUse
@@ -59,7 +59,10 @@ def answer_topic(name: str, parameters: Mapping[str, Any], json: str | None) -> 
             if not quiet:
                 if not (found or stored):
                     out.print(title)
-                _print(part, out)
+                if is_stored(part.asks, grid_of(part), part.sentences, stored):
+                    print_unchanged(part.asks, out)
+                else:
+                    _print(part, out)
             found.append(part)
     if json:
         result = Measured(
