@@ -9,14 +9,17 @@ const files = ["build.js", "package-lock.json", ...readdirSync("src").sort().map
 const hash = createHash("sha256");
 for (const file of files) hash.update(`${file}\0`).update(readFileSync(file));
 
-// The page carries dagre with it, and so its licence.
-const licence = readFileSync("node_modules/@dagrejs/dagre/LICENSE", "utf8").trim();
+// The page carries libraries with it, and so their licences.
+const licence = (name) => readFileSync(`node_modules/${name}/LICENSE`, "utf8").trim();
+const contains = `Contains dagre.  ${licence("@dagrejs/dagre")}
+
+Contains d3-force, d3-dispatch, d3-quadtree and d3-timer.  ${licence("d3-force")}`;
 
 await build({
   entryPoints: { page: "src/main.js" },
   outfile: "../src/polyarch/report/view/page.js",
   bundle: true, minify: true, format: "iife", target: "es2022", charset: "utf8", legalComments: "inline",
-  banner: { js: `/* Built by make web from web/: ${hash.digest("hex")} */\n/* Contains dagre.  ${licence} */` },
+  banner: { js: `/* Built by make web from web/: ${hash.digest("hex")} */\n/* ${contains} */` },
 });
 await build({
   entryPoints: ["src/page.css"], outfile: "../src/polyarch/report/view/page.css", minify: true, charset: "utf8",

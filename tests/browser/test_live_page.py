@@ -2,73 +2,165 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import signal
 import subprocess
 import sys
-from typing import Any
 
 import pytest
 from test_page import drawn, serious
 
+from polyarch.experiment.recording.format import load_recording
+
 pytestmark = pytest.mark.browser
 
 
-def test_clicks_kill_the_leader_slow_a_connection_down_and_ask_for_more(browser: Any) -> None:
-    command = [sys.executable, "-m", "polyarch", "run", "raft", "kv", "--view"]
-    errors: list[str] = []
+@contextlib.contextmanager
+def watched(browser, *arguments):
+    """The process of a run, and its page."""
+    command = [sys.executable, "-m", "polyarch", "run", *arguments, "--view"]
+    errors = []
+    context = browser.new_context(viewport={"width": 1400, "height": 900})
+    context.set_default_timeout(90_000)
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as run:
         try:
-            assert run.stderr is not None
-            address = re.search(r"http://\S+", run.stderr.readline())
-            assert address is not None
-            page = browser.new_page(viewport={"width": 1400, "height": 900})
-            page.on("pageerror", lambda error: errors.append(str(error)))
-            page.goto(address[0])
-            page.get_by_text("operations succeeded").wait_for()
-            assert serious(page) == []
-            page.locator(".per-second", has_text="/s succeed").wait_for()
-            assert drawn(page, "throughput") > 1000
-            page.set_viewport_size({"width": 400, "height": 900})
-            assert page.evaluate("document.documentElement.scrollWidth") <= 400
-            page.set_viewport_size({"width": 1400, "height": 900})
-            # The machine may be slow: nobody shall be elected between the look and the click.
-            page.get_by_role("button", name="Pause").click()
-            page.get_by_role("button", name="Resume").wait_for()
-            page.wait_for_function("() => !polyarch.stale")
-            leader, name, x, y = page.evaluate(
-                """() => { const { model, now, system } = polyarch, who = model.leader(now);
-                return [who, model.parts[who].name, ...system.centre(who)] }"""
-            )
-            page.locator("canvas.system").click(position={"x": x, "y": y})
-            page.locator(".command", has_text="--fault crash:leader@").wait_for()
-            page.get_by_role("button", name="Resume").click()
-            page.locator(".happened", has_text=f"{name}, the leader, is killed").wait_for()
-            page.locator(".happened", has_text=re.compile(r"server-\d leads")).wait_for()
-            assert page.evaluate("polyarch.model.leader(polyarch.now)") not in (-1, leader)
-            page.locator(".link").select_option("delay")
-            x, y = page.evaluate(
-                """() => { const { system } = polyarch, { from, to } = system.few.edges[0];
-                const [a, b] = [from, to].map(who => system.centre(who));
-                return a.map((at, i) => (at + b[i]) / 2) }"""
-            )
-            page.locator("canvas.system").click(position={"x": x, "y": y})
-            page.locator(".command", has_text="--fault 'delay:0.1:").wait_for()
-            page.locator(".rate").focus()
-            page.keyboard.press("End")
-            page.locator(".command", has_text="--fault load:10x@").wait_for()
-            page.get_by_text("1,000 operations/s").wait_for()
-            # The curve counts all operations, although the page gets only a sample of them.
-            page.wait_for_function("() => polyarch.throughput.points.some(([, good]) => good > 800)")
-            page.locator(".stop").dispatch_event("click")  # keep the recording small
-            run.send_signal(signal.SIGINT)
-            # It becomes the page of the recording, which a busy machine needs time to write.
-            page.locator("#recording").wait_for(state="attached", timeout=120_000)
-            page.get_by_text(re.compile("Nothing was lost (when|while)")).wait_for()
-            page.get_by_text("Whole run").click()
-            page.close()
-            out, _ = run.communicate(timeout=30)
-            assert "Every check holds." in " ".join(out.split())
+            page = context.new_page()
+            page.on("pageerror", lambda error: errors.append(error.stack))
+            page.goto(re.search(r"http://\S+", run.stderr.readline())[0])
+            page.locator("h1", has_text="succeeded").wait_for()
+            yield run, page
         finally:
-            run.kill()
+            context.close()
+            run.send_signal(signal.SIGINT)
+            try:
+                run.wait(60)
+            finally:
+                run.kill()
     assert errors == []
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def pause(page):
+    button(page, "Pause").click()
+    button(page, "Resume").wait_for()
+
+
+def click_node(page, node):
+    x, y = page.evaluate("node => polyarch.now.system.centre(node)", node)
+    page.locator("canvas.system").click(position={"x": x, "y": y})
+
+
+def test_the_leader_is_killed_and_its_election_examined_while_the_run_goes_on(browser, tmp_path):
+    with watched(browser, "raft", "kv") as (run, page):
+        assert serious(page) == []
+        page.locator(".per-second", has_text="/s succeed").wait_for()
+        assert drawn(page, "throughput") > 1000
+        page.set_viewport_size({"width": 400, "height": 900})
+        assert page.evaluate("document.documentElement.scrollWidth") <= 400
+        page.set_viewport_size({"width": 1400, "height": 900})
+        pause(page)  # the machine may be slow: nobody shall be elected between the look and the click
+        leader, name = page.evaluate(
+            """() => { const { model, view } = polyarch.now, who = model.leader(view.at);
+            return [who, model.parts[who].name] }"""
+        )
+        click_node(page, leader)
+        page.locator(".state", has_text="roleleader").wait_for()
+        button(page, "Kill").click()
+        page.locator(".command", has_text="--fault crash:leader@").wait_for()
+        button(page, "Revive").wait_for()
+        button(page, "Resume").click()
+        page.locator(".happened", has_text=f"{name}, the leader, is killed").wait_for()
+        page.locator(".happened", has_text="times out, and asks for votes").wait_for()
+
+        page.locator(".happened button", has_text="becomes leader, because it has the votes of").click()
+        button(page, "Back to now").wait_for()
+        page.locator(".state", has_text="roleleader").wait_for()
+        at, length = page.evaluate("[polyarch.now.view.at, polyarch.now.model.length]")
+        page.get_by_label("Step back").click()
+        page.locator(".state", has_text="rolecandidate").wait_for()
+        page.wait_for_function("length => polyarch.now.model.length > length + 300000", arg=length)
+        assert at - 10_000 < page.evaluate("polyarch.now.view.at") < at
+        button(page, "Follow the next operation").click()
+        page.locator(".hops", has_text="1. clients → server-").wait_for()
+        button(page, "Back to now").click()
+
+        with page.expect_download() as download:
+            button(page, "Save the recording").click()
+        download.value.save_as(tmp_path / "saved.json")
+        (saved,) = load_recording(tmp_path / "saved.json").runs
+        assert [fault.who for fault in saved.disturbances] == [(leader,)]
+        assert any("becomes leader" in change.says for change in saved.pictures.changes)
+
+        page.locator(".peer").select_option(label="clients")
+        button(page, "Delay by 0.1 s").click()
+        page.locator(".command", has_text="--fault 'delay:0.1:client|server-").wait_for()
+        button(page, "Stop delaying").click()
+        page.locator(".rate").focus()
+        page.keyboard.press("End")
+        page.locator(".command", has_text="--fault load:10x@").wait_for()
+        # The curve counts all operations, although the page gets only a sample of them.
+        page.wait_for_function("() => polyarch.now.throughput.points.some(([, good]) => good > 800)")
+        pause(page)
+        page.locator(".speed").select_option("0.01")
+        page.wait_for_function("() => polyarch.now.pace === 0.01")
+
+        count = page.evaluate("polyarch.now.model.count")
+        page.reload()
+        button(page, "Resume").wait_for()
+        assert page.evaluate("polyarch.now.model.count") == count
+        assert page.locator(".speed").input_value() == "0.01"
+        assert page.locator(".rate").input_value() == "1"
+        assert page.locator(".load output").text_content() == "1,000 operations/s"
+        assert "the leader, is killed" in page.locator(".happened").text_content()
+        assert all(drawn(page, canvas) > 1000 for canvas in ("system", "latency", "throughput", "cells"))
+
+        page.evaluate("navigator.serviceWorker.ready.then(() => null)")
+        page.evaluate("""() => { const { now } = polyarch, end = now.end.bind(now);
+            now.end = () => (sessionStorage.told = now.find("status").textContent, end()) }""")
+        run.send_signal(signal.SIGINT)
+        page.get_by_text("This is its whole recording").wait_for()
+        assert page.evaluate("sessionStorage.told").startswith("The run has ended.")
+        out, _ = run.communicate(timeout=60)
+        assert "Every check holds." in " ".join(out.split())
+        page.reload()  # the server is gone
+        page.get_by_text(re.compile("Nothing was lost (when|while|under)")).wait_for()
+        page.wait_for_function("() => document.querySelector('.clock').textContent")
+        with page.expect_download() as download:
+            button(page, "Save the recording").click()
+        download.value.save_as(tmp_path / "whole.json")
+        assert load_recording(tmp_path / "whole.json").runs[0].checks
+
+
+RING = """() => { const { system, model: { nodes }, view } = polyarch.now;
+    const living = nodes.ids.slice(1).filter((id) => !nodes.state(id, view.at));
+    const inOrder = living.sort((a, b) => nodes.picture(a, view.at).ring - nodes.picture(b, view.at).ring);
+    const next = (id) => inOrder[(inOrder.indexOf(id) + 1) % inOrder.length];
+    const closed = system.links.every(({ from, to }) => to === next(from));
+    return closed && system.links.length === living.length && living.length }"""
+
+
+@pytest.mark.local
+def test_a_ring_of_real_processes_mends_after_a_kill_by_keyboard(browser, tmp_path):
+    with watched(browser, "chord", "lookup", "--on", "local", "--nodes", "4", "--rate", "10") as (_, page):
+        page.wait_for_function(f"() => ({RING})() === 4")
+        page.locator("canvas.system").focus()
+        page.keyboard.press("Escape")
+        for _ in range(2):
+            page.keyboard.press("ArrowDown")
+        page.wait_for_function("() => document.querySelector('.node').selectedOptions[0].text === 'peer-1'")
+        button(page, "Kill").press("Enter")
+        page.wait_for_function(f"() => ({RING})() === 3")
+        page.locator(".happened", has_text="as its successor instead of peer-1, after its call").wait_for()
+        pause(page)
+        button(page, "Follow the next operation").click()
+        page.locator(".hops", has_text="1. clients → peer-").wait_for()
+        with page.expect_download() as download:
+            button(page, "Save the recording").click()
+        download.value.save_as(tmp_path / "saved.json")
+        (saved,) = load_recording(tmp_path / "saved.json").runs
+        assert len(saved.pictures.nodes) == 4
+        assert saved.operations.begin

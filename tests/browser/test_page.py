@@ -74,11 +74,11 @@ def test_the_buttons_step_play_and_zoom(show: Any, pages: dict[str, Path]) -> No
     page = show(pages["raft"])
     begin, length = seconds(page), span(page)
     page.get_by_label("Step forward").click()
-    page.wait_for_timeout(100)
+    link(page)
     assert seconds(page) > begin
     page.get_by_label("Step back").click()
     page.get_by_label("Step back").click()
-    page.wait_for_timeout(100)
+    link(page)
     assert seconds(page) < begin
     page.get_by_label("Show less time").click()
     assert span(page) == pytest.approx(length / 2, abs=2)
@@ -89,7 +89,8 @@ def test_the_buttons_step_play_and_zoom(show: Any, pages: dict[str, Path]) -> No
     page.get_by_text("Play").click()
     before = seconds(page)
     page.wait_for_timeout(400)
-    page.get_by_text("Pause").click()
+    page.get_by_role("button", name="■ Stop").click()
+    link(page)
     assert seconds(page) > before
     stopped = seconds(page)
     page.wait_for_timeout(200)
@@ -115,7 +116,7 @@ def test_keys_do_the_same(show: Any, pages: dict[str, Path]) -> None:
     page = show(pages["raft"])
     begin, length = seconds(page), span(page)
     page.keyboard.press("ArrowRight")
-    page.wait_for_timeout(100)
+    link(page)
     assert seconds(page) > begin
     page.keyboard.press("+")
     assert span(page) == pytest.approx(length / 2, abs=2)
@@ -137,6 +138,7 @@ def test_a_line_of_what_happened_leads_to_its_moment(show: Any, pages: dict[str,
 def test_the_window_is_moved_and_drawn(show: Any, pages: dict[str, Path]) -> None:
     page = show(pages["raft"])
     before = link(page)
+    page.locator(".spacetime").scroll_into_view_if_needed()
     thumb = page.locator(".thumb").bounding_box()
     assert thumb["width"] >= 40  # however little time it stands for
     page.mouse.move(thumb["x"] + 20, thumb["y"] + 8)
@@ -149,7 +151,7 @@ def test_the_window_is_moved_and_drawn(show: Any, pages: dict[str, Path]) -> Non
     canvas = page.locator("canvas.latency").bounding_box()
     page.mouse.move(canvas["x"] + 100, canvas["y"] + 80)
     page.mouse.down()
-    page.mouse.move(canvas["x"] + 300, canvas["y"] + 80, steps=4)
+    page.mouse.move(canvas["x"] + 400, canvas["y"] + 80, steps=4)
     page.mouse.up()
     assert span(page) > 500_000
 
@@ -161,7 +163,7 @@ def test_an_operation_is_followed_and_the_address_leads_back_to_it(show: Any, pa
         return [p.x(p.ends[k]), p.y(p.took[i])] }"""
     )
     page.locator("canvas.latency").click(position={"x": place[0], "y": place[1]})
-    page.wait_for_timeout(100)
+    link(page)
     followed = page.locator(".followed").text_content()
     assert re.match(r"Following .*: failed after", followed)
     assert "op" in link(page)
@@ -175,18 +177,18 @@ def test_an_operation_is_followed_and_the_address_leads_back_to_it(show: Any, pa
 def test_refused_tries_are_shown_if_asked_for(show: Any, pages: dict[str, Path]) -> None:
     page = show(pages["raft"])
     page.get_by_text("Whole run").click()
-    page.wait_for_timeout(100)
+    link(page)
 
     def messages() -> int:
         return int(page.locator(".hint").text_content().split()[0].replace(",", ""))
 
     few = messages()
     page.locator(".retries").check()
-    page.wait_for_timeout(100)
+    link(page)
     assert messages() > few
 
 
-def test_a_click_on_a_part_or_a_connection_adds_its_fault_to_the_command(
+def test_the_fault_of_a_selected_part_or_connection_is_added_to_the_command(
     show: Any, pages: dict[str, Path]
 ) -> None:
     page = show(pages["shop"])
@@ -196,11 +198,13 @@ def test_a_click_on_a_part_or_a_connection_adds_its_fault_to_the_command(
     names = page.evaluate("[1, 2, 3].map(who => polyarch.now.model.parts[who].name)")
     data, logic = names.index("data-0"), names.index("logic-0")
     canvas.click(position=dict(zip("xy", places[logic])))
+    page.get_by_text("Kill it in the next run").click()
     assert re.fullmatch(re.escape(before) + r" --fault crash:logic-0@[\d.]+-[\d.]+", command.text_content())
-    canvas.click(position=dict(zip("xy", places[logic])))
+    page.get_by_text("Remove the fault").click()
     assert command.text_content() == before
     between = [(a + b) / 2 for a, b in zip(places[data], places[logic])]
     canvas.click(position=dict(zip("xy", between)))
+    page.get_by_text("Cut it in the next run").click()
     assert re.search(r" --fault 'partition:\S+-0\|\S+-0@[\d.]+-[\d.]+'$", command.text_content())
 
 

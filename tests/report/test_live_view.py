@@ -21,7 +21,10 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.recording.format import Run, load_recording
+from polyarch.experiment.recording import steering
+from polyarch.experiment.recording.format import Disturbance, Run, load_recording
+from polyarch.experiment.recording.news import Message
+from polyarch.report.view import past
 from polyarch.report.view.live import LivePage
 
 
@@ -88,7 +91,7 @@ def watch(
         events.request("GET", f"{url.path}events")
         for line in events.getresponse():
             recorded.append(line.startswith(b"event: recording"))
-            if not line.startswith(b"data: {"):
+            if not line.startswith(b'data: {"now"'):
                 continue
             reports.append(json.loads(line[6:]))
             if len(reports) == 1:
@@ -126,7 +129,7 @@ def test_an_order_becomes_a_fault_that_does_the_same_again(on: str) -> None:
     duration = 2.0 if on == "sim" else 4.0
     record, reports = steered(on, duration, KILL, {"do": "crash", "what": "server-9"}, KILL)
     assert any("server-9" in report["problem"] for report in reports)
-    assert any(report["run"]["messages"]["sent"] for report in reports)
+    assert any(report["messages"] for report in reports)
     (fault,) = record.faults
     found = re.fullmatch(r"crash:(?:server-0|leader)@([\d.]+)-([\d.]+)", fault)
     assert found is not None
@@ -143,7 +146,7 @@ def test_an_order_becomes_a_fault_that_does_the_same_again(on: str) -> None:
 def test_time_stands_still_and_goes_from_message_to_message() -> None:
     stop, step, on = {"do": "speed"}, {"do": "step"}, {"do": "speed", "amount": 1}
     _, reports = steered("sim", 1.5, stop, stop, step, stop, on)
-    stopped = [report["run"]["duration"] for report in reports if report["speed"] == 0]
+    stopped = [report["now"] for report in reports if report["speed"] == 0]
     before, *after = dict.fromkeys(stopped[1:])
     assert stopped.count(before) > 2
     assert after[-1] - after[0] <= 1  # to a time that --fault can say
@@ -187,3 +190,21 @@ def test_more_load_is_asked_for() -> None:
     (fault,) = record.faults
     assert re.fullmatch(r"load:10x@[\d.]+-2", fault)
     assert f"--rate 50 --fault {fault}" in reports[-1]["command"]
+
+
+def test_a_revival_is_told_after_the_operations_of_its_fault_are_forgotten(monkeypatch) -> None:
+    monkeypatch.setattr(steering, "_RECENT", 10)
+    reports: list[dict[str, Any]] = []
+    watch([], reports, on="sim", duration=4.5, faults="crash:leader@0.2-2.5")
+    last = [report["told"] for report in reports if "told" in report][-1]
+    lines = [line["text"] for line in last["happened"]]
+    assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])
+    assert re.fullmatch(r"server-\d times out, and asks for votes", lines[1])
+    assert any(re.fullmatch(r"server-\d runs again", line) for line in lines)
+
+
+def test_a_long_past_keeps_its_latest_messages_and_those_near_faults(monkeypatch) -> None:
+    monkeypatch.setattr(past, "LIMIT", 100)
+    messages = [Message(i + 1, i * 100_000, 1, 0, 1, 0, "ping", 0, 0, 0, "", -1, -1) for i in range(300)]
+    kept = past._thinned_messages(messages, [Disturbance("crash", (1,), start=5_000_000)])
+    assert kept == messages[48:66] + messages[250:]

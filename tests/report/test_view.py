@@ -155,12 +155,61 @@ def test_a_partition_is_told_with_its_direction(link: str, line: str) -> None:
     assert line in tell(recorded("raft", "kv", f"partition:{link}@1-2")).happened[0].text
 
 
-def test_an_election_is_told_in_its_order() -> None:
+def test_an_election_is_told_in_its_order_with_its_causes() -> None:
     lines = [line.text for line in tell(recorded("raft", "kv", "crash:leader@1-2")).happened]
     assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])
     assert re.fullmatch(r"server-\d times out, and asks for votes", lines[1])
-    assert re.fullmatch(r"server-\d leads", lines[2])
+    assert re.fullmatch(
+        r"server-\d becomes candidate .*, because its election timeout has passed .*", lines[2]
+    )
+    won = (
+        r"server-\d becomes leader, because it has the votes of (server-\d, )+server-\d and itself in term 2"
+    )
+    assert sum(bool(re.fullmatch(won, line)) for line in lines) == 1
+    followed = r"each of server-\d, server-\d and server-\d takes server-\d as its leader, on receiving .*"
+    assert sum(bool(re.fullmatch(followed, line)) for line in lines) == 1
     assert "operations succeed again" in lines
+
+
+def test_failures_after_a_forgotten_fault_are_not_said_to_have_none() -> None:
+    run = made(*[3000] * 4, outcome=(0, 1, 0, 0), disturbances=(Disturbance("crash", (2,)),))
+    assert tell(run, latest=True, known_since=1).headline == "1 of the last 4 puts failed."
+
+
+@pytest.mark.parametrize("latest", [False, True])
+def test_a_harmless_fault_that_lasts_is_not_blamed_for_a_later_outage(latest: bool) -> None:
+    follower = Disturbance("crash", (2,), start=300_000)
+    run = made(*waited(400_000), disturbances=(follower, CRASH))
+    assert tell(run, latest=latest).headline == (
+        "Nothing was lost when Raft's leader died, but no operation succeeded for 0.40 s."
+    )
+
+
+@pytest.mark.parametrize("latest", [False, True])
+def test_a_harmless_fault_is_not_blamed_for_failures_that_began_before_it(latest: bool) -> None:
+    outcome = tuple(int(i >= 40) for i in range(120))
+    faults = Disturbance("crash", (1,), start=1_000_000), Disturbance("crash", (2,), start=1_500_000)
+    run = made(*[3000] * 120, outcome=outcome, disturbances=faults, leaders=())
+    assert tell(run, latest=latest).headline == "No operation succeeded when server-0 died."
+
+
+def test_failures_are_counted_for_the_fault_that_caused_them() -> None:
+    outcome = tuple(int(i >= 80) for i in range(120))
+    faults = Disturbance("crash", (1,), start=500_000), Disturbance("crash", (2,), start=2_000_000)
+    told = tell(made(*[3000] * 120, outcome=outcome, disturbances=faults, leaders=()))
+    assert told.headline == "No operation succeeded when server-1 died."
+    assert [line.effect_of for line in told.happened if "failed" in line.text] == [2_000_000]
+
+
+@pytest.mark.parametrize(("faults", "listed"), [(20, 20), (230, 200)])
+def test_every_fault_is_listed_or_counted(faults: int, listed: int) -> None:
+    starts = range(25_000, 25_000 * (faults + 1), 25_000)
+    pauses = tuple(Disturbance("pause", (2,), start=start, end=start + 1000) for start in starts)
+    lines = [
+        line.text for line in tell(made(*[3000] * 240, disturbances=pauses, duration=6_000_000)).happened
+    ]
+    assert lines.count("server-1 is paused") == lines.count("server-1 goes on") == listed
+    assert ("30 more faults from here on, not listed" in lines) == (faults > listed)
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,8 @@
 
 let colours = {};
 
-/** The colours for kinds of messages.  None is red, which means lost or refused. */
-export const KINDS = ["ask", "green", "purple", "ochre", "indigo", "teal", "olive"];
+/** The colours for kinds of messages.  None is warm, because red means lost or refused. */
+export const KINDS = ["ask", "green", "violet", "teal", "navy", "olive"];
 
 /** Read the colours of the style sheet again: light and dark differ. */
 export function readColours() {
@@ -57,6 +57,29 @@ export function label(pen, text, x, y, fill = "text") {
   pen.strokeText(text, x, y);
   pen.fillStyle = colour(fill);
   pen.fillText(text, x, y);
+}
+
+/** An element with a text, which stays text. */
+export function element(tag, text = "", className = "") {
+  return Object.assign(document.createElement(tag), { textContent: text, className });
+}
+
+/** Fill an element again, unless it already shows what `key` stands for: a new child would lose the focus. */
+export function refill(parent, key, children) {
+  const text = JSON.stringify(key);
+  if (parent.shows === text) return false;
+  parent.shows = text;
+  parent.replaceChildren(...children());
+  return true;
+}
+
+/** A line of a list that leads to its moment. */
+export function timedLine({ at, text, tone = "" }) {
+  const line = element("li"), button = element("button");
+  button.dataset.at = at;
+  button.append(element("time", `${(at / 1e6).toFixed(3)} s`), element("span", text, tone));
+  line.append(button);
+  return line;
 }
 
 /** Show a command so that lines break between its words only. */

@@ -1,18 +1,21 @@
 // Every operation of the run: when it ended and how long it took, with the faults as bands behind them.
 
 import { colour, font, lines, surface } from "./canvas.js";
-import { search, span, ticks } from "./model.js";
+import { search, ticks } from "./times.js";
 
 const LEFT = 54, RIGHT = 10, TOP = 20, BOTTOM = 22;
+const MOST = 2000; // dots, and crosses: more would only cover each other
 
 export class LatencyPicture {
   constructor(canvas, model) {
     this.canvas = canvas;
     this.model = model;
     const { begin, end, outcome, client } = model.operations;
-    this.order = begin.map((_, i) => i).filter((i) => client[i] >= 0).sort((a, b) => end[a] - end[b]);
-    this.ends = this.order.map((i) => end[i]);
+    const asked = begin.map((_, i) => i).filter((i) => client[i] >= 0);
+    this.count = begin.length;
     this.took = begin.map((from, i) => Math.max(1, end[i] - from));
+    this.order = [false, true].flatMap((failed) => this.#sample(asked.filter((i) => outcome[i] > 0 === failed))).sort((a, b) => end[a] - end[b]);
+    this.ends = this.order.map((i) => end[i]);
     let low = Infinity, high = 1;
     for (const i of this.order) (low = Math.min(low, this.took[i])), (high = Math.max(high, this.took[i]));
     this.low = Math.log10(Math.min(low, high) * 0.7);
@@ -20,13 +23,21 @@ export class LatencyPicture {
     this.failed = outcome;
   }
 
+  /** Of each few operations in a row, the first and the slowest. */
+  #sample(operations) {
+    if (operations.length <= MOST) return operations;
+    const every = Math.ceil((2 * operations.length) / MOST), kept = new Set();
+    for (let k = 0; k < operations.length; k += every)
+      kept.add(operations[k]).add(operations.slice(k, k + every).reduce((a, b) => (this.took[b] > this.took[a] ? b : a)));
+    return [...kept];
+  }
+
   x(at) {
-    const { since, length } = this.model;
-    return LEFT + ((this.width - LEFT - RIGHT) * (at - since)) / (length - since);
+    return LEFT + ((this.width - LEFT - RIGHT) * at) / this.model.length;
   }
   at(x) {
-    const { since, length } = this.model;
-    return Math.min(length, Math.max(since, since + ((x - LEFT) / (this.width - LEFT - RIGHT)) * (length - since)));
+    const { length } = this.model;
+    return Math.min(length, Math.max(0, ((x - LEFT) / (this.width - LEFT - RIGHT)) * length));
   }
   y(took) {
     const part = (Math.log10(took) - this.low) / (this.high - this.low);
@@ -38,8 +49,7 @@ export class LatencyPicture {
     (this.width = width), (this.height = height);
     let free = 0;
     for (const fault of model.told.incidents) {
-      if ((fault.end ?? Infinity) < model.since) continue;
-      const from = this.x(Math.max(model.since, fault.start)), to = this.x(Math.min(model.length, fault.end ?? model.length));
+      const from = this.x(fault.start), to = this.x(Math.min(model.length, fault.end ?? model.length));
       pen.fillStyle = colour("band");
       pen.fillRect(from, TOP - 4, Math.max(1.5, to - from), height - TOP - BOTTOM + 4);
       const text = fault.label, wide = pen.measureText(text).width, left = Math.min(from, width - wide - 2);
@@ -57,7 +67,7 @@ export class LatencyPicture {
           pen.moveTo(x - 3, y - 3), pen.lineTo(x + 3, y + 3), pen.moveTo(x + 3, y - 3), pen.lineTo(x - 3, y + 3);
         });
       } else {
-        pen.globalAlpha = this.order.length > 3000 ? 0.35 : 0.7;
+        pen.globalAlpha = this.order.length > 1000 ? 0.4 : 0.7;
         pen.fillStyle = colour("ask");
         pen.beginPath();
         pen.arc(x, y, 2.6, 0, 7);
@@ -85,7 +95,7 @@ export class LatencyPicture {
         pen.fillText(took >= 1e6 ? `${took / 1e6} s` : took >= 1000 ? `${took / 1000} ms` : `${took} µs`, LEFT - 7, this.y(took) + 4);
       }
     pen.textAlign = "center";
-    const [steps, step] = ticks(this.model.since, this.model.length, (width - LEFT) / 90);
+    const [steps, step] = ticks(0, this.model.length, (width - LEFT) / 90);
     for (const at of steps) {
       const text = step >= 1e6 ? `${at / 1e6} s` : `${(at / 1e6).toFixed(Math.ceil(6 - Math.log10(step)))} s`;
       pen.fillText(text, Math.min(this.x(at), width - pen.measureText(text).width / 2), height - 6);

@@ -1,167 +1,232 @@
-// The page of a run that goes on: reports come as Server-Sent Events, and clicks go back as orders.
+// The page of a run that goes on: that of a recording which grows.  Reports come as Server-Sent Events, and clicks
+// go back as orders.
 
-import { readColours, showCommand } from "./canvas.js";
-import { Kinds } from "./kinds.js";
+import { refill, showCommand, timedLine } from "./canvas.js";
+import { GrowingModel } from "./growing.js";
 import { LatencyPicture } from "./latency.js";
-import { wires } from "./layout.js";
-import { Model, moment, span } from "./model.js";
-import { SpaceTimePicture } from "./spacetime.js";
-import { SystemPicture } from "./system.js";
+import { RunPage } from "./run.js";
 import { ThroughputPicture } from "./throughput.js";
 
-const KEPT = 200; // reports
+const LATE = 200000; // live processes tell later what they did
+const ENDED = "The run has ended.";
+const UNDO = { crash: "Revive", pause: "Unfreeze", partition: "Reconnect", delay: "Stop delaying" };
 
-export class LivePage {
-  constructor(article) {
-    this.find = (name) => article.querySelector(`.${name}`);
-    this.reports = [];
-    this.edges = new Map();
-    this.told = { incidents: [] };
-    this.speed = 1;
-    this.kinds = new Kinds();
+/** Listen to the run.  `begin` starts the page, once there is something to show. */
+export function connect(article, begin) {
+  const events = new EventSource("events"), say = (name, text) => (article.querySelector(`.${name}`).textContent = text);
+  const on = (name, listener) => events.addEventListener(name, (event) => listener(JSON.parse(event.data)));
+  let page = null;
+  const ending = () => {
+    say("status", `${ENDED} Its results are being checked; you can go on looking.`);
+    page?.end();
+  };
+  navigator.serviceWorker?.register("reload.js").catch(() => null); // private windows may refuse
+  on("everything", (report) => {
+    if (page) page.restart(report);
+    else begin((_, changed) => (page = new LivePage(article, report, changed)));
+    if (report.ending) ending();
+  });
+  on("report", (report) => page?.take(report));
+  on("ending", ending);
+  on("recording", (html) => {
+    events.close();
+    page?.close();
+    replacePage(html);
+  });
+  events.addEventListener("error", () => say("problem", "The run has ended without a recording, or is not responding."));
+}
+
+/** Become the page of the whole recording, and keep it for a reload, which the server will not answer. */
+function replacePage(html) {
+  const ended = html.replace('role="status">', `role="status">${ENDED} This is its whole recording, which lasts until you close the tab, unless you save it.`);
+  document.open();
+  document.write(ended);
+  document.close();
+  try {
+    sessionStorage.setItem(location.pathname, ended);
+  } catch {
+    addEventListener("beforeunload", (event) => event.preventDefault()); // it is too large, so the browser asks first
+  }
+}
+
+class LivePage extends RunPage {
+  constructor(article, everything, changed) {
+    const model = new GrowingModel(everything);
+    model.add(everything);
+    Object.assign(model.told, { begin: everything.now, end: everything.now, at: everything.now });
+    super(article, model, null, changed);
+    /** Whether the page shows the present, and moves on with it. */
+    this.present = true;
+    this.find("flow").hidden = false;
     this.throughput = new ThroughputPicture(this.find("throughput"));
-    const events = new EventSource("events");
-    events.addEventListener("parts", (event) => (this.parts = JSON.parse(event.data)));
-    events.addEventListener("message", (event) => this.#take(JSON.parse(event.data)));
-    events.addEventListener("recording", (event) => {
-      events.close();
-      cancelAnimationFrame(this.frame);
-      const html = JSON.parse(event.data);
-      document.open();
-      document.write(html);
-      document.close();
-    });
-    events.addEventListener("error", () => (this.find("problem").textContent = "The run is not responding."));
+    this.#status(everything);
     this.#listen();
+    this.frame = requestAnimationFrame((now) => this.#keepUp(now));
   }
 
-  #take({ run, told, command, load, speed, problem, succeeded, failed }) {
-    this.throughput.add(run.duration, succeeded, failed);
-    const last = this.reports.at(-1), { disturbances, leaders, rate } = run;
-    if (last?.duration === run.duration && !run.messages.sent.length) Object.assign(last, { disturbances, leaders, rate }); // time stands still
-    else this.reports.push(run);
-    this.reports.splice(0, this.reports.length - KEPT);
-    if (told) this.#say(told);
-    showCommand(this.find("command"), command);
+  /** Start again with everything so far, of which older parts may have been thinned out. */
+  restart(everything) {
+    const { link } = this, { peer, retries } = this.view, model = new GrowingModel(everything);
+    model.add(everything);
+    this.open(model);
+    this.link = link;
+    Object.assign(this.view, { node: link.node ?? -1, peer, retries });
+    this.#status(everything);
+  }
+
+  take(report) {
+    this.model.add(report);
+    this.#status(report);
+  }
+
+  /** Show the state of the run, so that the controls have its values even after a reload. */
+  #status({ now, told, totals, command, rate, load, speed, pace, problem, ordered }) {
+    for (const total of totals) this.throughput.add(...total);
+    if (told) this.#tell(told);
+    if (command !== this.command) showCommand(this.find("command"), (this.command = command));
     this.find("problem").textContent = problem;
     this.find("time").hidden = speed == null;
-    this.find("load").hidden = run.rate == null;
-    this.find("stop").textContent = speed === 0 ? "Resume" : "Pause";
-    if (load !== this.load) (this.rate = run.rate), this.#showLoad((this.load = load));
-    this.speed = speed ?? 1;
+    this.find("load").hidden = rate == null;
+    if (pace !== this.pace) this.find("speed").value = pace;
+    if (load !== this.load) {
+      this.find("rate").value = Math.log10(load);
+      this.#showLoad(rate * load);
+    }
+    const until = Math.max(0, now - (speed == null ? LATE : 0));
+    this.from = this.until ?? until;
     this.came = performance.now();
-    const now = run.duration - (speed == null ? 2e5 : 0); // live processes tell later what they did
-    this.from = this.model ? this.now : now;
-    this.now = now;
-    this.stale = true; // drawn with the next frame, so that a slow browser skips reports and still takes clicks
-    this.frame ||= requestAnimationFrame(() => this.#animate());
+    Object.assign(this, { until, rate, load, speed, pace, ordered, stale: true });
   }
 
-  #say({ headline, note, happened, ...told }) {
-    this.told = told;
-    const title = document.querySelector("h1");
+  #tell({ headline, note, happened }) {
+    const title = this.article.querySelector("h1"), list = this.find("happened");
     if (title.textContent !== headline) title.textContent = headline;
     this.find("note").textContent = note;
     this.find("nothing").hidden = happened.length > 0;
-    this.find("happened").replaceChildren(...happened.map(({ at, text, tone }) => {
-      const line = document.createElement("li"), row = document.createElement("div"), time = document.createElement("time"), words = document.createElement("span");
-      time.textContent = `${(at / 1e6).toFixed(3)} s`;
-      words.textContent = text;
-      words.className = tone;
-      row.append(time, words);
-      line.append(row);
-      return line;
-    }));
+    const atTheEnd = list.scrollTop + list.clientHeight >= list.scrollHeight - 8, focused = list.contains(document.activeElement) && document.activeElement.dataset.at;
+    if (!refill(list, happened, () => happened.map(timedLine))) return;
+    if (focused) list.querySelector(`[data-at="${focused}"]`)?.focus({ preventScroll: true });
+    if (atTheEnd && this.present) list.scrollTop = list.scrollHeight;
   }
 
-  #showLoad(factor) {
-    this.find("load").querySelector("output").textContent = `${Number((this.rate * factor).toPrecision(3)).toLocaleString("en")} operations/s`;
+  #showLoad(rate) {
+    this.find("load").querySelector("output").textContent = `${Number(rate.toPrecision(3)).toLocaleString("en")} operations/s`;
   }
 
-  #show() {
-    const length = Math.max(20000, this.speed * 1e6), known = this.edges.size;
-    const model = (this.model = new Model(joined(this.reports, this.parts, this.now - length), this.told, this.kinds));
-    model.since = Math.min(this.reports[0].duration, ...this.reports[0].operations.end);
-    model.length = this.now;
-    for (const wire of wires(model)) this.edges.set(`${wire.from} ${wire.to}`, wire);
-    if (!this.system || (!model.many && this.edges.size > known)) this.system = new SystemPicture(this.find("system"), model, [...this.edges.values()]);
-    this.system.model = model;
-    this.view = { begin: Math.max(0, this.now - length), end: this.now, at: this.now, operation: -1, own: [], shows: (i) => !model.retry[i] };
-    if (model.many) { // their picture shows the messages that it is told to
-      const [first, last] = model.between(this.now - length / 4, this.now + 1);
-      this.lately = Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i);
+  /** Move on with the run, also between two reports.  A slow browser skips reports, and still takes clicks. */
+  #keepUp(now) {
+    this.frame = requestAnimationFrame((next) => this.#keepUp(next));
+    if (this.present) {
+      const at = this.speed === 0 ? this.until : Math.min(this.until, this.from + Math.max(0, now - this.came) * 1000 * (this.speed ?? 1));
+      if (at === this.view.at && !this.stale) return;
+      this.view.show(at - Math.max(20000, this.pace * 1e6), at, at);
     }
-    new LatencyPicture(this.find("latency"), model).draw({ ...this.view, begin: this.now });
-    this.spacetime = new SpaceTimePicture(this.find("spacetime"), model, this.system.order);
-    this.spacetime.draw(this.view);
-    this.kinds.explain(this.find("kinds"), this.spacetime.topics);
-    this.throughput.draw(model);
+    if (!this.timer && (this.present || (this.stale && !(now < this.chartsDue)))) this.animate(now);
+  }
+
+  paintCharts() {
+    if (this.latency.count < this.model.numbers.length) this.latency = new LatencyPicture(this.find("latency"), this.model);
+    super.paintCharts();
+    this.throughput.draw(this.model);
     this.find("per-second").textContent = this.throughput.now;
-    this.find("hint").textContent = `the last ${span(length)}`;
+    this.find("stop").textContent = this.#paused ? "Resume" : "Pause";
+    this.find("present").hidden = this.present || this.speed == null;
+    this.find("play").hidden = this.present;
     this.stale = false;
   }
 
-  /** Messages move between two reports, too. */
-  #animate() {
-    if (this.stale) this.#show();
-    const at = Math.min(this.now, this.from + (performance.now() - this.came) * 1000 * this.speed);
-    this.system.draw({ ...this.view, at, own: this.lately ?? [] });
-    this.find("clock").textContent = moment(at, this.speed ? this.speed * 1e7 : 1000);
-    this.frame = requestAnimationFrame(() => this.#animate());
+  /** Real processes cannot be paused, so there only the picture stands still. */
+  get #paused() {
+    return this.speed == null ? !this.present : this.speed === 0;
+  }
+
+  /** Whoever moves in time leaves the present, and the run goes on. */
+  show(begin, end, at) {
+    this.present = false;
+    super.show(begin, end, at);
+  }
+
+  #toPresent() {
+    this.play(false);
+    this.view.follow(-1);
+    this.present = this.stale = true;
+  }
+
+  play(on) {
+    if (this.present && on === undefined) this.#pauseOrResume(); // by the space bar
+    else super.play(on);
+  }
+
+  /** Beyond the last message, a simulation is advanced to its next one. */
+  step(forward) {
+    if (!(forward && this.present) && super.step(forward)) return true;
+    if (!forward || this.speed == null || this.view.own.length) return false;
+    this.#toPresent();
+    this.#order({ do: "speed", amount: 0 }).then(() => this.#order({ do: "step" }));
+    return true;
+  }
+
+  #pauseOrResume() {
+    const paused = this.#paused;
+    if (paused) this.#toPresent();
+    else if (this.speed == null) this.seek(this.view.at);
+    if (this.speed != null) this.#order({ do: "speed", amount: paused ? Number(this.find("speed").value) : 0 });
+  }
+
+  /** The load is over, so the run takes no more orders. */
+  end() {
+    this.ended = true;
+    for (const name of ["stop", "speed", "rate", "save"]) this.find(name).disabled = true;
+    this.draw();
+  }
+
+  /** Stop drawing.  The recording's page opens where this one was, unless that was the present. */
+  close() {
+    for (const request of [this.frame, this.timer, this.asked]) cancelAnimationFrame(request);
+    clearTimeout(window.polyarch.writing);
+    const { op, ...link } = this.link; // operations have other numbers there
+    history.replaceState(null, "", `#${new URLSearchParams(link)}`);
   }
 
   // -- orders -------------------------------------------------------------------------------------------
 
   async #order(order) {
-    const answer = await fetch("", { method: "POST", body: JSON.stringify(order) }).catch(() => null);
+    const answer = await fetch(location.pathname, { method: "POST", body: JSON.stringify(order) }).catch(() => null);
     if (!answer?.ok) this.find("problem").textContent = "The run is not responding.";
   }
 
+  actions() {
+    const what = this.selected, action = (text, kind) => ({ text, act: () => this.#order({ do: kind, what, amount: 0.1 }) });
+    if (this.ended) return [];
+    if (Object.hasOwn(this.ordered, what)) return [action(UNDO[this.ordered[what]], this.ordered[what])];
+    if (this.view.peer >= 0) return [action("Cut", "partition"), action("Delay by 0.1 s", "delay")];
+    return this.model.nodes.state(this.view.node, this.model.length) ? [] : [action("Kill", "crash"), action("Freeze", "pause")];
+  }
+
+  async save() {
+    this.find("status").textContent = "Writing the recording so far…";
+    const answer = await fetch("recording").catch(() => null);
+    if (answer?.ok) this.download(await answer.blob());
+    else if (!this.ended) this.find("status").textContent = "The recording could not be saved, because the run is not responding.";
+  }
+
   #listen() {
-    const on = (name, event, listener) => this.find(name).addEventListener(event, listener);
-    const speed = () => Number(this.find("speed").value), canvas = this.find("system");
-    on("speed", "change", () => this.speed && this.#order({ do: "speed", amount: speed() }));
-    on("stop", "click", () => this.#order({ do: "speed", amount: this.speed ? 0 : speed() }));
-    on("step", "click", async () => {
-      if (this.speed) await this.#order({ do: "speed", amount: 0 });
-      this.#order({ do: "step" });
-    });
     const factor = () => Number((10 ** this.find("rate").value).toPrecision(2));
-    on("rate", "input", () => this.#showLoad(factor()));
-    on("rate", "change", () => this.#order({ do: "load", amount: factor() }));
-    on("copy", "click", () => navigator.clipboard.writeText(this.find("command").textContent));
-    canvas.addEventListener("click", (event) => {
-      const hit = this.system?.hit(event.offsetX, event.offsetY);
-      if (!hit) return;
-      if (hit.who != null) this.#order({ do: this.find("process").value, what: this.#name(hit.who) });
-      else this.#order({ do: this.find("link").value, what: [hit.from, hit.to].map((who) => this.#name(who)).sort().join("|"), amount: 0.1 });
-    });
-    canvas.addEventListener("pointermove", (event) => (canvas.style.cursor = this.system?.hit(event.offsetX, event.offsetY) ? "pointer" : ""));
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", readColours);
+    this.on("stop", "click", () => this.#pauseOrResume());
+    this.on("present", "click", () => this.#toPresent());
+    this.on("speed", "change", () => this.#order({ do: "pace", amount: Number(this.find("speed").value) }));
+    this.on("rate", "input", () => this.#showLoad(this.rate * factor()));
+    this.on("rate", "change", () => this.#order({ do: "load", amount: factor() }));
   }
 
-  #name(who) {
-    return who < this.model.clients ? "client" : this.parts[who].name;
-  }
-}
+  // -- links, which name an operation by its number --------------------------------------------------------
 
-/** Reports as one run, with messages since a time.  Each report counts its names, texts and operations by itself. */
-function joined(reports, parts, since) {
-  const last = reports.at(-1), run = { ...last, parts, names: [], texts: [], messages: {}, operations: {} };
-  for (const column of Object.keys(last.messages)) run.messages[column] = [];
-  for (const column of Object.keys(last.operations)) run.operations[column] = [];
-  const append = (to, from, shifts) => {
-    for (const [column, values] of Object.entries(from))
-      for (const value of values) to[column].push(value < 0 ? value : value + (shifts[column] ?? 0));
-  };
-  for (const report of reports) {
-    const { names, texts } = run, operation = run.operations.begin.length;
-    const said = { name: names.length, text: texts.length, asked: texts.length, got: texts.length, operation };
-    const message = run.messages.sent.length;
-    append(run.operations, report.operations, said);
-    if (report.duration >= since) append(run.messages, report.messages, { ...said, call: message, cause: message });
-    names.push(...report.names);
-    texts.push(...report.texts);
+  get link() {
+    const { op, node, ...times } = super.link;
+    return { ...(!this.present && times), ...(op != null && { op: this.model.numbers[op] }), ...(node != null && { node }) };
   }
-  return run;
+
+  set link(link) {
+    super.link = { ...link, op: this.model.operationAt.get(Number(link.op)) };
+  }
 }

@@ -1,65 +1,78 @@
-// A run, with what the pictures ask of it again and again: by time, by process, by operation.
+// A run, with what the pictures ask of it again and again: by time, by process, by operation.  It may still grow.
 
 import { Kinds } from "./kinds.js";
+import { Nodes } from "./nodes.js";
+import { search } from "./times.js";
 
 export const CALL = 0, ANSWER = 1, FAILURE = 2, ONEWAY = 3;
 
-/** The first place in a sorted array whose value is not below `value`. */
-export function search(sorted, value) {
-  let low = 0, high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (sorted[middle] < value) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
 export class Model {
-  /** `kinds`: the colours of messages, if they must outlive this model. */
-  constructor(run, told, kinds = new Kinds()) {
+  constructor(run, told) {
+    Object.assign(this, run.messages); // each column by its name
     this.run = run;
     this.told = told;
     this.parts = run.parts;
     this.names = run.names;
     this.texts = run.texts;
-    const m = run.messages, count = m.sent.length;
-    this.count = count;
-    this.sent = Float64Array.from(m.sent);
-    this.arrival = Float64Array.from(m.took, (took, i) => (took < 0 ? -1 : m.sent[i] + took));
-    for (const column of ["source", "target", "kind", "name", "cause", "call", "operation", "text"])
-      this[column] = Int32Array.from(m[column]);
-    // For messages up to each: when the last of them arrived.  It never falls, so it can be searched.
-    this.latest = new Float64Array(count);
-    for (let i = 0, last = 0; i < count; i++) this.latest[i] = last = Math.max(last, this.arrival[i], this.sent[i]);
     this.operations = run.operations;
     this.clients = run.parts.filter((part) => part.role === "client").length;
     this.many = run.parts.length - this.clients > 40;
-    this.since = 0; // where the picture of all operations begins
-    this.length = Math.max(run.duration, ...ends(run.operations.end), 1);
-    this.down = run.parts.map(() => []);
-    for (const fault of run.disturbances)
-      if (fault.kind === "crash" || fault.kind === "pause")
-        for (const who of fault.who) this.down[who].push([fault.start, fault.end ?? Infinity, fault.kind]);
-    this.own = new Map(); // the messages of each operation
-    for (let i = 0; i < count; i++) {
-      const of = this.operation[i];
-      if (of >= 0) this.own.has(of) ? this.own.get(of).push(i) : this.own.set(of, [i]);
-    }
-    this.#findRetries();
-    this.kinds = kinds.learn(this);
+    this.roles = new Map();
+    for (const { role } of run.parts) this.roles.set(role, (this.roles.get(role) ?? 0) + 1);
+    this.count = 0;
+    this.arrival = [];
+    /** For messages up to each: when the last of them arrived.  It never falls, so it can be searched. */
+    this.latest = [];
+    /** Tries that were refused, of operations that succeeded in the end: they hide what matters. */
+    this.retry = [];
+    /** The messages of each operation. */
+    this.own = new Map();
+    /** Who has sent requests to whom, and how many. */
+    this.wires = new Map();
+    this.length = 1;
+    this.nodes = new Nodes(this);
+    this.catchUp();
+    for (const end of run.operations.end) this.length = Math.max(this.length, end);
+    for (const i of run.violated?.folded ?? []) this.retry[i] = true; // so does most of the final audit
+    this.kinds = new Kinds().learn(this);
   }
 
-  /** Tries that were refused, of operations that succeeded in the end: they hide what matters. */
-  #findRetries() {
-    this.retry = new Uint8Array(this.count);
-    for (const i of this.run.violated?.folded ?? []) this.retry[i] = 1; // so does most of the final audit
-    for (let i = 0; i < this.count; i++) {
-      const of = this.operation[i];
-      if (this.kind[i] !== FAILURE || of < 0 || this.operations.outcome[of] !== 0) continue;
-      this.retry[i] = 1;
-      if (this.call[i] >= 0) this.retry[this.call[i]] = 1;
+  /** Take in what has been added to the run. */
+  catchUp() {
+    for (let i = this.count; i < this.sent.length; i++) {
+      this.arrival.push(this.took[i] < 0 ? -1 : this.sent[i] + this.took[i]);
+      this.latest.push(Math.max(this.latest[i - 1] ?? 0, this.arrival[i], this.sent[i]));
+      this.retry.push(false);
+      if (this.operation[i] >= 0) this.assign(i, this.operation[i]);
+      if (!this.isReply(i)) this.#wire(this.group(this.source[i]), this.group(this.target[i]));
     }
+    this.count = this.sent.length;
+    this.length = Math.max(this.length, this.run.duration);
+    this.down = this.parts.map(() => []);
+    for (const fault of this.run.disturbances)
+      if (fault.kind === "crash" || fault.kind === "pause")
+        for (const who of fault.who) this.down[who].push([fault.start ?? 0, fault.end ?? Infinity, fault.kind]);
+  }
+
+  /** Note which operation a message serves. */
+  assign(i, operation) {
+    this.operation[i] = operation;
+    this.own.has(operation) ? this.own.get(operation).push(i) : this.own.set(operation, [i]);
+    if (this.kind[i] !== FAILURE || this.operations.outcome[operation] !== 0) return;
+    this.retry[i] = true;
+    if (this.call[i] >= 0) this.retry[this.call[i]] = true;
+  }
+
+  #wire(from, to) {
+    if (from === to) return;
+    const key = from * this.parts.length + to;
+    if (!this.wires.has(key)) this.wires.set(key, { from, to, count: 0 });
+    this.wires.get(key).count++;
+  }
+
+  /** Clients stand together. */
+  group(who) {
+    return who < this.clients ? 0 : who;
   }
 
   /** The messages that were under way between two times, from the first place to the last. */
@@ -89,7 +102,7 @@ export class Model {
   cuts(at) {
     const found = [];
     for (const fault of this.run.disturbances)
-      if ((fault.kind === "partition" || (fault.kind === "delay" && fault.who.length + fault.to.length === 2)) && at >= fault.start && at < (fault.end ?? Infinity))
+      if ((fault.kind === "partition" || (fault.kind === "delay" && fault.who.length + fault.to?.length === 2)) && at >= (fault.start ?? 0) && at < (fault.end ?? Infinity))
         for (const a of fault.who) for (const b of fault.to) found.push([a, b]);
     return found;
   }
@@ -127,33 +140,6 @@ export class Model {
   label(who) {
     if (who < this.clients) return "clients";
     const { name, role } = this.parts[who];
-    return this.parts.filter((part) => part.role === role).length > 1 ? name : name.replace(/-0$/, "");
+    return this.roles.get(role) > 1 ? name : name.replace(/-0$/, "");
   }
-}
-
-function ends(values) {
-  let last = 0;
-  for (const value of values) if (value > last) last = value;
-  return [last];
-}
-
-/** A length of time, as the sentences say it. */
-export function span(us) {
-  const [size, unit] = us >= 99500 ? [1e6, "s"] : us >= 1000 ? [1e3, "ms"] : [1, "µs"];
-  return `${Number((us / size).toPrecision(2)).toLocaleString("en")} ${unit}`;
-}
-
-/** A moment in seconds, with as many digits as a window of this length needs. */
-export function moment(us, length) {
-  const digits = Math.min(6, Math.max(1, Math.ceil(Math.log10(2e7 / Math.max(1, length)))));
-  return `${(us / 1e6).toFixed(digits)} s`;
-}
-
-/** Round steps that divide a length into at most so many parts. */
-export function ticks(begin, end, most) {
-  const rough = (end - begin) / Math.max(1, most), power = 10 ** Math.floor(Math.log10(rough));
-  const step = [1, 2, 5, 10].map((n) => n * power).find((n) => n >= rough * 0.999);
-  const found = [];
-  for (let at = Math.ceil(begin / step) * step; at <= end; at += step) found.push(at);
-  return [found, step];
 }

@@ -1,8 +1,8 @@
 // The message diagram: a row for each process, time to the right, a line for each message.
 
 import { colour, fitting, font, label, lines, surface } from "./canvas.js";
-import { group } from "./layout.js";
-import { ANSWER, moment, ticks } from "./model.js";
+import { ANSWER } from "./model.js";
+import { moment, ticks } from "./times.js";
 
 const RIGHT = 12, BOTTOM = 24, MOST = 20000;
 const DASHED = 400; // beyond so many messages, dashes cannot be seen and are slow to draw
@@ -37,14 +37,14 @@ export class SpaceTimePicture {
       const [first, last] = model.between(view.begin, view.end);
       for (let i = first; i < last; i++) if (view.shows(i) && Math.max(model.arrival[i], model.sent[i]) >= view.begin) chosen.push(i);
     }
-    const key = follows ? view.operation : model.many ? `${view.begin} ${view.end}` : "all";
+    const key = follows ? view.operation : model.many ? `${view.begin} ${view.end}` : this.order;
     if (key !== this.key) {
       this.key = key;
       const first = new Map();
       if (model.many)
         for (const i of chosen)
           for (const [who, at] of [[model.source[i], model.sent[i]], [model.target[i], model.arrival[i]]])
-            if (at >= 0 && !(first.get(group(model, who)) <= at)) first.set(group(model, who), at);
+            if (at >= 0 && !(first.get(model.group(who)) <= at)) first.set(model.group(who), at);
       this.rows = model.many
         ? [...first.keys()].sort((a, b) => first.get(a) - first.get(b))
         : this.order;
@@ -103,7 +103,7 @@ export class SpaceTimePicture {
       pen.textAlign = "right";
       pen.fillStyle = colour("quiet");
       const last = this.rows.length - 1;
-      for (const row of [0, last >> 1, last]) pen.fillText(row ? `peer ${row.toLocaleString("en")}` : "clients", this.left - 8, Math.max(12, this.y(this.rows[row]) + 4));
+      for (const row of [0, last >> 1, last]) pen.fillText(model.label(this.rows[row]), this.left - 8, Math.max(12, this.y(this.rows[row]) + 4));
       return;
     }
     for (const who of this.rows) {
@@ -128,7 +128,7 @@ export class SpaceTimePicture {
 
   /** Where a message's arrow begins and ends.  One that never arrives stops on its way. */
   #arrow(i) {
-    const { model, view } = this, from = this.y(group(model, model.source[i])), to = this.y(group(model, model.target[i]));
+    const { model, view } = this, from = this.y(model.group(model.source[i])), to = this.y(model.group(model.target[i]));
     return model.arrival[i] < 0
       ? [this.x(model.sent[i]), from, this.x(model.sent[i] + (view.end - view.begin) / 60), from + (to - from) * 0.6]
       : [this.x(model.sent[i]), from, this.x(model.arrival[i]), to];
@@ -204,7 +204,7 @@ export class SpaceTimePicture {
     for (const i of this.chosen ?? []) {
       const a = this.x(model.sent[i]), c = this.x(Math.max(model.arrival[i], model.sent[i]));
       if (x < a - 7 || x > c + 7) continue;
-      const b = this.y(group(model, model.source[i])), d = this.y(group(model, model.target[i]));
+      const b = this.y(model.group(model.source[i])), d = this.y(model.group(model.target[i]));
       const length = (c - a) ** 2 + (d - b) ** 2 || 1, way = Math.min(1, Math.max(0, ((x - a) * (c - a) + (y - b) * (d - b)) / length));
       const away = Math.hypot(a + way * (c - a) - x, b + way * (d - b) - y);
       if (away < near) (near = away), (found = i);

@@ -1,177 +1,247 @@
-// The system at one moment: who runs, who leads, and which messages are under way.
+// The system at one moment: who runs, which links the nodes hold, and which messages are under way.
 
-import { colour, fitting, font, label, lines, surface } from "./canvas.js";
-import { boxes, dots, group } from "./layout.js";
+import { along, curve, distance, drawCurves } from "./arrows.js";
+import { colour, fitting, font, KINDS, label, lines, surface } from "./canvas.js";
+import { around, Layout, tree } from "./layout.js";
+import { CLIENTS } from "./nodes.js";
 
-/** A process and those that it asks, the most often asked first, each with its own after it. */
-function asked(edges, who, seen = new Set()) {
-  seen.add(who);
-  for (const { to } of edges.filter(({ from }) => from === who).sort((a, b) => b.count - a.count)) if (!seen.has(to)) asked(edges, to, seen);
-  return seen;
-}
+const NUMBERED = 24; // the most hops that get their numbers
+const RANGES = ["ask", "answer", "teal"]; // three, so that neighbours differ after one between them has died
+const MOVING = 300; // the most messages that are drawn under way
+const CROWD = 200; // the most nodes whose links have arrowheads, and can be clicked
 
 export class SystemPicture {
-  constructor(canvas, model, edges) {
+  constructor(canvas, model) {
     this.canvas = canvas;
     this.model = model;
-    if (!model.many) {
-      this.few = boxes(model, edges);
-      const all = [...this.few.places.keys()].sort((a, b) => a - b);
-      /** The clients, and after each process those that it asks: the messages of an operation stay together. */
-      this.order = this.few.circle ? all : [...new Set([...asked(this.few.edges, 0), ...all])];
-    }
-    this.laidOut = null;
+    this.nodes = model.nodes;
+    this.layout = new Layout(model);
+    /** What the colours mean: by text, the colour's name. */
+    this.legend = new Map();
   }
 
   draw(view) {
     const [pen, width, height] = surface(this.canvas);
-    this.size = [width, height];
-    if (this.model.many) this.#drawDots(pen, width, height, view);
-    else this.#drawBoxes(pen, width, height, view);
+    if (Math.min(width, height) < 100) return; // the window is being resized
+    this.arranged = this.layout.arrange(view, width, height);
+    this.legend.clear();
+    for (const frame of this.arranged.frames ?? []) this.#frame(pen, frame);
+    if (this.arranged.ring) this.#ring(pen, view);
+    this.#links(pen, view);
+    if (view.node >= 0) this.#selection(pen, view);
+    const hops = view.own.filter((i) => !this.model.isReply(i));
+    if (hops.length) this.#path(pen, view, hops);
+    else this.#messages(pen, view);
+    this.#nodes(pen, view, hops);
+    if (hops.length <= NUMBERED) this.#numbers(pen, view, hops);
   }
 
-  place(who) {
-    const [x, y] = this.layout.places.get(group(this.model, who)), [width, height] = this.size;
-    if (!this.model.many) return [x * width, y * height];
-    const side = Math.min(width, height);
-    return [width / 2 + (x - 0.5) * side, height / 2 + (y - 0.5) * side];
+  /** Where a node stands. */
+  centre(id) {
+    const { x, y } = this.arranged.spots.get(id);
+    return [x, y];
   }
 
-  #drawBoxes(pen, width, height, view) {
-    const { model } = this, { at, begin, end } = view;
-    this.layout = this.few;
-    const wide = Math.max(...[...this.few.places.keys()].map((who) => pen.measureText(model.label(who)).width));
-    const columns = new Set([...this.few.places.values()].map(([x]) => x.toFixed(2))).size;
-    const room = this.few.circle ? width * 0.21 : (width * 0.96) / columns - 12;
-    this.box = [Math.min(wide + 18, Math.max(46, room), 130), 32];
-    const inside = this.box[0] / 2 + 4;
-    const place = (who) => {
-      const [x, y] = this.place(who);
-      return [Math.min(Math.max(x, inside), width - inside), Math.min(Math.max(y, 20), height - 20)];
-    };
-    this.centre = place;
-    lines(pen, "line", 1.5, 1, () => {
-      for (const { from, to } of this.few.edges) pen.moveTo(...place(from)), pen.lineTo(...place(to));
-    });
-    pen.setLineDash([3, 5]);
-    lines(pen, "bad", 2, 0.9, () => {
-      for (const [a, b] of model.cuts(at)) pen.moveTo(...place(a)), pen.lineTo(...place(b));
-    });
-    pen.setLineDash([]);
-    const tail = Math.max(2000, (end - begin) / 6), [first, last] = model.between(at - tail, at);
-    for (let i = first; i < last; i++) {
-      if (!view.shows(i)) continue;
-      const [a, b] = place(model.source[i]), [c, d] = place(model.target[i]);
-      const age = (at - model.sent[i]) / tail;
-      if (age > 1) continue;
-      lines(pen, model.colour(i), model.isReply(i) ? 1 : 1.8, Math.max(0.1, 0.75 * (1 - age)), () => {
-        pen.moveTo(a, b);
-        pen.lineTo(c, d);
-      });
-      const arrives = model.arrival[i] < 0 ? model.sent[i] + 500 : model.arrival[i];
-      if (arrives < at) continue;
-      const way = Math.min(model.arrival[i] < 0 ? 0.6 : 1, (at - model.sent[i]) / Math.max(1, arrives - model.sent[i]));
-      pen.fillStyle = colour(model.colour(i));
-      pen.beginPath();
-      pen.arc(a + (c - a) * way, b + (d - b) * way, model.isReply(i) ? 3 : 4.5, 0, 7);
-      pen.fill();
+  #curve(from, to) {
+    return curve(this.arranged, from, to);
+  }
+
+  #frame(pen, { name, x, y, w, h }) {
+    lines(pen, "line", 1.5, 1, () => pen.roundRect(x, y, w, h, 9));
+    pen.fillStyle = colour("quiet");
+    pen.textAlign = "left";
+    if (h > 40) pen.fillText(fitting(pen, name, w - 12), x + 8, y + 15);
+  }
+
+  /** The circle of identifiers, with each node's true place and the range that it owns. */
+  #ring(pen, { at, node }) {
+    const { ring, spots } = this.arranged, angle = (turn) => 2 * Math.PI * (turn - 0.25);
+    lines(pen, "line", 7, 1, () => pen.arc(ring.x, ring.y, ring.radius, 0, 7));
+    const placed = [...spots].filter(([, spot]) => spot.turn != null), dead = ([id]) => this.nodes.state(id, at) === "crash";
+    for (const [id, spot] of [...placed.filter(dead), ...placed.filter((entry) => !dead(entry))]) {
+      const { owns } = this.nodes.picture(id, at);
+      if (!owns) continue;
+      const stroke = dead([id]) ? "bad" : id === node ? "text" : RANGES[spot.rank === placed.length - 1 && spot.rank % 3 === 0 ? 1 : spot.rank % 3];
+      lines(pen, stroke, 7, 1, () => pen.arc(ring.x, ring.y, ring.radius, angle(owns[0]), angle(owns[1] + (owns[1] <= owns[0] ? 1 : 0))));
+      this.legend.set("outer circle: the range that each node owns", "answer");
     }
-    const leader = model.leader(at);
-    for (const who of this.few.places.keys()) {
-      const [x, y] = place(who), state = who < model.clients ? "" : model.state(who, at), [w, h] = this.box;
-      const what = state === "crash" ? "dead" : state === "pause" ? "paused" : who === leader ? "leads" : "";
-      pen.fillStyle = colour("card");
-      pen.strokeStyle = colour(state ? "bad" : who === leader ? "lead" : who < model.clients ? "quiet" : "ask");
-      pen.lineWidth = what ? 3 : 1.6;
-      pen.setLineDash(state ? [5, 3] : []);
+    if (placed.length > CROWD) return;
+    lines(pen, "quiet", 1, 0.8, () => {
+      for (const [, spot] of placed) {
+        const outer = around(ring, spot.turn, ring.radius + 5), inner = around(ring, spot.turn, ring.radius - 6);
+        pen.moveTo(outer.x, outer.y), pen.lineTo(inner.x, inner.y), pen.lineTo(spot.x, spot.y);
+      }
+    });
+  }
+
+  /** The links that nodes hold now.  Where they declare none, the connections that have carried requests. */
+  #links(pen, view) {
+    const { model, nodes } = this, { at } = view, { wired, layered, reach } = this.arranged, count = nodes.list.length;
+    /** The declared links that are drawn. */
+    this.links = reach ? [] : nodes.ids.flatMap((from) => nodes.held(from, at, "links").flatMap(([name, those]) => those.map((to) => ({ from, to, name }))));
+    const across = ({ from, to }) => !nodes.declared.links || (layered && nodes.role(from) !== nodes.role(to));
+    /** The connections that are drawn besides. */
+    this.wires = wired ? [...model.wires.values()].filter(across) : [];
+    drawCurves(pen, this.wires.map(({ from, to }) => this.#curve(from, to)), { stroke: "quiet", alpha: 0.4 });
+    const held = new Set(this.links.map(({ from, to }) => from * count + to));
+    const dense = this.links.length > 5 * count, crowd = count > CROWD, faint = dense || view.own.length > 0;
+    const style = ({ from, to }) => (nodes.state(to, at) === "crash" ? "stale" : !held.has(to * count + from) ? "one way" : from < to ? "mutual" : "");
+    const styled = Map.groupBy(this.links, style), curves = (name) => (styled.get(name) ?? []).map(({ from, to }) => this.#curve(from, to));
+    const line = { stroke: "quiet", width: crowd ? 0.6 : dense ? 1 : 1.6, alpha: faint ? 0.4 : 0.95 }, head = crowd ? 0 : count > 50 ? 4 : 7;
+    drawCurves(pen, curves("mutual"), line);
+    drawCurves(pen, curves("one way"), { ...line, head });
+    drawCurves(pen, curves("stale"), { stroke: "bad", dashed: !crowd, head });
+    for (const { name } of this.links) this.legend.set(name, "quiet");
+    if (styled.has("stale")) this.legend.set("link to a dead node", "bad");
+    const cuts = model.cuts(at).map(([a, b]) => [model.group(a), model.group(b)]).filter(([a, b]) => a !== b);
+    const shown = cuts.length <= 40 ? cuts : cuts.filter(([a, b]) => held.has(a * count + b));
+    drawCurves(pen, shown.map(([a, b]) => this.#curve(a, b)), { stroke: "bad", width: 2, dashed: true });
+    if (shown.length) this.legend.set("cut or delayed", "bad");
+  }
+
+  /** Everything that the selected node knows, and the selected connection. */
+  #selection(pen, { at, node, peer }) {
+    const { nodes } = this, curves = (those) => those.map((to) => this.#curve(node, to));
+    nodes.held(node, at, "knows").filter(([, those]) => those.length).forEach(([name, those], i) => {
+      const stroke = KINDS[(i + 1) % KINDS.length];
+      drawCurves(pen, curves(those), { stroke, width: 1.2, alpha: 0.8, head: 6, dashed: true });
+      this.legend.set(`${name} of ${nodes.name(node)}`, stroke);
+    });
+    const living = nodes.held(node, at, "links").flatMap(([, those]) => those).filter((to) => nodes.state(to, at) !== "crash");
+    drawCurves(pen, curves(living), { stroke: "text", width: 2.2, head: 8 });
+    if (peer >= 0) drawCurves(pen, curves([peer]), { stroke: "ask", width: 7, alpha: 0.4 });
+  }
+
+  /** The hops of the followed operation: those that are still to come are faint. */
+  #path(pen, { at, own }, hops) {
+    const { model, nodes } = this, curves = (those) => those.map((i) => this.#curve(...nodes.ends(i)));
+    const done = hops.filter((i) => model.sent[i] <= at);
+    this.legend.set("path of the operation", "ask");
+    if (hops.length > NUMBERED) {
+      if (this.firstOf !== own) this.first = tree(model, (this.firstOf = own)).first;
+      drawCurves(pen, curves(done.filter((i) => !this.first.has(i))), { stroke: "answer", width: 0.6, alpha: 0.2 });
+      return drawCurves(pen, curves(done.filter((i) => this.first.has(i))), { stroke: "ask", width: hops.length > 300 ? 0.8 : 1.8 });
+    }
+    drawCurves(pen, curves(hops.filter((i) => model.sent[i] > at)), { stroke: "ask", width: 2, alpha: 0.3, head: 8 });
+    drawCurves(pen, curves(done.filter((i) => !model.lost(i))), { stroke: "ask", width: 2.6, head: 10 });
+    drawCurves(pen, curves(done.filter((i) => model.lost(i))), { stroke: "bad", width: 2.6, head: 10 });
+    for (const i of own) this.#underWay(pen, i, at);
+  }
+
+  #numbers(pen, { at }, hops) {
+    const taken = [];
+    pen.font = font(12, "700");
+    pen.textAlign = "center";
+    hops.forEach((i, k) => {
+      const line = this.#curve(...this.nodes.ends(i));
+      const point = [0.5, 0.35, 0.65, 0.2, 0.8].map((t) => along(line, t)).find(({ x, y }) => taken.every((other) => Math.hypot(other.x - x, other.y - y) > 14));
+      if (!point) return;
+      taken.push(point);
+      label(pen, `${k + 1}`, point.x, point.y + 4, this.model.sent[i] <= at ? "text" : "quiet");
+    });
+  }
+
+  /** Messages under way, and fading traces of those that have just arrived. */
+  #messages(pen, view) {
+    const { model, nodes } = this, { at, begin, end } = view;
+    const tail = Math.max(500, (end - begin) / 25), [first, last] = model.between(at - tail, at + 1);
+    let room = MOVING;
+    for (let i = last - 1; i >= first && room; i--) {
+      const age = (at - Math.max(model.arrival[i], model.sent[i])) / tail, [from, to] = nodes.ends(i);
+      if (age > 1 || from === to || !view.shows(i)) continue;
+      room--;
+      if (!model.isReply(i) || age < 0) drawCurves(pen, [this.#curve(from, to)], { stroke: model.colour(i), width: 1, alpha: 0.4 * Math.min(1, 1 - age) });
+      this.#underWay(pen, i, at);
+    }
+  }
+
+  #underWay(pen, i, at) {
+    const { model } = this, lost = model.arrival[i] < 0, arrives = lost ? model.sent[i] + 500 : model.arrival[i];
+    if (at < model.sent[i] || at > arrives) return;
+    const way = ((lost ? 0.6 : 1) * (at - model.sent[i])) / Math.max(1, arrives - model.sent[i]);
+    const { x, y } = along(this.#curve(...this.nodes.ends(i)), way);
+    pen.fillStyle = colour(model.colour(i));
+    pen.beginPath();
+    pen.arc(x, y, model.isReply(i) ? 2.5 : 3.5, 0, 7);
+    pen.fill();
+  }
+
+  #nodes(pen, { at, node }, hops) {
+    const { model, nodes } = this, outstanding = nodes.outstanding(at), leader = model.leader(at);
+    const reached = new Set(hops.filter((i) => model.arrival[i] >= 0 && model.arrival[i] <= at).map((i) => nodes.ends(i)[1]));
+    const named = new Set([node, ...(hops.length <= NUMBERED ? hops.map((i) => nodes.ends(i)[1]) : [])]), names = [];
+    pen.textAlign = "center";
+    for (const [id, spot] of this.arranged.spots) {
+      const state = nodes.state(id, at), { role, state: values = {} } = nodes.picture(id, at);
+      const stroke = state ? "bad" : outstanding.has(id) ? "lead" : id === CLIENTS ? "quiet" : "ask";
+      if (stroke === "lead" && spot.r && role) this.legend.set(role, "lead");
       pen.beginPath();
-      pen.roundRect(x - w / 2, y - h / 2, w, h, 7);
+      if (spot.r) pen.arc(spot.x, spot.y, spot.r + (state && spot.r < 4 ? 1.5 : 0), 0, 7);
+      else pen.roundRect(spot.x - spot.w / 2, spot.y - spot.h / 2, spot.w, spot.h, 7);
+      if (spot.r < 6) {
+        pen.fillStyle = colour(stroke === "ask" && hops.length && !reached.has(id) ? "answer" : stroke);
+        pen.fill();
+        if (named.has(id)) names.push([id, spot]);
+        continue;
+      }
+      const selected = id === node;
+      pen.fillStyle = colour(selected ? stroke : "card");
+      pen.strokeStyle = colour(stroke);
+      pen.lineWidth = stroke === "lead" || reached.has(id) ? 3 : 1.6;
+      pen.setLineDash(state ? [4, 3] : []);
       pen.fill();
       pen.stroke();
       pen.setLineDash([]);
-      pen.fillStyle = colour(state ? "bad" : "text");
-      pen.textAlign = "center";
-      pen.font = font(11.5);
-      pen.fillText(fitting(pen, model.label(who), w - 6), x, y + (what ? -1 : 4));
-      pen.font = font(10, "600");
-      if (what) pen.fillText(what, x, y + 11);
+      pen.fillStyle = colour(selected ? "card" : state ? "bad" : "text");
+      const what = state === "crash" ? "dead" : state === "pause" ? "paused" : "";
+      const facts = [role ?? (id === leader ? "leads" : ""), Object.entries(values)[0]?.join(" ")].filter(Boolean);
+      this.#write(pen, spot, nodes.name(id), what || facts.join(", "));
+      if (what && spot.r) this.legend.set(`${what} node`, "bad");
+    }
+    this.#name(pen, names, node);
+  }
+
+  /** A box has its name and a caption, and a dot the number at the end of its name. */
+  #write(pen, { x, y, r, w, h }, name, caption) {
+    if (r) {
+      pen.font = font(Math.min(11, r * 1.15));
+      return pen.fillText(/-(\d+)$/.exec(name)?.[1] ?? name.slice(0, 2), x, y + Math.min(4, r * 0.4), 2 * r - 3);
+    }
+    const captioned = caption && h >= 30;
+    pen.font = font(11.5, "600");
+    pen.fillText(fitting(pen, name, (w - 4) * 1.2), x, y + (captioned ? -2 : 4), w - 4);
+    pen.font = font(10.5);
+    if (captioned) pen.fillText(fitting(pen, caption, (w - 4) * 1.2), x, y + 11, w - 4);
+  }
+
+  /** Names beside dots that are too small for their numbers: those that would cover another one are left out. */
+  #name(pen, those, selected) {
+    const taken = [], middle = this.canvas.clientWidth / 2;
+    pen.font = font(11.5);
+    pen.textAlign = "left";
+    for (const [id, { x, y }] of those) {
+      if (id === selected) lines(pen, "text", 2, 1, () => pen.arc(x, y, 7, 0, 7));
+      const text = this.nodes.name(id), wide = pen.measureText(text).width, left = x > middle ? x - 10 - wide : x + 10;
+      if (taken.some(([a, b, w]) => Math.abs(b - y) < 13 && left < a + w + 4 && a < left + wide + 4)) continue;
+      taken.push([left, y, wide]);
+      label(pen, text, left, y + 4);
     }
   }
 
-  #drawDots(pen, width, height, view) {
-    const { model } = this, { at, operation } = view;
-    if (this.laidOut !== operation) {
-      this.layout = dots(model, operation);
-      this.laidOut = operation;
-    }
-    const { places, ring, children } = this.layout, place = (who) => this.place(who);
-    this.centre = place;
-    if (ring || !children) {
-      lines(pen, "line", 2, 1, () => pen.arc(width / 2, height / 2, 0.46 * Math.min(width, height), 0, 7));
-    }
-    const own = view.own, reached = new Set(), began = new Set();
-    const sent = own.filter((i) => model.sent[i] <= at && (own.length < 400 || !model.lost(i)));
-    for (const i of own) began.add(group(model, model.target[i])), began.add(group(model, model.source[i]));
-    for (const i of sent) if (model.arrival[i] >= 0 && model.arrival[i] <= at) reached.add(group(model, model.target[i]));
-    const first = new Set();
-    for (const [from, below] of children ?? []) for (const to of below) first.add(from * 1e6 + to);
-    const isFirst = (i) => first.has(group(model, model.source[i]) * 1e6 + group(model, model.target[i]));
-    const draw = (chosen, stroke, thick, alpha) =>
-      lines(pen, stroke, thick, alpha, () => {
-        for (const i of chosen) pen.moveTo(...place(model.source[i])), pen.lineTo(...place(model.target[i]));
-      });
-    const dense = sent.length > 300;
-    if (dense) draw(sent.filter((i) => !isFirst(i)), "answer", 0.5, 0.14);
-    draw(dense ? sent.filter(isFirst) : sent, "ask", dense ? 0.8 : 1.4, dense ? 0.75 : 0.7);
-    const small = model.parts.length > 300 ? 1.7 : 3;
-    for (const who of places.keys()) {
-      const [x, y] = place(who), state = who < model.clients ? "" : model.state(who, at);
-      const took = reached.has(who), part = began.has(who);
-      pen.fillStyle = colour(state ? "bad" : took || !who ? "ask" : part ? "answer" : "line");
-      pen.globalAlpha = state && !part ? 0.4 : 1;
-      pen.beginPath();
-      if (state) {
-        const r = small + 0.6;
-        pen.rect(x - r, y - r, 2 * r, 2 * r);
-      } else pen.arc(x, y, !who ? 5 : took && began.size < 60 ? 4.5 : small, 0, 7);
-      pen.fill();
-    }
-    pen.globalAlpha = 1;
-    pen.textAlign = "center";
-    if (began.size <= 60 && ring) this.#name(pen, [...began].filter((who) => who), width, height);
-    label(pen, "clients", width / 2, height / 2 - 9);
-  }
-
-  /** Names beside dots on a ring: those that would cover another one are left out. */
-  #name(pen, those, width, height) {
-    const taken = [];
-    for (const who of those) {
-      const [x, y] = this.place(who), text = this.model.label(who), right = x > width / 2;
-      const wide = pen.measureText(text).width, left = right ? x - 9 - wide : x + 9;
-      const top = y + (y - height / 2) * 0.02 - 6;
-      if (taken.some(([a, b, w]) => Math.abs(b - top) < 13 && left < a + w + 4 && a < left + wide + 4)) continue;
-      taken.push([left, top, wide]);
-      pen.textAlign = "left";
-      label(pen, text, left, top + 10);
-    }
-  }
-
-  /** What is at a place of the canvas: a process, or a connection. */
+  /** What is at a place of the canvas: the nearest node, or else a connection as `node` and `peer`. */
   hit(x, y) {
-    const { model } = this, keys = [...this.layout.places.keys()].filter((who) => who >= model.clients);
-    let found = null, near = model.many ? 9 : Infinity;
-    for (const who of keys) {
-      const [a, b] = this.centre(who);
-      const away = model.many ? Math.hypot(a - x, b - y) : Math.max(Math.abs(a - x) - this.box[0] / 2, Math.abs(b - y) - 16);
-      if (away < near && (model.many || away <= 2)) (near = away), (found = { who });
+    let found = null, near = 5;
+    for (const [node, spot] of this.arranged?.spots ?? []) {
+      const away = distance(spot, x, y);
+      if (away < near) (near = away), (found = { node, peer: -1 });
     }
-    if (found || model.many) return found;
-    near = 9;
-    for (const { from, to } of this.few.edges) {
-      const [a, b] = this.centre(from), [c, d] = this.centre(to), length = (c - a) ** 2 + (d - b) ** 2 || 1;
-      const way = ((x - a) * (c - a) + (y - b) * (d - b)) / length;
-      const away = way < 0 || way > 1 ? Infinity : Math.hypot(a + way * (c - a) - x, b + way * (d - b) - y);
-      if (away < near) (near = away), (found = { from, to });
+    if (found || !this.arranged || this.nodes.ids.length > CROWD) return found;
+    for (const { from, to } of [...this.links, ...this.wires]) {
+      const line = this.#curve(from, to), steps = Math.ceil(Math.hypot(line.end.x - line.start.x, line.end.y - line.start.y) / 4) + 1;
+      for (let step = 0; step <= steps; step++) {
+        const point = along(line, step / steps), away = Math.hypot(point.x - x, point.y - y);
+        if (away < near) (near = away), (found = { node: from, peer: to });
+      }
     }
     return found;
   }

@@ -1,7 +1,7 @@
 // Operations per second of a run that goes on, above the latency chart and on the same time axis.
 
 import { colour, lines, surface } from "./canvas.js";
-import { ticks } from "./model.js";
+import { ticks } from "./times.js";
 
 const LEFT = 54, RIGHT = 10, TOP = 8, BOTTOM = 6;
 const WINDOW = 250000; // each point is the mean of this many microseconds before it
@@ -23,15 +23,13 @@ export class ThroughputPicture {
     if (at - then >= WINDOW / 2) this.points.push([at, (succeeded - good) / seconds, (failed - bad) / seconds]);
   }
 
-  draw({ since, length, told }) {
-    while (this.points[1]?.[0] <= since) this.points.shift();
+  draw({ length, told }) {
     const [pen, width, height] = surface(this.canvas);
-    const most = 1.1 * Math.max(1, ...this.points.map(([, good, bad]) => Math.max(good, bad)));
-    const x = (at) => LEFT + ((width - LEFT - RIGHT) * (Math.min(length, Math.max(since, at)) - since)) / Math.max(1, length - since);
+    const most = 1.1 * this.points.reduce((high, [, good, bad]) => Math.max(high, good, bad), 1);
+    const x = (at) => LEFT + ((width - LEFT - RIGHT) * Math.min(length, at)) / length;
     const y = (rate) => height - BOTTOM - ((height - TOP - BOTTOM) * rate) / most;
     pen.fillStyle = colour("band");
-    for (const { start, end } of told.incidents)
-      if ((end ?? Infinity) >= since) pen.fillRect(x(start), 0, Math.max(1.5, x(end ?? length) - x(start)), height - BOTTOM);
+    for (const { start, end } of told.incidents) pen.fillRect(x(start), 0, Math.max(1.5, x(end ?? length) - x(start)), height - BOTTOM);
     pen.fillStyle = colour("quiet");
     pen.textAlign = "right";
     for (const rate of ticks(0, most, 4)[0]) {

@@ -46,6 +46,7 @@ from polyarch.core.job import Done, Job, Measure, Operation, Visit
 from polyarch.core.messages import Reference, oneway, rpc
 from polyarch.core.node import Node
 from polyarch.core.parameters import parameter
+from polyarch.core.picture import Cells, Picture
 from polyarch.core.pool import Pool
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
@@ -61,6 +62,7 @@ __all__ = [
     "BadArguments",
     "Broken",
     "Bulk",
+    "Cells",
     "Component",
     "Conflict",
     "Control",
@@ -85,6 +87,7 @@ __all__ = [
     "Operation",
     "Over",
     "Overloaded",
+    "Picture",
     "Pool",
     "Random",
     "Record",

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Done, Failure, Record, Request, Response, Verdict
+from polyarch.core.picture import Snapshot
 from polyarch.core.redaction import redacted, without_secrets
 from polyarch.core.suggestions import shell_line
 from polyarch.experiment.results.files import write_file
@@ -34,7 +35,7 @@ class Part(Record, omit_defaults=True):
     component: str = ""
     """The product, if it is third-party software: ``PostgreSQL``."""
     place: float | None = None
-    """Its position on a ring, from 0 to 1, if its overlay orders identifiers on one."""
+    """Its position on a ring, from 0 to 1, in recordings without ``Run.pictures``."""
 
 
 class Messages(Record):
@@ -104,6 +105,32 @@ class Leads(Record, array_like=True):
     """-1: none does."""
 
 
+class Change(Record, array_like=True):
+    """The picture of a node from a given time on."""
+
+    at: int
+    node: int
+    """Its index in ``Pictures.nodes``."""
+    picture: Snapshot
+    says: str = ""
+    """The sentence that tells the change of its role or its links; empty if only its state has changed."""
+
+
+class Pictures(Record):
+    """The pictures of the nodes that declare one."""
+
+    nodes: tuple[str, ...] = ()
+    """Their addresses."""
+    parts: tuple[int, ...] = ()
+    """The number of each one's process."""
+    changes: tuple[Change, ...] = ()
+    events: int = 0
+    """Number of changes of roles and links, including those that were omitted to limit the size."""
+    senders: tuple[int, ...] = ()
+    """For each message, the index of the sending node, or -1; empty unless nodes share a process."""
+    receivers: tuple[int, ...] = ()
+
+
 class Violated(Record):
     """A violated promise."""
 
@@ -158,6 +185,7 @@ class Run(Record):
     checks: tuple[Verdict, ...] = ()
     violated: Violated | None = None
     left_out: LeftOut = LeftOut()
+    pictures: Pictures = Pictures()
 
 
 class Recording(Record):
@@ -193,9 +221,14 @@ def _check_numbers(run: Run) -> None:
             raise msgspec.ValidationError(
                 f"the columns of its {type(table).__name__.lower()} differ in length"
             )
+    p = run.pictures
+    if len(p.nodes) != len(p.parts) or not len(p.senders) == len(p.receivers) in (0, len(m.sent)):
+        raise msgspec.ValidationError("the columns of its pictures differ in length")
     disturbed = [who for fault in run.disturbances for who in (*fault.who, *fault.to)]
     for what, least, count, columns in (
-        ("process", 0, len(run.parts), (m.source, m.target, disturbed)),
+        ("process", 0, len(run.parts), (m.source, m.target, disturbed, p.parts)),
+        ("node", 0, len(p.nodes), ([change.node for change in p.changes],)),
+        ("node", -1, len(p.nodes), (p.senders, p.receivers)),
         ("process", -1, len(run.parts), ([one.who for one in run.leaders],)),
         ("name", 0, len(run.names), (m.name, o.name)),
         ("text", 0, len(run.texts), (m.text, o.asked, o.got)),
@@ -329,6 +362,8 @@ class Taken:
     """Number of omitted messages."""
     begin: int
     end: int
+    pictures: Pictures = dataclasses.field(default_factory=Pictures)
+    """The nodes and their changes, in the session's time."""
 
     def between_processes(self) -> list[Sent]:
         """The messages that a recording has, in its order."""
@@ -370,15 +405,14 @@ def assembled(
     last = (taken.end - taken.begin) // 1000
     done = Operations([], [], [], [], [], [], [])
     for _, one in mine:
-        failed = one.outcome != "ok" and one.code not in answers
         final = one.client < 0  # a read of the final state, after the load
         done.begin.append(last if final else round((one.intended - since) * 1e6))
         done.end.append(last if final else round((one.end - since) * 1e6))
         done.name.append(names[one.name])
-        done.outcome.append(0 if not failed else 1 if one.outcome == "fail" else 2)
+        done.outcome.append(outcome_of(one, answers))
         done.client.append(one.client)
         done.asked.append(texts[in_words(CALL, one.arguments)])
-        done.got.append(texts[in_words(ANSWER, one.value) if one.outcome == "ok" else one.code])
+        done.got.append(texts[result_of(one)])
     places = {number: place for place, (number, _) in enumerate(mine) if number}
     messages = _columns(taken, places, names, texts)
     if violated is not None:
@@ -401,7 +435,41 @@ def assembled(
         ),
         violated=violated,
         left_out=left_out,
+        pictures=_pictures(taken),
         **about,
+    )
+
+
+def outcome_of(done: Done, answers: frozenset[str]) -> int:
+    """An operation's value in ``Operations.outcome``."""
+    if done.outcome == "ok" or done.code in answers:
+        return 0
+    return 1 if done.outcome == "fail" else 2
+
+
+def result_of(done: Done) -> str:
+    """An operation's result in short, or the code of its failure."""
+    return in_words(ANSWER, done.value) if done.outcome == "ok" else done.code
+
+
+def _pictures(taken: Taken) -> Pictures:
+    """The pictures during the load."""
+    nodes = taken.pictures.nodes
+    first = {change.node: change for change in taken.pictures.changes if change.at <= taken.begin}
+    changes = [Change(0, change.node, change.picture) for change in first.values()]
+    for change in taken.pictures.changes:
+        if taken.begin < change.at <= taken.end:
+            changes.append(msgspec.structs.replace(change, at=(change.at - taken.begin) // 1000))
+    parts = tuple(taken.homes[address] for address in nodes)
+    numbers = {address: number for number, address in enumerate(nodes)}
+    messages = taken.between_processes() if len(set(parts)) < len(parts) else []
+    return Pictures(
+        nodes,
+        parts,
+        tuple(changes),
+        taken.pictures.events,
+        senders=tuple(numbers.get(message.sender, -1) for message in messages),
+        receivers=tuple(numbers.get(message.target, -1) for message in messages),
     )
 
 

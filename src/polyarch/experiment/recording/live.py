@@ -8,11 +8,15 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import time
+from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
+import msgspec
+
 from polyarch.core import Done, Failure, Request, Response
 from polyarch.core.control import Experimenter
+from polyarch.core.picture import Snapshot
 from polyarch.core.wire import ANSWER as ANSWERED
 from polyarch.core.wire import FAILURE as FAILED
 from polyarch.core.wire import ONEWAY as TOLD
@@ -29,6 +33,7 @@ from polyarch.experiment.recording.format import (
     Taken,
     assembled,
 )
+from polyarch.experiment.recording.pictures import PictureLog
 from polyarch.experiment.recording.sim import LIMIT, SAMPLE, Powers, Recorder, thinned
 from polyarch.experiment.results.run import RunRecord
 from polyarch.runtimes.base import Session
@@ -71,6 +76,8 @@ class LiveRecorder:
         self._shown = self.begin
         self._ended = 0
         """The time up to which ``recent`` has returned messages, and the number of returned operations."""
+        self._pictures = PictureLog(session.system, self.begin)
+        """The pictures that ``recent`` has read."""
 
     def _now(self) -> int:
         return time.monotonic_ns() - self.session.process.epoch
@@ -83,16 +90,7 @@ class LiveRecorder:
 
     def operations(self) -> list[tuple[int, Done]]:
         """The operations of the load so far, each with the number that its messages carry."""
-
-        async def fetch(x: Experimenter) -> list[tuple[int, Done]]:
-            load, found = x.at("loadclient", LoadClient), list[tuple[int, Done]]()
-            while True:
-                page = await load.past(len(found), _PAGE)
-                found += zip(await load.counted_as(len(found), len(page)), page)
-                if len(page) < _PAGE:
-                    return found
-
-        return self.session.perform(fetch)
+        return self.session.perform(_operations)
 
     async def recent(self, x: Experimenter) -> tuple[Taken, list[tuple[int, Done]]]:
         """Events since the last call: a sample of the messages, and completed operations."""
@@ -106,22 +104,39 @@ class LiveRecorder:
         if self.session.wires is not None:
             await asyncio.ensure_future(self._ask_wires())
         now = self._now()
-        self._lines = [one for one in self._lines if one[1][0] == "leads" or one[1][1] > now - _KEPT_NS]
-        self._lines += await asyncio.ensure_future(self.session.observed(self._read))
-        since, self._shown = self._shown, now - _LATE_NS
-        taken = self._taken(self._lines, since + 1, self._shown, SAMPLE)
-        return dataclasses.replace(taken, begin=self.begin, end=now), ended
+        kept_since = self._shown - _KEPT_NS
+        new = await asyncio.ensure_future(self.session.observed(self._read))
+        self._lines = [one for one in self._lines if one[1][0] == "leads" or one[1][1] > kept_since] + new
+        since, self._shown = self._shown, max(self._shown, now - _LATE_NS)
+        taken, messages = self._taken(self._lines, since + 1, self._shown, SAMPLE)
+        _add_pictures(self._pictures, new, messages)
+        news = self._pictures.news(SAMPLE)
+        return dataclasses.replace(taken, begin=self.begin, end=self._now(), pictures=news), ended
+
+    async def so_far(self, x: Experimenter) -> tuple[Taken, list[tuple[int, Done]]]:
+        """All events and operations, while the load goes on."""
+        import asyncio  # simulations do not need it
+
+        end = self._now() - _LATE_NS
+        operations = await _operations(x)
+        return self._whole(await asyncio.ensure_future(self.session.observed()), end), operations
 
     def taken(self) -> Taken:
         """All events from the beginning to the end of the load."""
         if self.session.wires is not None:
             self.session.outside(self._ask_wires())
-        return self._taken(
-            self.session.outside(self.session.observed()), self.begin, self.end or self._now(), self.limit
-        )
+        return self._whole(self.session.outside(self.session.observed()), self.end or self._now())
 
-    def _taken(self, lines: list[tuple[str, list[Any]]], begin: int, end: int, limit: int) -> Taken:
-        """The events between two times."""
+    def _whole(self, lines: list[tuple[str, list[Any]]], end: int) -> Taken:
+        taken, messages = self._taken(lines, self.begin, max(self.begin, end), self.limit)
+        pictures = PictureLog(self.session.system, self.begin)
+        _add_pictures(pictures, [line for line in lines if line[1][1] <= taken.end], messages)
+        return dataclasses.replace(taken, pictures=pictures.whole())
+
+    def _taken(
+        self, lines: list[tuple[str, list[Any]]], begin: int, end: int, limit: int
+    ) -> tuple[Taken, list[Sent]]:
+        """The events between two times, and all messages of the lines."""
         own = self.session.system.processes()
         parts = (
             Part("client", "client"),
@@ -134,16 +149,18 @@ class LiveRecorder:
         places = self.session.process.places
         homes = {node: numbers[place] for node, place in places.items() if place in numbers}
         noting = {p.name for p in own if p.role.component is None} | {"client"}
-        every = [m for m in self._messages(lines, homes, noting) if begin <= m.time <= end]
+        messages = list(self._messages(lines, homes, noting))
+        every = [m for m in messages if begin <= m.time <= end]
         if self._on_wires:
             homes = {**numbers, **homes}
             every += (m for m in self._exchanged(noting, homes) if begin <= m.time <= end)
         every.sort(key=lambda m: m.time)
         kept = thinned(every, self.powers.disturbances, limit, [1, 1])
-        return Taken(
+        taken = Taken(
             parts, homes, kept, self.powers.disturbances, list(self._leaders(lines)), len(every) - len(kept),
             begin, end,
         )  # fmt: skip
+        return taken, messages
 
     def _messages(
         self, lines: list[tuple[str, list[Any]]], homes: Mapping[str, int], noting: Collection[str]
@@ -165,7 +182,7 @@ class LiveRecorder:
                 target, operation = asked.sender, asked.operation
             if source not in homes or target not in homes:
                 continue
-            number = len(known) + 1
+            number = _number(name)
             message = known[name] = Sent(
                 number, at, arrived.get(name), source, target, _KINDS[kind], method,
                 _value(method, _KINDS[kind], says), why.number if why is not None else 0,
@@ -238,6 +255,35 @@ class LiveRecorder:
             if place != last:
                 last = place
                 yield at, place
+
+
+async def _operations(x: Experimenter) -> list[tuple[int, Done]]:
+    load, found = x.at("loadclient", LoadClient), list[tuple[int, Done]]()
+    while True:
+        page = await load.past(len(found), _PAGE)
+        found += zip(await load.counted_as(len(found), len(page)), page)
+        if len(page) < _PAGE:
+            return found
+
+
+def _number(name: str) -> int:
+    """A positive number for a message that is the same in every report, and exact in JavaScript."""
+    return 1 + hash(name) % (1 << 52)
+
+
+def _add_pictures(log: PictureLog, lines: list[tuple[str, list[Any]]], messages: list[Sent]) -> None:
+    """Add the pictures among the lines to a log, each with the message that caused it."""
+    numbered = {message.number: message for message in messages}
+    noted = sorted((line for _, line in lines if line[0] == "picture"), key=lambda line: line[1])
+    since = noted[0][1] - _KEPT_NS if noted else 0
+    failures = deque(message for message in messages if message.kind == FAILURE and message.time > since)
+    for _, at, address, cause, is_first, picture in noted:
+        while failures and failures[0].time <= at:
+            log.note_failure(failures.popleft())
+        if is_first:
+            log.note_restart(address)
+        if address in log.numbers:
+            log.add(at, address, msgspec.convert(picture, Snapshot), numbered.get(_number(cause)))
 
 
 def _value(method: str, kind: int, says: Any) -> Any:

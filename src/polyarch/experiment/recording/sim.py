@@ -8,14 +8,15 @@ their order and the trace stay the same.
 
 from __future__ import annotations
 
-import contextlib
+import bisect
 import dataclasses
 import itertools
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from polyarch.core import Done, Future, Refused, Task
+from polyarch.core import Done, Future, Task
 from polyarch.core.control import Control, Experimenter
+from polyarch.core.picture import snapshot_of
 from polyarch.experiment.load.generator import LoadClient
 from polyarch.experiment.recording.format import (
     ANSWER,
@@ -26,6 +27,7 @@ from polyarch.experiment.recording.format import (
     Sent,
     Taken,
 )
+from polyarch.experiment.recording.pictures import PictureLog
 from polyarch.runtimes.base import EXPERIMENTER
 from polyarch.runtimes.faults.kinds import FAULTS
 from polyarch.runtimes.sim.events import (
@@ -46,8 +48,10 @@ from polyarch.runtimes.sim.transfers import Transfer, on_sent
 
 LIMIT = 100_000
 """Default number of messages in a recording."""
-SAMPLE = 200
-"""Number of messages in a progress report."""
+SAMPLE = 500
+"""Number of messages in a progress report, and of changes of pictures."""
+_SWEEP_NS = 1_000_000
+"""Time between two looks at all pictures, for each node that has one."""
 _LONGEST_STEP_NS = 1_000_000_000
 _NEAR_NS = 250_000_000
 """Time before and after the beginning and end of a fault in which messages are omitted last."""
@@ -180,6 +184,10 @@ class Recorder:
         """Events that wait until a node is ready for them, by identity."""
         self._one_in = [1, 1]
         """Sampling rates near faults and elsewhere: one message in this many is kept."""
+        self.pictures = PictureLog(session.system, self.begin)
+        self._senders: dict[str, None] = {}
+        """The nodes that have sent something since the last look at pictures."""
+        self._sweep()
         self.powers = Powers(session.control, lambda: kernel.now)
         kernel.wrap = self._scheduled
         kernel.observer = self._observed
@@ -191,6 +199,7 @@ class Recorder:
         if self.end is not None:
             return
         self.end = self.kernel.now
+        self._sweep()
         self.kernel.observer = None
         self.kernel.wrap = None
         self.powers.detach()
@@ -213,7 +222,12 @@ class Recorder:
         ended = list(zip(load.numbered[self._ended :], load.history[self._ended :]))
         self._ended += len(ended)
         sample = thinned(new, self.powers.disturbances, SAMPLE, [1, 1])
-        return dataclasses.replace(self._told, messages=sample, end=self.kernel.now), ended
+        news = self.pictures.news(SAMPLE)
+        return dataclasses.replace(self._told, messages=sample, end=self.kernel.now, pictures=news), ended
+
+    async def so_far(self, x: Experimenter) -> tuple[Taken, list[tuple[int, Done]]]:
+        """All events and operations, while the load goes on."""
+        return self.taken(), self.operations()
 
     async def step(self) -> None:
         """Advance the simulation until the next message is sent."""
@@ -233,6 +247,7 @@ class Recorder:
         return Taken(
             parts, homes, self.messages, self.powers.disturbances, self.leaders, self.dropped,
             self.begin if begin is None else begin, (self.end or self.kernel.now) if end is None else end,
+            self.pictures.whole(),
         )  # fmt: skip
 
     # -- events -----------------------------------------------------------------------------------------
@@ -247,6 +262,7 @@ class Recorder:
         self._lost = None
         if EXPERIMENTER in (sender, target):
             return
+        self._senders[sender] = None
         cause, exchange, operation = self._context
         for arrival in arrivals or (None,):
             self._seen += 1
@@ -255,6 +271,8 @@ class Recorder:
                 exchange or self._seen, operation,
             )  # fmt: skip
             self.messages.append(message)
+            if kind == "failure" and arrival is not None:
+                self.pictures.note_failure(message)
             if arrival is not None:
                 self._leaving.append(message)
             elif kind != "send":
@@ -316,6 +334,44 @@ class Recorder:
         if handler is on_sent and event[2] not in self.kernel.transfers.under_way:
             self._under_way.pop(event[2], None)
         self._context = _NOTHING
+        if self.pictures.addresses and self.end is None:
+            self._look_at_pictures(event, context[0])
+
+    def _look_at_pictures(self, event: tuple[Any, ...], cause: int) -> None:
+        """Record what an event has changed.  A crash, or a timer from before the recording, changes nodes
+        without an event of theirs, so all nodes are looked at from time to time."""
+        env = event[3] if event[0] in _REQUESTS else event[1]
+        if isinstance(env, Task):
+            env = env.env
+        self._look_at(getattr(env, "address", ""), cause)
+        for sender in self._senders:
+            if sender != getattr(env, "address", ""):
+                self._look_at(sender, 0)
+        self._senders.clear()
+        if self.kernel.now >= self._next_sweep or self.kernel.lives != self._lives:
+            self._sweep()
+
+    def _sweep(self) -> None:
+        self._lives = self.kernel.lives
+        self._next_sweep = self.kernel.now + _SWEEP_NS * max(50, len(self.pictures.addresses))
+        for address in self.pictures.addresses:
+            self._look_at(address, 0)
+
+    def _look_at(self, address: str, cause: int) -> None:
+        if address not in self.pictures.numbers:
+            return
+        env = self.kernel.directory[address]
+        if env.node is None or env.inbox is not None:  # it is dead, or has not finished starting
+            self.pictures.note_restart(address)
+            return
+        picture = snapshot_of(env.node)
+        if self.pictures.differs(address, picture):
+            self.pictures.add(self.kernel.now, address, picture, self._message(cause))
+
+    def _message(self, number: int) -> Sent | None:
+        """The message with a number, unless it was omitted."""
+        at = bisect.bisect_left(self.messages, number, key=lambda message: message.number)
+        return self.messages[at] if at < len(self.messages) and self.messages[at].number == number else None
 
     def _look(self) -> None:
         """Record the current leader."""
@@ -366,9 +422,7 @@ def _chosen(whole: int, one_in: int) -> bool:
 
 
 def _parts(session: SimSession) -> tuple[Part, ...]:
-    """The processes, clients first; for an overlay on a ring with their positions there."""
-    client: Any = session.system.client
-    on_ring = getattr(client, "rule", "") in ("successor", "closest")
+    """The processes, clients first."""
     own = {process.name: process.role for process in session.system.processes()}
     found = []
     for name, process in session.kernel.processes.items():
@@ -377,10 +431,6 @@ def _parts(session: SimSession) -> tuple[Part, ...]:
         if name not in own:
             found.append(Part(name, "client"))
             continue
-        component, place = own[name].component, None
-        if on_ring:
-            node: Any = next((env.node for env in process.envs if hasattr(env.node, "place")), None)
-            with contextlib.suppress(Refused, AttributeError):  # it has not joined, or is down
-                place = node.place() / 2**client.bits
-        found.append(Part(name, process.role, type(component).__name__ if component else "", place))
+        component = own[name].component
+        found.append(Part(name, process.role, type(component).__name__ if component else ""))
     return tuple(sorted(found, key=lambda part: part.role != "client"))

@@ -13,6 +13,7 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable
+from concurrent import futures
 from queue import Empty, SimpleQueue
 from typing import Any, Literal
 
@@ -24,6 +25,7 @@ from polyarch.experiment.interrupts import look
 from polyarch.experiment.load.generator import USUAL, Load, LoadClient
 from polyarch.experiment.recording.format import Run, Taken, assembled
 from polyarch.experiment.recording.live import LiveRecorder
+from polyarch.experiment.recording.news import Message, News, Operation
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.runtimes.faults.spec import CLIENT, LEADER, BadFault, Fault, changes_of, inject
 
@@ -37,26 +39,28 @@ _SUMMARY = 1.0
 """Real seconds between two reports with enough data for sentences."""
 _RECENT = 10_000
 """Number of operations for these sentences."""
-_MOST = 40
-"""Maximum number of operations in a report: a sample if there are more."""
 
 
 class Order(Record, forbid_unknown_fields=True):
     """A user's order."""
 
-    do: Literal["crash", "pause", "partition", "delay", "load", "speed", "step"]
+    do: Literal["crash", "pause", "partition", "delay", "load", "speed", "pace", "step"]
     what: str = ""
     """For a fault: its process, or its link (``server-0|server-1``), in the format of ``--fault``.  If it is
     already broken, it is repaired."""
     amount: float = 0.0
-    """Factor for the load's rate; or virtual seconds per real second (0: pause); or seconds of delay."""
+    """Factor for the load's rate; or virtual seconds per real second (0: pause); or seconds of delay.
+    Unlike ``speed``, ``pace`` does not end a pause."""
 
 
 class Report(Record):
     """Changes since the last report."""
 
     run: Run
-    """A sample of the messages and operations; times count from the beginning of the load."""
+    """The processes, all faults so far, and the latest changes of pictures."""
+    messages: list[Message]
+    operations: list[Operation]
+    """Samples of the latest ones."""
     summary: Run | None
     """Occasionally: the last operations, without their messages."""
     command: str
@@ -65,10 +69,14 @@ class Report(Record):
     """Current factor of the load's rate."""
     speed: float | None
     """Virtual seconds per real second; None: time is real."""
+    pace: float
+    """The speed at which a paused simulation resumes."""
+    ordered: dict[str, str]
+    """The processes and links that orders have broken, each with the kind of its fault."""
     problem: str
     """Why the last order could not be executed."""
     succeeded: int = 0
-    """Operations that have succeeded since the load began; ``run`` has only a sample."""
+    """Operations that have succeeded since the load began; ``operations`` has only a sample."""
     failed: int = 0
     """Operations that have failed, or ended with an unknown outcome."""
 
@@ -96,10 +104,19 @@ class Steering:
     """Controls a load, and reports its progress."""
 
     def __init__(
-        self, tell: Callable[[Report], None], again: Callable[..., str], answers: frozenset[str], **about: Any
+        self,
+        tell: Callable[[Report], None],
+        ending: Callable[[], None],
+        again: Callable[..., str],
+        answers: frozenset[str],
+        **about: Any,
     ) -> None:
-        """``again``: returns the command for a ``duration`` and ``faults``; ``answers``: codes of refusals
-        that are correct results; ``about``: the constant fields of a ``Run``."""
+        """``ending``: called as soon as the load is over; ``again``: returns the command for a ``duration``
+        and ``faults``; ``answers``: codes of refusals that are correct results; ``about``: the constant
+        fields of a ``Run``."""
+        self._ending = ending
+        self._news = News(answers)
+        self._wanted: SimpleQueue[futures.Future[Run]] = SimpleQueue()
         self._tell = tell
         self._again = again
         self._answers = answers
@@ -112,12 +129,20 @@ class Steering:
         self._speed: float | None = 1.0 if about["runtime"] == "sim" else None
         self._steps = self._succeeded = self._failed = 0
         self._load = 1.0
+        self._pace = 1.0
         self._led = False
         self._problem = self._reported = ""
 
     def order(self, order: Order) -> None:
         """Queue an order.  May be called from any thread."""
         self._orders.put(order)
+
+    def recording(self) -> futures.Future[Run]:
+        """Ask for the recording so far, which never comes once the load is over.  May be called from any
+        thread."""
+        wanted: futures.Future[Run] = futures.Future()
+        self._wanted.put(wanted)
+        return wanted
 
     @property
     def faults(self) -> list[str]:
@@ -154,6 +179,9 @@ class Steering:
             self._seconds = round(x.now - begin, 2 if self._speed is None else 6)
             while (order := self._next()) is not None:
                 await self._obey(x, order, load, begin, read, faults)
+            while not self._wanted.empty():
+                run = self._run(*await recorder.so_far(x), load)
+                self._wanted.get().set_result(msgspec.structs.replace(run, command=self.command))
             summary = (now := time.monotonic()) >= summed
             if now >= told:
                 told = now + _TELL
@@ -180,6 +208,7 @@ class Steering:
 
     async def repair(self, x: Experimenter) -> None:
         """The load is over: repair everything that is still broken."""
+        self._ending()
         self._seconds = min(x.now - self._begin, self._duration)
         for one in self._ordered:
             one.undone.set(None)
@@ -205,6 +234,10 @@ class Steering:
             self._problem = self._reported = ""
         if order.do == "speed":
             self._speed = None if self._speed is None else min(max(order.amount, 0.0), 1.0)
+            self._pace = self._speed or self._pace
+        elif order.do == "pace":
+            self._pace = min(max(order.amount, 1e-6), 1.0)
+            self._speed = self._speed and self._pace
         elif order.do == "step":
             self._steps += self._speed is not None
         elif order.do == "load":
@@ -261,15 +294,22 @@ class Steering:
         # Sentences do not need values, which are slow to format.
         self._recent += ((n, msgspec.structs.replace(one, arguments=(), value=None)) for n, one in history)
         self._reported = self._problem
+        bare = dataclasses.replace(taken, messages=())
         self._tell(
             Report(
-                run=self._run(taken, history[:: -(-len(history) // _MOST) or 1], load),
-                summary=self._run(dataclasses.replace(taken, messages=()), self._recent, load)
-                if summary
-                else None,
+                run=self._run(bare, (), load),
+                messages=self._news.messages(taken),
+                operations=self._news.operations(history, taken.begin * 1e-9),
+                summary=self._run(bare, self._recent, load) if summary else None,
                 command=self.command,
                 load=self._load,
                 speed=self._speed,
+                pace=self._pace,
+                ordered={
+                    fault.what: fault.heads[0].partition(":")[0]
+                    for fault in self._ordered
+                    if fault.what is not None and fault.end is None
+                },
                 problem=self._problem,
                 succeeded=self._succeeded,
                 failed=self._failed,

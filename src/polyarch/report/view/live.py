@@ -2,7 +2,8 @@
 
 The address contains a secret, without which every request is refused; so a page of another origin that has
 guessed the port can neither read data nor send orders.  Reports reach the page as Server-Sent Events.  The
-last one contains the page of the whole recording, which remains usable when the server has ended.
+first has everything so far.  The last contains the page of the whole recording, which remains usable when the
+server has ended.
 """
 
 from __future__ import annotations
@@ -10,9 +11,7 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable
-from html import escape
-from queue import Empty, Full, Queue
-from string import Template
+from queue import Empty, Queue
 from typing import Any
 
 import msgspec
@@ -20,18 +19,21 @@ import msgspec
 from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.recording.steering import Order, Report, Steering
-from polyarch.report.view.page import band, for_script, framed, packaged, page_of
+from polyarch.report.view.page import band, for_script, live_page, packaged, page_of
+from polyarch.report.view.past import Past
 from polyarch.report.view.private_server import PATIENCE, PrivateHandler, PrivateServer
 from polyarch.report.view.telling import Happened, seconds, tell
 
-_BEHIND = 20
-"""Number of reports that are queued for a slow page before some are dropped."""
+_BEHIND = 50
+"""Number of reports that are queued for a slow page.  Beyond that, it starts again with everything so far."""
 _NEW = 1_000_000
 """If the first known operation began earlier than this, in microseconds, all are known."""
 _SILENT = 1_000_000
 """Microseconds without a success that justify a headline."""
-_LINES = 8
-"""Maximum number of lines about events."""
+_MEASURED = 20
+"""Number of the latest faults whose effects are determined again for each summary."""
+_EVERYTHING = b""
+"""In the queue of a page, in place of an event with everything so far."""
 _LARGEST = 10_000
 """Maximum size of an order in bytes."""
 
@@ -41,11 +43,14 @@ class LivePage:
 
     def __init__(self, again: Callable[..., str], answers: frozenset[str], **about: Any) -> None:
         """The arguments of ``Steering``."""
-        self.steering = Steering(self._tell, again, answers, **about)
+        self.steering = Steering(self._tell, self._ending, again, answers, **about)
         self._about = about
-        self._first = b""
-        """The first message to a page: the processes, and the latest sentences."""
-        self._happened: list[Happened] = []
+        self._past = Past()
+        self._latest: dict[str, Any] = {}
+        """The last report without its rows, with the processes and the latest sentences."""
+        self._effects: list[Happened] = []
+        self._lock = threading.RLock()
+        """Keeps a page that gets everything so far from missing a report, or from getting it twice."""
         self._pages: dict[Queue[bytes], threading.Thread] = {}
         self._server = _Server(_Handler)
         self._server.page = self
@@ -56,62 +61,82 @@ class LivePage:
 
     def html(self) -> str:
         """The initial page."""
-        name, job = self._about["architecture"], self._about["job"]
-        article = Template(packaged("live.html")).substitute(name=escape(name), job=escape(job))
-        return framed(f"{name}: live", "", article)
+        return live_page(self._about["architecture"], self._about["job"])
 
     def _tell(self, report: Report) -> None:
         """Send a report to all pages."""
-        told = self._in_words(report.summary) if report.summary is not None else None
-        data = {
-            "run": msgspec.structs.replace(report.run, parts=()),
-            "told": told,
+        summary = report.summary
+        report = without_secrets(msgspec.structs.replace(report, summary=None))
+        run = report.run
+        status: dict[str, Any] = {
+            "now": run.duration,
+            "disturbances": run.disturbances,
+            "leaders": run.leaders,
+            "rate": run.rate,
             "command": report.command,
             "load": report.load,
             "speed": report.speed,
+            "pace": report.pace,
+            "ordered": report.ordered,
             "problem": report.problem,
-            "succeeded": report.succeeded,
-            "failed": report.failed,
-        }  # fmt: skip
-        event = b"data: " + msgspec.json.encode(without_secrets(data)) + b"\n\n"
-        if told is not None:
-            parts = b"event: parts\ndata: " + msgspec.json.encode(report.run.parts) + b"\n\n"
-            if not self._first:
-                self._send(parts)
-            self._first = parts + event
-        self._send(event)
+        }
+        rows = {
+            "messages": report.messages,
+            "operations": report.operations,
+            "changes": run.pictures.changes,
+            "totals": [(run.duration, report.succeeded, report.failed)],
+        }
+        with self._lock:
+            thinned = self._past.add(report)
+            if summary is not None:
+                status["told"] = without_secrets(self._in_words(self._past.with_events(summary)))
+            is_first = not self._latest
+            nodes = {"nodes": run.pictures.nodes, "parts": run.pictures.parts}
+            self._latest |= {**status, "parts": run.parts, "pictures": nodes}
+            self._send(_EVERYTHING if thinned or is_first else _event("report", status | rows))
 
-    def _in_words(self, run: Run) -> dict[str, Any] | None:
+    def _ending(self) -> None:
+        """Tell the pages at once that the load is over, because its recording takes a while."""
+        with self._lock:
+            self._latest["ending"] = True
+            self._send(_event("ending", {}))
+
+    def _in_words(self, run: Run) -> dict[str, Any]:
         """Sentences about the last operations, and all events so far."""
         o = run.operations
-        first = o.begin[0] if o.begin and o.begin[0] > _NEW else 0
-        old = [fault for fault in run.disturbances if fault.start < first]
-        run = msgspec.structs.replace(run, disturbances=tuple(f for f in run.disturbances if f not in old))
-        if not run.disturbances and any(fault.end is None or fault.end > first for fault in old):
-            return None  # current problems may be caused by a fault about which too little is known
-        told = tell(run, latest=True)
-        self._happened = [line for line in self._happened if line.at < first]
-        self._happened += told.happened if run.disturbances else []
+        known_since = o.begin[0] if o.begin and o.begin[0] > _NEW else 0
+        starts = sorted(fault.start for fault in run.disturbances)
+        if len(starts) > _MEASURED:
+            known_since = max(known_since, starts[-_MEASURED])
+        told = tell(run, latest=True, known_since=known_since)
+        older = [line for line in self._effects if (line.effect_of or 0) < known_since]
+        self._effects = older + [line for line in told.happened if line.effect_of is not None]
+        lines = told.happened if run.disturbances or run.pictures.changes else []
+        happened = sorted([*lines, *older], key=lambda line: line.at)
         headline = told.headline
         last = max((end for end, outcome in zip(o.end, o.outcome) if not outcome), default=0)
         if run.duration - last > _SILENT:
             why = ", ".join(band(i) for i in told.incidents if i.end is None)
             headline = f"No operation has succeeded for {seconds(run.duration - last)}{why and ': '}{why}."
-        happened = self._happened[-_LINES:]
         return {"headline": headline, "note": told.note, "happened": happened, **for_script(told)}
 
     def _send(self, event: bytes) -> None:
         for queue in list(self._pages):
-            with contextlib.suppress(Full):
-                queue.put_nowait(event)
+            if queue.qsize() >= _BEHIND:
+                _empty(queue)
+                queue.put(_EVERYTHING)
+            else:
+                queue.put(event)
 
     def close(self, recording: Recording | None) -> None:
         """Send the whole recording, if there is one, to the pages, and stop."""
         if recording is not None and self._pages:
-            html = msgspec.json.encode(page_of(recording))
-            for queue in list(self._pages):
-                queue.queue.clear()  # unsent reports are part of the recording
-            self._send(b"event: recording\ndata: " + html + b"\n\n")
+            event = _event("recording", page_of(recording))
+            with self._lock:
+                self._latest = {}  # unsent reports are part of the recording
+                for queue in list(self._pages):
+                    _empty(queue)
+                self._send(event)
         self._server.ended.set()
         for thread in list(self._pages.values()):
             thread.join(PATIENCE)
@@ -122,20 +147,46 @@ class LivePage:
 
     def stream(self, write: Callable[[bytes], Any]) -> None:
         """Send events until the run is over or the page is closed."""
-        queue: Queue[bytes] = Queue(_BEHIND)
+        queue: Queue[bytes] = Queue()
+        queue.put(_EVERYTHING)
         self._pages[queue] = threading.current_thread()
         try:
-            write(self._first)
             while True:
                 over = self._server.ended.is_set()
                 try:
-                    write(queue.get(timeout=0.0 if over else 0.2))
+                    write(queue.get(timeout=0.0 if over else 0.2) or self._everything(queue))
                 except Empty:
                     if over:
                         return
                     write(b":\n\n")  # fails if the page is gone
         finally:
             del self._pages[queue]
+
+    def _everything(self, queue: Queue[bytes]) -> bytes:
+        """An event with everything so far, which replaces those that wait in a page's queue."""
+        with self._lock:
+            if "parts" not in self._latest:
+                return b""
+            _empty(queue)
+            data = self._latest | self._past.rows()
+        return _event("everything", data)
+
+    def saved(self) -> bytes | None:
+        """The recording so far, as a file; None if the load has ended first."""
+        wanted = self.steering.recording()
+        while not self._latest.get("ending") and not self._server.ended.is_set():
+            with contextlib.suppress(TimeoutError):
+                return msgspec.json.encode(without_secrets(Recording((wanted.result(0.2),))))
+        return None
+
+
+def _event(name: str, data: object) -> bytes:
+    return f"event: {name}\ndata: ".encode() + msgspec.json.encode(data) + b"\n\n"
+
+
+def _empty(queue: Queue[bytes]) -> None:
+    with queue.mutex:
+        queue.queue.clear()
 
 
 class _Server(PrivateServer):
@@ -156,6 +207,11 @@ class _Handler(PrivateHandler):
         elif rest == "events":
             self._head(200, "text/event-stream")
             self.server.page.stream(self.wfile.write)
+        elif rest == "recording":
+            saved = self.server.page.saved()
+            self._answer(409 if saved is None else 200, saved or b"", "application/json")
+        elif rest == "reload.js":
+            self._answer(200, packaged("reload.js").encode(), "text/javascript")
         elif rest is not None:
             self._answer(404)
 

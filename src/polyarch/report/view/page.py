@@ -22,7 +22,8 @@ from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison, RunRecord
-from polyarch.report.view.telling import Happened, Incident, Told, amount_in_words, seconds, tell
+from polyarch.report.view.blame import Incident
+from polyarch.report.view.telling import Happened, Told, amount_in_words, seconds, tell
 
 
 def write_recording(recording: Recording, file: Path) -> Path:
@@ -52,6 +53,24 @@ def page_of(recording: Recording) -> str:
     packed = base64.b64encode(gzip.compress(data, 9, mtime=0)).decode()
     script = f'<script type="text/plain" id="recording">{packed}</script>'
     return framed(title, nav, "".join(articles), script)
+
+
+def live_page(name: str, job: str) -> str:
+    """The page of a run that is starting: that of an empty recording, with controls for the run."""
+    article = Template(packaged("article.html")).substitute(
+        number=0,
+        size="steered",
+        headline=f"{escape(name)} is starting.",
+        note=escape(f"{name}, {job}"),
+        steering=packaged("steering.html"),
+        still="",
+        happened="",
+        missing="",
+        audit="",
+        command="",
+        faults="",
+    )
+    return framed(f"{name}: live", "", article)
 
 
 def framed(title: str, nav: str, articles: str, data: str = "") -> str:
@@ -108,13 +127,13 @@ def _article(number: int, run: Run, told: Told) -> str:
         size="many" if len(run.parts) > 41 else "few",
         headline=escape(told.headline),
         note=escape(told.note),
+        steering="",
         still=_latencies(run, told),
         happened="".join(map(_line, told.happened)),
         missing=missing,
         audit=" and the whole audit" * bool(run.violated and run.violated.folded),
         command=escape(run.command),
         faults="" if replayed else 'data-takes-faults="1"',
-        hint="" if replayed else "Click a process or a connection above to add a fault.",
     )
 
 

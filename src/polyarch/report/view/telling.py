@@ -8,7 +8,6 @@ longer than the usual pauses.
 from __future__ import annotations
 
 import dataclasses
-import itertools
 import math
 from collections import Counter
 from collections.abc import Sequence
@@ -17,15 +16,17 @@ import msgspec
 
 from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run, Violated
 from polyarch.experiment.results.evidence import broken
-from polyarch.experiment.trial.aggregate import silence
+from polyarch.report.view.blame import Blame, Incident
 from polyarch.report.view.misreads import claim
+from polyarch.report.view.structure import chosen_changes, lines_of, repairs
 from polyarch.runtimes.faults.kinds import FAULTS, SECONDS
 
 _TOGETHER = 20_000
 """Faults that begin within this many microseconds are described together."""
 _BOTH_WAYS = 500_000
 """The same for two one-way faults of a link, because a busy machine may be slow."""
-_LINES = 14
+_FAULTS = 200
+"""The most faults that are listed."""
 _NEEDED = 5
 """Operations that are listed for a violation if the job names none."""
 _FOLLOWING = 24
@@ -40,7 +41,7 @@ _THINGS = {
 }  # fmt: skip
 _NOUNS = ("broker", "coordinator", "front", "index", "monitor", "resource", "server", "switch", "tracker")
 """Roles that take an article if they have a single process."""
-_VOTES = ("request_vote", "pre_vote", "election", "prepare")
+VOTES = ("request_vote", "pre_vote", "election", "prepare")
 """Messages by which a process becomes a candidate in an election."""
 _WHEN = {"crash": "died", "pause": "was paused", "partition": "was cut off", "skew": "had a wrong clock"}
 
@@ -53,23 +54,8 @@ class Happened:
     text: str
     tone: str = ""
     """``bad``, ``good`` or nothing."""
-
-
-@dataclasses.dataclass
-class Incident:
-    """Faults that began together."""
-
-    kind: str
-    who: tuple[int, ...]
-    to: tuple[int, ...]
-    start: int
-    end: int | None
-    amount: float
-    led: bool = False
-    """Whether the leader was affected."""
-    name: str = ""
-    """The affected processes, in words."""
-    both_ways: bool = False
+    effect_of: int | None = None
+    """For a line about operations, the beginning of the fault that affected them."""
 
 
 @dataclasses.dataclass
@@ -87,9 +73,10 @@ class Told:
     """An operation to highlight; -1: none."""
 
 
-def tell(run: Run, *, latest: bool = False) -> Told:
-    """Describe a recording, with a focus on the worst fault, or on the ``latest``."""
-    return _Teller(run, latest).told()
+def tell(run: Run, *, latest: bool = False, known_since: int = 0) -> Told:
+    """Describe a recording, with a focus on the worst fault, or on the ``latest``.  The effects of faults
+    before ``known_since`` are not told, because the run lacks their operations."""
+    return _Teller(run, latest, known_since).told()
 
 
 def process_names(run: Run) -> dict[str, str]:
@@ -118,25 +105,14 @@ def _count(number: int, thing: str) -> str:
 
 
 class _Teller:
-    def __init__(self, run: Run, latest: bool) -> None:
+    def __init__(self, run: Run, latest: bool, known_since: int = 0) -> None:
         self.run = run
         self.latest = latest
-        o = run.operations
-        self.took = [end - begin for begin, end in zip(o.begin, o.end)]
-        self.good = [i for i, outcome in enumerate(o.outcome) if outcome == 0]
-        self.bad = [i for i, outcome in enumerate(o.outcome) if outcome != 0]
+        self.known_since = known_since
         self.incidents = self._incidents()
-        self.happened: list[Happened] = []
-        first = min((i.start for i in self.incidents), default=run.duration)
-        calm = sorted(self.took[i] for i in self.good if o.end[i] < first)
-        usual = calm or sorted(self.took[i] for i in self.good) or [0]
-        self.median = usual[len(usual) // 2]
-        self.slow = max(5 * self.median, (calm[-1] if calm else 0) * 1.5)
-        """Duration that operations do not exceed without faults."""
-        self.ends = sorted(o.end[i] for i in self.good)
-        before = [end for end in self.ends if end < first]
-        self.pause = max((b - a for a, b in itertools.pairwise([0, *before])), default=0)
-        """The longest time without a success while there were no faults."""
+        self.blame = Blame(run, [incident for incident in self.incidents if incident.start >= known_since])
+        self.took = self.blame.took
+        self.happened: dict[tuple[int, str], Happened] = {}
 
     # -- who and what -----------------------------------------------------------------------------------
 
@@ -215,46 +191,11 @@ class _Teller:
         name = f"{self._title()}'s leader" if incident.led and len(incident.who) == 1 else incident.name
         return f"when {_clause(name, _WHEN[incident.kind])}"
 
-    # -- effects on operations ------------------------------------------------------------------
-
-    def _gap(self, incident: Incident) -> tuple[int, int] | None:
-        """The longest time after a fault began in which operations were due and none succeeded; None if it is
-        not unusually long."""
-        o, load_end = self.run.operations, self.run.duration
-        ends = [end for end in self.ends if end <= load_end]  # nobody asks after the load
-        found = silence(ends, zip(o.begin, o.end), incident.start, min(self._until(incident), load_end))
-        if found is None or found[1] - found[0] <= 2 * self.pause + self.median:
-            return None
-        return int(found[0]), int(found[1])
-
-    def _until(self, incident: Incident) -> int:
-        """The latest end of its effects: the beginning of the next fault, or the end of the load."""
-        later = [i.start for i in self.incidents if i.start > (incident.end or self.run.duration)]
-        return min([*later, max(self.run.duration, *self.ends[-1:], 0)])
-
-    def _hit(self, incident: Incident) -> list[int]:
-        """Operations that ended after it began, and started before its effects were over."""
-        o = self.run.operations
-        until = self.run.duration if incident.end is None else incident.end
-        return [
-            i
-            for i, end in enumerate(o.end)
-            if end > incident.start and o.begin[i] < until and o.client[i] >= 0
-        ]
-
-    def _worst(self) -> Incident | None:
-        def damage(incident: Incident) -> tuple[int, int]:
-            gap = self._gap(incident)
-            lost = sum(self.run.operations.outcome[i] != 0 for i in self._hit(incident))
-            return lost, gap[1] - gap[0] if gap else 0
-
-        return max(self.incidents[-1:] if self.latest else self.incidents, key=damage, default=None)
-
     # -- sentences --------------------------------------------------------------------------------------
 
     def told(self) -> Told:
         run = self.run
-        incident = self._worst()
+        incident = self.blame.worst(latest=self.latest)
         if run.violated is not None or any(check.broken for check in run.checks):
             headline = self._problem()
         elif not run.operations.begin:
@@ -265,16 +206,14 @@ class _Teller:
             headline = self._calm()
         begin, end, at, operation = self._look_at(incident)
         self._tell_happened()
-        lines = self.happened[: _LINES + len(run.violated.causes[-_NEEDED:] if run.violated else ())]
-        if run.violated is not None:  # the violation is the last line, however many there are
-            lines[-1] = self.happened[-1]
+        lines = sorted(self.happened.values(), key=lambda line: line.at)
         return Told(headline, self._note(), lines, self.incidents, begin, end, at, operation)
 
     def _consequence(self, incident: Incident) -> str:
         """The effects of a fault."""
-        run, hit, when = self.run, self._hit(incident), self._when(incident)
+        run, hit, when = self.run, self.blame.hit(incident), self._when(incident)
         lost = [i for i in hit if run.operations.outcome[i] != 0]
-        gap = self._gap(incident)
+        gap = self.blame.gap(incident)
         if hit and lost:
             every = len(lost) == len(hit)
             share = (
@@ -294,7 +233,7 @@ class _Teller:
         first = "Nothing was lost" if certain else "No operation failed"
         if gap:
             return f"{first} {when}, but no operation succeeded for {seconds(gap[1] - gap[0])}."
-        late = [i for i in hit if self.took[i] > self.slow]
+        late = [i for i in hit if self.took[i] > self.blame.slow]
         if late:
             longest = seconds(max(self.took[i] for i in late))
             return f"{first} {when}, but {_count(len(late), 'operation')} took up to {longest}."
@@ -303,8 +242,8 @@ class _Teller:
     def _slower(self, incident: Incident) -> str:
         """A comparison of the operations' durations before and after."""
         o = self.run.operations
-        before = sorted(self.took[i] for i in self.good if o.end[i] <= incident.start)
-        after = sorted(self.took[i] for i in self._hit(incident))
+        before = sorted(self.took[i] for i in self.blame.good if o.end[i] <= incident.start)
+        after = sorted(self.took[i] for i in self.blame.hit(incident))
         a, b = _median_between(before), _median_between(after)
         if a is None or b is None:
             return ""
@@ -320,8 +259,13 @@ class _Teller:
         o, count = self.run.operations, len(self.run.operations.begin)
         kinds = {self.run.names[name] for name in o.name}
         thing = kinds.pop() if len(kinds) == 1 else "operation"
-        if self.bad:
-            return f"{len(self.bad):,} of {_count(count, thing)} failed, although no fault was injected."
+        if self.known_since and count > 1:
+            share = f"{len(self.blame.bad):,} of the" if self.blame.bad else "The"
+            return f"{share} last {_count(count, thing)} {'failed' if self.blame.bad else 'succeeded'}."
+        if self.blame.bad:
+            return (
+                f"{len(self.blame.bad):,} of {_count(count, thing)} failed, although no fault was injected."
+            )
         costs = sorted(n for of, n in Counter(self.run.messages.operation).items() if of >= 0)
         if costs and costs[len(costs) // 2] >= 50:
             reached = len(self._reached(self._dearest()))
@@ -330,8 +274,10 @@ class _Teller:
             share = f"all {peers:,}" if reached == peers else f"{reached:,} of {peers:,}"
             cost = _count(costs[len(costs) // 2], "message")
             return f"One {thing} costs {cost} and reaches {share} {noun}."
-        every = f"The {thing} succeeded" if count == 1 else f"All {_count(count, thing)} succeeded"
-        return f"{every}; half of them took at most {seconds(self.median)}."
+        median = seconds(self.blame.median)
+        if count == 1:
+            return f"The operation succeeded after {median}."
+        return f"All {_count(count, thing)} succeeded; half of them took at most {median}."
 
     def _problem(self) -> str:
         """The violated promise, as a statement about the error."""
@@ -353,25 +299,29 @@ class _Teller:
         load = f"{run.rate:g} operations/s" if run.rate else _count(run.clients or 1, "client")
         place = "simulated" if run.runtime == "sim" else "on this machine"
         text = f"{run.architecture} ({system}), {run.job}, {load}, {place}, seed {run.seed}."
-        late = sum(self.took[i] > self.slow for i in self.good)
+        late = sum(self.took[i] > self.blame.slow for i in self.blame.good)
         count = len(run.operations.begin)
         if run.violated is not None:
             named = self._problem().startswith("Broken: ")
             promise = "" if named else f" Broken promise: {run.violated.promise}."
             return f"{text}{promise} {run.violated.limits}".strip()
-        if self.incidents and (late or self.bad):
-            parts = [f"{late:,} had to wait"] * bool(late) + [f"{len(self.bad):,} failed"] * bool(self.bad)
+        if self.incidents and (late or self.blame.bad):
+            parts = [f"{late:,} had to wait"] * bool(late) + [f"{len(self.blame.bad):,} failed"] * bool(
+                self.blame.bad
+            )
             text += f" Of {_count(count, 'operation')}, {' and '.join(parts)}."
         return text
 
     def _tell_happened(self) -> None:
         """The events in order of time."""
         run, o = self.run, self.run.operations
-        for incident in self.incidents[:6]:
+        listed = self.incidents[-_FAULTS:] if self.latest else self.incidents[:_FAULTS]
+        if omitted := len(self.incidents) - len(listed):
+            at = self.incidents[0 if self.latest else _FAULTS].start
+            self._add(at, f"{_count(omitted, 'more fault')} from here on, not listed")
+        for incident in listed:
             self._tell_fault(incident)
-        if len(self.incidents) > 6:
-            more = self.incidents[6]
-            self._add(more.start, f"{len(self.incidents) - 6:,} more faults follow")
+        self._tell_structure()
         violated = run.violated
         if violated is not None:
             for at, cause in violated.causes[-_NEEDED:]:
@@ -392,7 +342,16 @@ class _Teller:
             cost = f" and {_count(own, 'message')}" if own else ""
             self._add(o.begin[i], f"a client asks: {run.names[o.name[i]]}({run.texts[o.asked[i]]})")
             self._add(o.end[i], f"answered after {seconds(self.took[i])}{cost}")
-        self.happened.sort(key=lambda line: line.at)
+
+    def _tell_structure(self) -> None:
+        """The changes of the nodes' roles and links."""
+        changes, omitted = chosen_changes(self.run, latest=self.latest)
+        for at, text in lines_of(changes):
+            self._add(at, text)
+        if omitted:
+            at = self.run.duration if self.run.violated is None else self.run.violated.at
+            others = f"{_count(omitted, 'more change')} of links and roles, not listed"
+            self._add(at, f"{others}; select a node to see its own")
 
     def _tell_fault(self, incident: Incident) -> None:
         run, name = self.run, incident.name
@@ -413,21 +372,14 @@ class _Teller:
             senders, receivers = self._named(incident.who), self._named(incident.to)
             begins["partition"] = f"a one-way partition drops messages from {senders} to {receivers}"
         self._add(incident.start, begins[incident.kind], "bad")
-        until = self._until(incident)
+        until = self.blame.until(incident)
         leads = next((x for x in run.leaders if incident.start < x.at < until and x.who >= 0), None)
         if incident.led and leads is not None:
             self._tell_election(incident.start, leads.at)
-            self._add(leads.at, f"{run.parts[leads.who].name} leads")
-        gap = self._gap(incident)
-        lost = [i for i in self._hit(incident) if run.operations.outcome[i] != 0]
-        if lost:
-            failed = [run.operations.end[i] for i in lost]
-            codes = Counter(run.texts[run.operations.got[i]] for i in lost).most_common(2)
-            why = ", ".join(code for code, _ in codes)
-            last = f" until {max(failed) / 1e6:.2f} s" if len(lost) > 1 else ""
-            self._add(min(failed), f"{_count(len(lost), 'operation')} failed{last} ({why})", "bad")
-        if gap and gap[1] in self.ends and not any(run.operations.end[i] > gap[1] for i in lost):
-            self._add(gap[1], "operations succeed again", "good")
+            if not self._tells_new_role(leads.who, incident.start, until):
+                self._add(leads.at, f"{run.parts[leads.who].name} leads")
+        if incident.start >= self.known_since:
+            self._tell_effects(incident)
         if incident.end is not None:
             ends = {
                 "crash": f"{name} {'run' if many else 'runs'} again",
@@ -437,6 +389,29 @@ class _Teller:
                 "load": "the load returns to normal",
             }
             self._add(incident.end, ends.get(incident.kind, "the network is healed"))
+
+    def _tells_new_role(self, part: int, after: int, until: int) -> bool:
+        """Whether a node of a process tells its new role itself, in a line that is listed."""
+        pictures = self.run.pictures
+        changes, _ = chosen_changes(self.run, latest=self.latest)
+        return any(
+            pictures.parts[change.node] == part and after < change.at < until and " becomes " in change.says
+            for change in changes
+        )
+
+    def _tell_effects(self, incident: Incident) -> None:
+        run = self.run
+        gap = self.blame.gap(incident)
+        lost = [i for i in self.blame.hit(incident) if run.operations.outcome[i] != 0]
+        if lost:
+            failed = [run.operations.end[i] for i in lost]
+            codes = Counter(run.texts[run.operations.got[i]] for i in lost).most_common(2)
+            why = ", ".join(code for code, _ in codes)
+            last = f" until {max(failed) / 1e6:.2f} s" if len(lost) > 1 else ""
+            text = f"{_count(len(lost), 'operation')} failed{last} ({why})"
+            self._add(min(failed), text, "bad", incident.start)
+        if gap and gap[1] in self.blame.ends and not any(run.operations.end[i] > gap[1] for i in lost):
+            self._add(gap[1], "operations succeed again", "good", incident.start)
 
     def _is_one_way(self, incident: Incident) -> bool:
         """Whether no link in the other direction was cut at about the same time."""
@@ -450,7 +425,7 @@ class _Teller:
     def _tell_election(self, after: int, until: int) -> None:
         """The first candidate of an election."""
         m, run = self.run.messages, self.run
-        names = {number for number, name in enumerate(run.names) if name in _VOTES}
+        names = {number for number, name in enumerate(run.names) if name in VOTES}
         for i, sent in enumerate(m.sent):
             if (
                 after < sent <= until
@@ -468,10 +443,8 @@ class _Teller:
         one, other = self._named(incident.who), self._named(incident.to)
         return f" between {one} and {other}" if incident.both_ways else f" from {one} to {other}"
 
-    def _add(self, at: int, text: str, tone: str = "") -> None:
-        line = Happened(at, text, tone)
-        if line not in self.happened:
-            self.happened.append(line)
+    def _add(self, at: int, text: str, tone: str = "", effect_of: int | None = None) -> None:
+        self.happened.setdefault((at, text), Happened(at, text, tone, effect_of))
 
     # -- the moment to show first --------------------------------------------------------------------------
 
@@ -493,21 +466,25 @@ class _Teller:
         run, o = self.run, self.run.operations
         if run.violated is not None:
             return self._look_at_violation(run.violated)
+        mended = [change.at for change in repairs(run) if incident and change.at >= incident.start]
+        if incident is not None and mended and not incident.led:
+            return max(0, mended[0] - 10_000), mended[0] + 10_000, mended[0], -1
         if incident is not None and len(run.parts) <= 40:
-            gap = self._gap(incident)
+            gap = self.blame.gap(incident)
             leads = next((x.at for x in run.leaders if x.at > incident.start and x.who >= 0), None)
             if gap and leads is not None and incident.led and leads <= gap[1]:
                 return leads - 10_000, max(gap[1], leads) + 12_000, leads + 300, -1
             return self._look_at_failure(incident)
         if not o.begin:
             return 0, run.duration, 0, -1
-        hit = self._hit(incident) if incident is not None else []
+        hit = self.blame.hit(incident) if incident is not None else []
         recorded = {i for i in run.messages.operation if i >= 0}
         hit = [i for i in hit if i in recorded]
         chosen = max(hit, key=lambda i: self.took[i]) if hit else self._dearest()
         begin, end = o.begin[chosen], o.end[chosen]
         margin = max(100, (end - begin) // 20)
-        follow = chosen if len(run.parts) > 40 else -1
+        on_a_ring = any(change.picture.ring is not None for change in run.pictures.changes[:1])
+        follow = chosen if len(run.parts) > 40 or on_a_ring else -1
         return max(0, begin - margin), end + margin, (begin + end) // 2, follow
 
     def _look_at_violation(self, violated: Violated) -> tuple[int, int, int, int]:
@@ -549,7 +526,7 @@ class _Teller:
     def _look_at_failure(self, incident: Incident) -> tuple[int, int, int, int]:
         """The first operation that failed, or that ended after the fault began."""
         o, m = self.run.operations, self.run.messages
-        hit = self._hit(incident)
+        hit = self.blame.hit(incident)
         if not hit:
             return max(0, incident.start - 15_000), incident.start + 25_000, incident.start + 1000, -1
         first = min(hit, key=lambda i: (o.outcome[i] == 0, o.end[i]))

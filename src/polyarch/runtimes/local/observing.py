@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from polyarch.core import Failure, Request, Response, Task
+from polyarch.core.picture import Snapshot, has_picture, snapshot_of
 from polyarch.core.wire import ANSWER, FAILURE, ONEWAY, REQUEST
 
 T = TypeVar("T")
@@ -29,6 +30,10 @@ _MOST = 256 << 20
 """Maximum size of such a file in bytes."""
 _LONG = 600
 """Size in bytes above which only the name of a message is recorded."""
+_FEW = 4
+"""The most nodes of a process whose pictures are looked at after every event."""
+_LOOK_NS = 50_000_000
+"""Time between two looks at the pictures of more nodes."""
 _NAME = "polyarch-message"
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.msgpack.Decoder().decode
@@ -62,7 +67,7 @@ class _Respond:
 
 
 class Observer:
-    """Records the messages of a process, and the leader according to its nodes."""
+    """Records the messages of a process, its nodes' pictures, and the leader according to them."""
 
     def __init__(self, process: Any, *, led: bool) -> None:
         folder = process.folder / FOLDER
@@ -76,6 +81,8 @@ class Observer:
         self._written = 0
         self._led = led
         self._leader: Any = None
+        self._pictures: dict[str, Snapshot] = {}
+        self._next_look = 0
         self._numbers = 0
         self._frames: dict[tuple[Any, bool], int] = {}
         """Numbers of sent and received frames of each connection."""
@@ -130,8 +137,25 @@ class Observer:
             self._leader = leader
             self._note("leads", self._now(), *(leader or (0, "")))
 
+    def _note_pictures(self) -> None:
+        """Record the pictures that have changed."""
+        now = self._now()
+        if now < self._next_look:
+            return
+        envs = [env for env in self.process.envs.values() if has_picture(env.declared)]
+        few = len(envs) <= _FEW
+        self._next_look = now if few else now + _LOOK_NS
+        for env in envs:
+            if env.up and env.inbox is None:
+                picture = snapshot_of(env.node)
+                if picture != self._pictures.get(env.address):
+                    is_first = env.address not in self._pictures
+                    self._pictures[env.address] = picture
+                    self._note("picture", now, env.address, self.cause if few else "", is_first, picture)
+
     def flush(self) -> None:
         """Write the pending lines to the file."""
+        self._note_pictures()
         if self._lines:
             data = b"\n".join([*self._lines, b""])
             self._written += os.write(self._file, data)
@@ -145,6 +169,7 @@ class Observer:
         try:
             return function(*arguments)
         finally:
+            self._note_pictures()
             self.cause = before
 
     def keep_cause(self, function: Callable[..., T]) -> Callable[..., T]:

@@ -21,6 +21,7 @@ clients sent them there."""
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
@@ -36,7 +37,7 @@ from polyarch.catalogue.blocks.stores.replicas import (
 from polyarch.catalogue.blocks.stores.replicated_log import GroupMember, agreement_of
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.catalogue.blocks.stores.views import Monitor
-from polyarch.core import System, Verdict, oneway, parameter, rpc
+from polyarch.core import Picture, System, Verdict, oneway, parameter, rpc
 from polyarch.jobs.kv import Kv, Value
 
 
@@ -139,6 +140,13 @@ class Server(GroupMember):
             raise NotLeader(self.group.view.members[-1] if self.group.view.members else "")
         await self.group.confirm()
         return value
+
+    def picture(self) -> Picture:
+        member = super().picture()
+        role = {"primary": "head", "backup": "middle"}.get(member.role, member.role)
+        if self.is_tail:
+            role = "tail"
+        return dataclasses.replace(member, role=role, links={"successor": self.successor})
 
 
 class ChainClient(LeaderClient):

@@ -30,7 +30,20 @@ from polyarch.catalogue.blocks.stores.replicas import (
     until_it_answers,
 )
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
-from polyarch.core import Failure, Future, Record, System, Timeout, Verdict, answers, first, parameter, rpc
+from polyarch.core import (
+    Cells,
+    Failure,
+    Future,
+    Picture,
+    Record,
+    System,
+    Timeout,
+    Verdict,
+    answers,
+    first,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.kv import Kv, Value
 
 # -- messages --------------------------------------------------------------------------------------------
@@ -344,6 +357,18 @@ class Server(Replica):
     @rpc
     def status(self) -> Status:
         return Status(self.leads, self.promised.round, self.chosen, self.machine.digest())
+
+    def picture(self) -> Picture:
+        last = max(self.through, self.last if self.leads else 0)
+        slots = range(max(1, last - 15), last + 1)
+        rounds = [self.votes[slot].ballot.round if slot in self.votes else 0 for slot in slots]
+        return Picture(
+            role="leader" if self.leads else "acceptor",
+            because=f"a majority has promised to follow round {self.promised.round}" if self.leads else "",
+            links={"leader": None if self.promised.leader == self.address else self.promised.leader},
+            state={"round": self.promised.round, "chosen": self.chosen},
+            cells=Cells("log, by round", rounds, slots.start, self.chosen),
+        )
 
 
 class MultiPaxos(Guarded):

@@ -21,6 +21,7 @@ phases. ``multi_paxos.py`` adds a leader and one log."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
 from typing import Any
 
 from polyarch.catalogue.blocks.stores.replicas import (
@@ -34,8 +35,10 @@ from polyarch.catalogue.blocks.stores.replicas import (
 )
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.core import (
+    Cells,
     Failure,
     Future,
+    Picture,
     Record,
     Refused,
     System,
@@ -297,6 +300,15 @@ class Server(Replica):
     @rpc
     def status(self) -> Status:
         return Status(sum(self.versions.values()))
+
+    def picture(self) -> Picture:
+        latest = list(islice(reversed(self.votes.values()), 16))
+        rounds = [vote.accepted.round if vote.accepted else 0 for vote in reversed(latest)]
+        return Picture(
+            role="proposer" if self.proposing else "acceptor",
+            state={"round": self.newest_round, "decrees chosen": len(self.chosen)},
+            cells=Cells("latest decrees, by accepted round", rounds, len(self.votes) + 1 - len(rounds)),
+        )
 
 
 class Paxos(Guarded):

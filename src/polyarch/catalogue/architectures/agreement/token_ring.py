@@ -30,6 +30,7 @@ from polyarch.core import (
     Architecture,
     Broken,
     Failure,
+    Picture,
     Record,
     System,
     Unreachable,
@@ -183,6 +184,10 @@ class Station(Participant):
     def release(self) -> None:
         if len(self.ring) > 1:
             self.spawn(self.pass_on(self.token))
+
+    def picture(self) -> Picture:
+        place = self.ring.index(self.address)
+        return Picture(ring=place / len(self.ring), state={"in possession": self.token is not None})
 
 
 class TokenRing(Architecture):

@@ -36,6 +36,7 @@ from polyarch.core import (
     BadArguments,
     Failure,
     Future,
+    Picture,
     Record,
     Refused,
     System,
@@ -291,6 +292,15 @@ class Peer(Keeper):
     async def state(self) -> State:
         """Its current state."""
         return State(tuple([peer.address for peer in self.superpeers]), len(self.leaves), self.handled)
+
+    def picture(self) -> Picture:
+        return Picture(
+            group=f"cluster {self.cluster}",
+            role="superpeer" if self.me in self.superpeers else "leaf",
+            links={"superpeer": [peer for peer in self.superpeers if peer != self.me]},
+            knows={"other clusters": [address for known in self.elsewhere.values() for address in known]},
+            state={"registered peers": len(self.leaves)},
+        )
 
 
 class SuperpeersClient(PlacingClient):

@@ -12,8 +12,10 @@ it.
 
 from __future__ import annotations
 
+import dataclasses
+
 from polyarch.catalogue.blocks.stores.files import ORIGIN, PEER, FilesClient, Holder, Missing, NoSource
-from polyarch.core import Architecture, Bulk, Failure, Future, System, parameter, rpc
+from polyarch.core import Architecture, Bulk, Failure, Future, Picture, System, parameter, rpc
 from polyarch.jobs.files import Files
 
 
@@ -71,6 +73,10 @@ class TreeNode(Holder):
         """Wake the children that wait for a new piece."""
         arrived, self.arrival = self.arrival, self.future()
         arrived.set(None)
+
+    def picture(self) -> Picture:
+        parent = None if self.address == "origin-0" else self.above()[0]
+        return dataclasses.replace(super().picture(), links={"parent": parent})
 
 
 class Tree(Architecture):

@@ -46,6 +46,7 @@ from polyarch.core import (
     BadArguments,
     Broken,
     Failure,
+    Picture,
     Record,
     Refused,
     System,
@@ -384,6 +385,16 @@ class Chord(Joining):
     def links(self) -> int:
         everyone = (*self.successors, *self.fingers, self.predecessor or self.me, self.me)
         return len({n.id for n in everyone}) - 1
+
+    def picture(self) -> Picture:
+        size, before = 1 << self.bits, self.predecessor
+        return Picture(
+            ring=self.me.id / size,
+            owns=None if before is None else (before.id / size, self.me.id / size),
+            links={"successor": self.successors[0] if self.successors else None},
+            knows={"fingers": self.fingers, "predecessor": before},
+            state={"identifier": self.me.id, "successor list": ", ".join(n.address for n in self.successors)},
+        )
 
 
 class ChordPeer(StoringPeer, Chord):

@@ -25,6 +25,7 @@ peer without a live one in either view is isolated.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Collection, Sequence
 from itertools import islice
 from math import inf
@@ -44,6 +45,7 @@ from polyarch.catalogue.blocks.overlays.partial_views import (
 from polyarch.core import (
     Failure,
     Future,
+    Picture,
     Random,
     Refused,
     System,
@@ -336,6 +338,9 @@ class HyParView(ViewKeeper):
         """A message from a neighbour."""
         if self.receive(news):
             self.flood(news, sender)
+
+    def picture(self) -> Picture:
+        return dataclasses.replace(super().picture(), knows={"passive view": self.passive})
 
 
 class HyParViewOverlay(ViewsOverlay):

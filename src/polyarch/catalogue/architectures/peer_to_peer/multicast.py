@@ -22,6 +22,7 @@ and messages that a parent had not forwarded when it died arrive late: with the 
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Any, Literal
@@ -42,6 +43,7 @@ from polyarch.catalogue.blocks.overlays.overlay import Peer, messages_in, ring_o
 from polyarch.core import (
     Architecture,
     Failure,
+    Picture,
     Record,
     Refused,
     System,
@@ -276,9 +278,15 @@ class Member(BroadcastMember):
 class ChordMember(Chord, Member):
     """A member on Chord's ring."""
 
+    def picture(self) -> Picture:
+        return dataclasses.replace(super().picture(), links={"parent": self.parent})
+
 
 class PastryMember(Pastry, Member):
     """A member on Pastry's tables."""
+
+    def picture(self) -> Picture:
+        return dataclasses.replace(super().picture(), links={"parent": self.parent})
 
 
 TREE = {

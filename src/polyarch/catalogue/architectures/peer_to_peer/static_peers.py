@@ -27,7 +27,17 @@ from polyarch.catalogue.blocks.overlays.overlay import (
     figures,
     ring_of,
 )
-from polyarch.core import Architecture, BadArguments, Failure, Record, System, Verdict, parameter, rpc
+from polyarch.core import (
+    Architecture,
+    BadArguments,
+    Failure,
+    Picture,
+    Record,
+    System,
+    Verdict,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.lookup import Holder, Lookup, census_of, identifier
 
 
@@ -100,6 +110,9 @@ class StaticPeer(Participant):
 
     def links(self) -> int:
         return len(self.ring) - 1
+
+    def picture(self) -> Picture:
+        return Picture(ring=self.me.id / (1 << self.bits), state={"identifier": self.me.id})
 
 
 class StaticClient(OverlayClient):

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from polyarch.core import Node, Record, Timeout, rpc, settle
+from polyarch.core import Node, Picture, Record, Timeout, rpc, settle
 from polyarch.core.control import Strike
 from polyarch.jobs.election import Electorate, Views
 
@@ -83,6 +83,11 @@ class Participant(Node):
         """Its counts so far."""
         its = self.leader
         return ElectionStats(its.led, its.followed, tuple(its.without), self.sent, tuple(its.changes))
+
+    def picture(self) -> Picture:
+        if self.leader.address == self.address:
+            return Picture(role="leader", links={"leader": None})
+        return Picture(role="follower", links={"leader": self.leader.address})
 
 
 class Leader:

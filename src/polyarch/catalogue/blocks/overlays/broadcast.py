@@ -26,7 +26,7 @@ from zlib import crc32
 
 from polyarch.catalogue.blocks.overlays.asking import answers, survey
 from polyarch.catalogue.blocks.overlays.overlay import AT_ONCE, NotAMember
-from polyarch.core import Failure, Node, Record, Timeout, Unreachable, rpc
+from polyarch.core import Failure, Node, Picture, Record, Timeout, Unreachable, rpc
 from polyarch.jobs.broadcast import Account, Broadcaster, Delivery, Members, members_of
 
 SPREAD = {
@@ -120,6 +120,9 @@ class BroadcastMember(Node):
         """The messages that it has delivered and sent."""
         life = await self.lives()
         return Account(self.address, life, self.since, tuple(self.log), self.copies, self.sent)
+
+    def picture(self) -> Picture:
+        return Picture(state={"messages": len(self.store)})
 
 
 class BroadcastClient(Broadcaster):

@@ -4,6 +4,7 @@ This module contains joining, and metrics of all views together."""
 from __future__ import annotations
 
 import abc
+import dataclasses
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from math import inf
 from statistics import pstdev
@@ -15,7 +16,7 @@ from polyarch.catalogue.blocks.overlays.casualties import LOSING, peers_lost
 from polyarch.catalogue.blocks.overlays.forming import formed, until_joined
 from polyarch.catalogue.blocks.overlays.graphs import clustering, components
 from polyarch.catalogue.blocks.overlays.overlay import messages_in, place_in
-from polyarch.core import Architecture, Failure, Verdict, parameter, rpc
+from polyarch.core import Architecture, Failure, Picture, Verdict, parameter, rpc
 from polyarch.core.retry import backoff
 from polyarch.jobs.broadcast import Broadcast, members_of
 
@@ -72,6 +73,9 @@ class ViewKeeper(BroadcastMember):
     @abc.abstractmethod
     async def leave(self) -> None:
         """Notify the peers that need to know it, and forget all neighbours."""
+
+    def picture(self) -> Picture:
+        return dataclasses.replace(super().picture(), links={"neighbour": self.neighbours()})
 
 
 async def enter(peer: ViewKeeper) -> None:

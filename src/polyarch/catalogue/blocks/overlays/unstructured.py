@@ -32,6 +32,7 @@ from polyarch.catalogue.blocks.overlays.graphs import (
 )
 from polyarch.catalogue.blocks.overlays.lost import remember, try_lost_one
 from polyarch.catalogue.blocks.overlays.overlay import TALLY, NotAMember, Participant, figures
+from polyarch.core import Picture
 from polyarch.core.errors import BadArguments, Failure, Refused, Timeout
 from polyarch.core.messages import oneway, rpc
 from polyarch.core.parameters import parameter
@@ -422,6 +423,9 @@ class Unstructured(Participant):
     async def counts(self) -> Counts:
         """What it has done."""
         return Counts(self.searches, self.found, self.handled, self.asked, self.repeated)
+
+    def picture(self) -> Picture:
+        return Picture(links={"neighbour": self.neighbours}, state={"searches begun": self.searches})
 
 
 class UnstructuredOverlay(Architecture):

@@ -11,7 +11,20 @@ from collections.abc import Callable
 from typing import Any
 
 from polyarch.catalogue.blocks.overlays.asking import answers
-from polyarch.core import Bulk, Failure, Future, Node, Refused, Task, Timeout, gather, rpc, settle
+from polyarch.core import (
+    Bulk,
+    Cells,
+    Failure,
+    Future,
+    Node,
+    Picture,
+    Refused,
+    Task,
+    Timeout,
+    gather,
+    rpc,
+    settle,
+)
 from polyarch.jobs.files import Copies, Copy, Distributor, File, whole
 
 ORIGIN: dict[str, Any] = {"up": 10e6, "down": 10e6}
@@ -155,6 +168,15 @@ class Holder(Node):
         copy = await self.account()
         replaced = self.pieces is not None and self.pieces.file.number != file
         return Copy(copy.address, None, "", copy.downloaded, copy.uploaded) if replaced else copy
+
+    def picture(self) -> Picture:
+        if self.pieces is None:
+            return Picture()
+        count, held = self.pieces.file.pieces, self.pieces.data
+        step = -(-count // 128)
+        name = "pieces" if step == 1 else f"one piece in {step}"
+        cells = Cells(name, [piece in held for piece in range(0, count, step)])
+        return Picture(state={"pieces": f"{len(held)} of {count}"}, cells=cells)
 
 
 async def forged_copies(x: Any, nodes: int) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from typing import Any
 
 from polyarch.catalogue.blocks.stores.replicas import Command, NotLeader, Replica, Result, StateMachine
 from polyarch.catalogue.blocks.stores.views import PATIENCE, Group, Monitor, Safeguards
-from polyarch.core import Failure, Future, Record, Timeout, Verdict, answers, rpc
+from polyarch.core import Cells, Failure, Future, Picture, Record, Timeout, Verdict, answers, rpc
 
 
 class Entry(Record, array_like=True):
@@ -90,6 +90,19 @@ class GroupMember(Replica):
     def progress(self) -> Progress:
         view, log = self.group.view, self.log
         return Progress(view.epoch, view.members, log.last, log.committed, log.machine.digest())
+
+    def picture(self) -> Picture:
+        view, log = self.group.view, self.log
+        role = "primary" if self.group.is_primary else "backup"
+        first = max(1, log.last - 15)
+        return Picture(
+            role=role if self.address in view.members else "spare",
+            links={"follower": list(self.followers())},
+            state={"epoch": view.epoch, "committed": log.committed},
+            cells=Cells(
+                "log, by epoch", [entry.epoch for entry in log.entries[first:]], first, log.committed
+            ),
+        )
 
 
 class ReplicatedLog:

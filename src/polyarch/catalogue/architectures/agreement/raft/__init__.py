@@ -18,16 +18,31 @@ from typing import Any, Literal
 from polyarch.catalogue.architectures.agreement.raft.invariants import Invariants
 from polyarch.catalogue.architectures.agreement.raft.membership import Membership
 from polyarch.catalogue.architectures.agreement.raft.safeguards import Safeguards
-from polyarch.catalogue.architectures.agreement.raft.server import LEADER, Status
+from polyarch.catalogue.architectures.agreement.raft.server import CANDIDATE, LEADER, Status
 from polyarch.catalogue.architectures.agreement.raft.snapshots import Snapshots
 from polyarch.catalogue.blocks.stores.replicas import LeaderClient, until_it_answers
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
-from polyarch.core import System, Verdict, answers, parameter, settle
+from polyarch.core import Cells, Picture, System, Verdict, answers, parameter, settle
 from polyarch.jobs.kv import Kv
 
 
 class Raft(Snapshots, Membership):
     """One server."""
+
+    def picture(self) -> Picture:
+        terms = [entry.term for entry in self.log.entries[-16:]]
+        voters = ", ".join(self.granted) + " and itself" if self.granted else "itself"
+        reasons = {
+            CANDIDATE: "its election timeout has passed without word from a leader",
+            LEADER: f"it has the votes of {voters} in term {self.current_term}",
+        }
+        return Picture(
+            role=self.role,
+            because=reasons.get(self.role, ""),
+            links={"leader": None if self.role == LEADER else self.leader},
+            state={"term": self.current_term, "voted for": self.voted_for, "committed": self.commit_index},
+            cells=Cells("log, by term", terms, self.log.last_index + 1 - len(terms), self.commit_index),
+        )
 
 
 class RaftStore(Guarded):

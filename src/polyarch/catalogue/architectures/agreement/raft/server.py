@@ -119,6 +119,7 @@ class Server(Replica):
         self.commit_index = self.last_applied = 0
         self.restore(self.log.snapshot)
         self.role = FOLLOWER
+        self.granted: list[str] = []  # the servers that voted for it in its last election
         self.leader: str | None = None
         # When it last heard from a leader: perhaps just before a crash, so a lease may still be valid.
         self.heard = self.now if self.read_by == "lease" else float("-inf")
@@ -364,12 +365,14 @@ class Server(Replica):
         """Whether a majority votes for this server."""
         log, members = self.log, self.log.members
         last_index, last_term = log.last_index, log.last_term
+        self.granted = granted = []
 
         async def ask(peer: str) -> None:
             vote = await self.at(peer).request_vote(term, self.address, last_index, last_term, pre)
             self.update_term(vote.term)
             if not vote.granted:
                 raise Refused("no vote")
+            granted.append(peer)
 
         votes = self.majority(members, self.safeguards.majority_elects) - (self.address in members)
         try:

@@ -51,6 +51,7 @@ from polyarch.core import (
     Failure,
     Future,
     Http,
+    Picture,
     Record,
     Request,
     Response,
@@ -340,6 +341,19 @@ class Edge(Http):
             self.copies.evicted, self.stampede,
         )  # fmt: skip
 
+    def picture(self) -> Picture:
+        role, _, number = self.address.rpartition("-")
+        usual = STANDS[int(number) % len(STANDS)] if role == "edge" else HOME["regions"][0]
+        return Picture(
+            group=self.region_of(self.address) or usual,
+            links={"source": self.parent or self.origin},
+            state={
+                "hits": f"{self.hits} of {self.requests}",
+                "copies": len(self.copies),
+                "fetches": self.fetches,
+            },
+        )
+
 
 _CONDITIONS = ("if-none-match", "if-modified-since", "range")
 """Headers about a client's own copy, which are not forwarded."""
@@ -366,6 +380,10 @@ class Publisher(Origin):
         """Notify the caches; one that misses the message keeps its copy until it expires."""
         for group in self.caches:
             await settle(*(self.at(cache, Edge, timeout=1.0).purge(path) for cache in group))
+
+    def picture(self) -> Picture:
+        region = self.region_of(self.address) or HOME["regions"][0]
+        return Picture(group=region, state={"requests": self.requests})
 
 
 # -- which edge ---------------------------------------------------------------------------------------------

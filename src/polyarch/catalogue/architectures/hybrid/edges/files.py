@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from polyarch.catalogue.blocks.stores.files import ORIGIN, PEER, FilesClient, Holder, Missing, NoSource
 from polyarch.catalogue.blocks.web.store import Store
-from polyarch.core import Architecture, Bulk, Failure, Future, Node, System, gather, parameter, rpc
+from polyarch.core import Architecture, Bulk, Failure, Future, Node, Picture, System, gather, parameter, rpc
 from polyarch.core.regions import nearest
 from polyarch.jobs.files import Files
 
@@ -43,6 +43,9 @@ class FileEdge(Node):
             raise
         finally:
             del self.fetching[key]
+
+    def picture(self) -> Picture:
+        return Picture(group=self.region_of(self.address), state={"pieces": len(self.kept)})
 
 
 class FileReader(Holder):

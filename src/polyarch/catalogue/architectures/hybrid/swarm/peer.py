@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from hashlib import sha1
 from typing import Any, cast
 
@@ -26,6 +27,7 @@ from polyarch.core import (
     Failure,
     Framed,
     Future,
+    Picture,
     Refused,
     Timeout,
     oneway,
@@ -445,6 +447,13 @@ class SwarmPeer(Holder, Framed):
     def gone(self, peer: str) -> None:
         """A neighbour has left."""
         self.forget(peer)
+
+    def picture(self) -> Picture:
+        unchoked = [name for name, neighbour in self.known.items() if neighbour.served]
+        choked = [name for name, neighbour in self.known.items() if not neighbour.served]
+        return dataclasses.replace(
+            super().picture(), links={"unchoked neighbour": unchoked}, knows={"choked neighbours": choked}
+        )
 
 
 class StockClient(SwarmPeer):

@@ -37,7 +37,9 @@ from polyarch.catalogue.blocks.overlays.storing import Kept, StoringPeer
 from polyarch.core import (
     Architecture,
     BadArguments,
+    Cells,
     Failure,
+    Picture,
     Record,
     Refused,
     System,
@@ -366,6 +368,18 @@ class Kademlia(Joining):
     async def contacts(self) -> tuple[Peer, ...]:
         """All contacts in this node's buckets that are not in doubt."""
         return tuple(self.buckets.certain())
+
+    def picture(self) -> Picture:
+        """Bucket i has the contacts whose identifiers share exactly i leading bits with this node's."""
+        buckets = [self.buckets[prefix] for prefix in range(self.buckets.depth)]
+        nearest = next((bucket for bucket in reversed(buckets) if bucket), [])
+        return Picture(
+            ring=self.me.id / (1 << self.bits),
+            links={"closest contact": min(nearest, key=lambda peer: peer.id ^ self.me.id, default=None)},
+            knows={f"bucket {i}": sorted(bucket) for i, bucket in enumerate(buckets) if bucket},
+            state={"identifier begins with": f"{self.me.id:0{self.bits}b}"[:12]},
+            cells=Cells("contacts in each bucket", [len(bucket) for bucket in buckets]),
+        )
 
 
 class KademliaPeer(StoringPeer, Kademlia):

@@ -47,6 +47,7 @@ from polyarch.core import (
     BadArguments,
     Failure,
     Future,
+    Picture,
     Record,
     Refused,
     System,
@@ -470,6 +471,15 @@ class Pastry(Joining):
 
     def links(self) -> int:
         return len(self.known())
+
+    def picture(self) -> Picture:
+        return Picture(
+            ring=self.me.id / (1 << self.bits),
+            owns=self.leaves.arc(),
+            links={"successor": self.leaves.next_up()},
+            knows={"leaf set": self.leaves, **{f"row {i}": row for i, row in enumerate(self.table.rows)}},
+            state={"identifier": self.me.id},
+        )
 
 
 class PastryPeer(StoringPeer, Pastry):

@@ -172,6 +172,14 @@ class LeafSet(Generic[P]):
         down, up = self.sides
         return up[0] if up else down[-1] if down else None
 
+    def arc(self) -> tuple[float, float] | None:
+        """The part of the ring that is nearer to this node than to any leaf, in fractions of the ring."""
+        size = 1 << self.bits
+        ahead = [(leaf.id - self.me.id) % size for leaf in self]
+        if not ahead:
+            return None
+        return (self.me.id - (size - max(ahead)) / 2) / size, (self.me.id + min(ahead) / 2) / size
+
 
 class RoutingTable(Generic[P]):
     """For each prefix of a node's identifier, one node for each digit that may come next: the nearest of

@@ -38,6 +38,7 @@ from polyarch.catalogue.blocks.overlays.cycles import in_cycles
 from polyarch.core import (
     Architecture,
     Failure,
+    Picture,
     Record,
     Refused,
     System,
@@ -350,6 +351,10 @@ class Swim(FailureDetector):
         if self.left:
             raise Left(self.address)
         return {self.address: self.life, **{other: self.states[other].life for other in self.order}}
+
+    def picture(self) -> Picture:
+        suspects = [address for address in self.order if self.states[address].status != "alive"]
+        return Picture(links={"suspect": suspects}, state={"members": 1 + len(self.order)})
 
 
 class SwimGroup(Architecture):

@@ -1,0 +1,182 @@
+"""The pictures of a run's nodes over time, and the sentences that tell their changes of structure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from polyarch.core import System
+from polyarch.core.picture import Snapshot, has_picture
+from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Change, Pictures, Sent, in_words
+
+MOST_CHANGES = 20_000
+"""Approximate number of changes in a recording."""
+_MOST_NODES = 10_000
+"""Larger systems are recorded without pictures."""
+_NAMED = 3
+"""The most nodes that a sentence lists by name."""
+
+
+class PictureLog:
+    """Collects the changes of the nodes' pictures.  Times are nanoseconds of the session."""
+
+    def __init__(self, system: System, begin: int) -> None:
+        """``begin``: changes until then make up the first picture, and are no events."""
+        self.addresses = pictured(system)
+        self.numbers = {address: number for number, address in enumerate(self.addresses)}
+        self._begin = begin
+        self._latest: dict[str, Snapshot] = {}
+        self._first: dict[int, Change] = {}
+        self._changes: list[Change] = []
+        self._unreported: list[Change] | None = None
+        self._events = 0
+        self._failures: dict[str, dict[str, Sent]] = {}
+        """For each node since its last event: the latest failure of its calls on each other node."""
+
+    def differs(self, address: str, picture: Snapshot) -> bool:
+        """Whether a node's picture has changed."""
+        return picture != self._latest.get(address)
+
+    def note_failure(self, message: Sent) -> None:
+        """Remember a failed call, in case its caller drops the link to that node."""
+        if message.target in self.numbers:
+            self._failures.setdefault(message.target, {})[message.sender] = message
+
+    def note_restart(self, address: str) -> None:
+        """Make a node's next picture begin from nothing, because a crash has erased its links."""
+        if address in self._latest:
+            self._latest[address] = Snapshot()
+
+    def _reason(self, address: str, before: Snapshot, after: Snapshot) -> Sent | None:
+        """The failed call that explains why a link is gone.  A node that asks several others acts on the last
+        answer, which may have nothing to do with it."""
+        failures = self._failures.pop(address, {})
+        kept = _linked(after)
+        gone = (other for other in _linked(before) if other not in kept)
+        return next((failures[other] for other in gone if other in failures), None)
+
+    def add(self, at: int, address: str, picture: Snapshot, cause: Sent | None) -> None:
+        """Note a node's new picture.  ``cause``: the message that the node was handling."""
+        before = self._latest.get(address)
+        self._latest[address] = picture
+        says = ""
+        if before is not None and at > self._begin:
+            if before.links != picture.links:
+                cause = self._reason(address, before, picture) or cause
+            says = sentence(address, before, picture, cause)
+        change = Change(at, self.numbers[address], picture, says)
+        self._events += bool(says)
+        if at <= self._begin:
+            self._first[change.node] = change
+        else:
+            self._changes.append(change)
+        if self._unreported is not None:
+            self._unreported.append(change)
+        if len(self._changes) > 3 * MOST_CHANGES:
+            self._changes = thinned_changes(self._changes, MOST_CHANGES)
+
+    def whole(self) -> Pictures:
+        """All changes so far."""
+        changes = (*self._first.values(), *thinned_changes(self._changes, MOST_CHANGES))
+        return Pictures(self.addresses, changes=changes, events=self._events)
+
+    def news(self, most: int) -> Pictures:
+        """Approximately the ``most`` important changes since the last call."""
+        unreported = self._unreported
+        self._unreported = []
+        if unreported is None:
+            return self.whole()
+        return Pictures(self.addresses, changes=tuple(thinned_changes(unreported, most)), events=self._events)
+
+
+def pictured(system: System) -> tuple[str, ...]:
+    """The addresses of the nodes that declare a picture."""
+    roles = [role for role in system.roles.values() if role.component is None]
+    nodes = [node for role in roles for node in role.nodes if has_picture(node)]
+    addresses = tuple(address for node in nodes for address in system.addresses(node))
+    return addresses if len(addresses) <= _MOST_NODES else ()
+
+
+def thinned_changes(changes: Sequence[Change], most: int) -> list[Change]:
+    """Reduce the changes to approximately ``most``, in the order of time.  Each node keeps its first and its
+    last picture, and one in each interval between them.  Events are kept unless they alone are too many."""
+    kept = sorted(changes, key=lambda change: change.at)
+    if len(kept) <= most:
+        return kept
+    spare_events = sum(bool(change.says) for change in kept) <= most // 2
+    span = kept[-1].at - kept[0].at
+    interval = max(1, span // most)
+    while len(kept) > most and interval <= 2 * span:
+        first = {change.node: change for change in reversed(kept)}
+        last = {(change.node, change.at // interval): change for change in kept}
+        kept = [
+            change
+            for change in kept
+            if change is first[change.node]
+            or change is last[change.node, change.at // interval]
+            or (spare_events and change.says)
+        ]
+        interval *= 2
+    return kept
+
+
+def _linked(picture: Snapshot) -> list[str]:
+    return [address for to in picture.links.values() for address in ([to] if isinstance(to, str) else to)]
+
+
+def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None) -> str:
+    """The change of a node's role and links with its cause; empty if neither has changed."""
+    if after.role == before.role and after.links == before.links:
+        return ""
+    new_role = bool(after.role) and after.role != before.role
+    clauses = [f"becomes {after.role}"] if new_role else []
+    if before.role and not after.role:
+        clauses.append(f"stops being {before.role}")
+    for name in {**before.links, **after.links}:
+        clauses += _relinked(name, before.links.get(name, ""), after.links.get(name, ""))
+    if not clauses:
+        return ""
+    why = f"because {after.because}" if new_role and after.because else _cause(address, cause)
+    text = f"{address} {' and '.join(clauses)}"
+    return f"{text}, {why}" if why else text
+
+
+def _relinked(name: str, before: str | tuple[str, ...], after: str | tuple[str, ...]) -> Iterator[str]:
+    """The changes of one kind of link, each as the predicate of a sentence."""
+    if isinstance(before, str) and isinstance(after, str):
+        if after and before and after != before:
+            yield f"takes {after} as its {name} instead of {before}"
+        elif after and not before:
+            yield f"takes {after} as its {name}"
+        elif before and not after:
+            yield f"drops its {name} {before}"
+        return
+    old = dict.fromkeys([before] if isinstance(before, str) else before)
+    new = dict.fromkeys([after] if isinstance(after, str) else after)
+    if dropped := [address for address in old if address and address not in new]:
+        yield f"drops {_links(name, dropped)}"
+    if added := [address for address in new if address and address not in old]:
+        yield f"adds {_links(name, added)}"
+
+
+def _links(name: str, addresses: Sequence[str]) -> str:
+    if len(addresses) == 1:
+        return f"the {name} {addresses[0]}"
+    if len(addresses) > _NAMED:
+        return f"{len(addresses):,} {name}s"
+    return f"the {name}s {', '.join(addresses[:-1])} and {addresses[-1]}"
+
+
+def _cause(address: str, message: Sent | None) -> str:
+    """The message that led to a node's change, as the end of a sentence."""
+    if message is None:
+        return ""
+    if message.sender == address and message.kind == CALL:
+        return f"after its call of {message.method}() on {message.target} timed out"
+    if message.target != address:
+        return ""
+    if message.kind == FAILURE:
+        code = in_words(FAILURE, message.value)
+        return f"after its call of {message.method}() on {message.sender} failed ({code})"
+    if message.kind == ANSWER:
+        return f"after {message.sender} answered {message.method}()"
+    return f"on receiving {message.method}() from {message.sender}"

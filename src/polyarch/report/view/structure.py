@@ -1,0 +1,67 @@
+"""Chooses the changes of roles and links that a page lists among its events."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Iterator
+
+from polyarch.experiment.recording.format import Change, Run
+
+_FEW = 60
+"""The most changes that are all listed."""
+_MOST = 200
+_TOGETHER = 5000
+"""Microseconds within which equal changes of several nodes share a line."""
+
+
+def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
+    """The changes to list, and the number of the others.  Some overlays change all the time: then those are
+    listed that concern a dead, paused or isolated node, or else the first few.  ``latest``: the last few."""
+    events = _events(run)
+    unrecorded = max(0, run.pictures.events - sum(bool(change.says) for change in run.pictures.changes))
+    chosen = events
+    if len(events) > _FEW:
+        chosen = repairs(run)
+        most = _MOST if chosen else _FEW // 4
+        chosen = (chosen or events)[slice(-most, None) if latest else slice(most)]
+    return chosen, len(events) - len(chosen) + unrecorded
+
+
+def lines_of(changes: list[Change]) -> Iterator[tuple[int, str]]:
+    """The time and the text of each line.  Nodes that do the same, one right after another, share one."""
+    names: list[str] = []
+    for change, following in itertools.zip_longest(changes, changes[1:]):
+        name, _, predicate = change.says.partition(" ")
+        names.append(name)
+        soon = following is not None and following.at - change.at <= _TOGETHER
+        if soon and following.says.partition(" ")[2] == predicate:
+            continue
+        subject = f"each of {', '.join(names[:-1])} and {name}" if names[1:] else name
+        yield change.at, f"{subject} {predicate}"
+        names = []
+
+
+def repairs(run: Run) -> list[Change]:
+    """The changes whose sentence names a node that a fault has struck before, in the order of time."""
+    first_fault: dict[int, int] = {}
+    for fault in sorted(run.disturbances, key=lambda fault: fault.start):
+        if fault.kind in ("crash", "pause", "partition"):
+            for part in min(fault.who, fault.to or fault.who, key=len):
+                first_fault.setdefault(part, fault.start)
+    pictures = run.pictures
+    struck = {
+        node: first_fault[part] for node, part in zip(pictures.nodes, pictures.parts) if part in first_fault
+    }
+    return [
+        change
+        for change in _events(run)
+        if any(struck[word] <= change.at for word in re.findall(r"[^\s,]+", change.says) if word in struck)
+    ]
+
+
+def _events(run: Run) -> list[Change]:
+    """The changes of structure until the end of the load, or until a violation."""
+    until = run.duration if run.violated is None else run.violated.at
+    events = (change for change in run.pictures.changes if change.says and change.at <= until)
+    return sorted(events, key=lambda change: change.at)
