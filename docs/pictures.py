@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import re
 import shutil
@@ -53,6 +54,7 @@ def main() -> None:
         recorded(
             page, checks.recording(str(GONE.relative_to(DOCS.parent)), search.load(GONE), {}), "write-is-gone"
         )
+        mending(browser, Path(folder))
         live(page)
         report = pa.choose(Path("examples/tickets.yaml")).report(Path(folder, "choice"))
         page.goto(report.as_uri())
@@ -80,6 +82,28 @@ def recorded(page: Any, recording: Recording, name: str) -> None:
         take(page, name)
 
 
+def mending(browser: Any, folder: Path) -> None:
+    """A ring just after one of its peers has died, beside the same ring when it has mended."""
+    file = folder / "chord.json"
+    pa.run("chord", "lookup", seed=1, duration=3.0, rate=10.0, faults="crash:peer-3@1", record=file)
+    recording = load_recording(file)
+    repair = next(change for change in recording.runs[0].pictures.changes if "instead of" in change.says)
+    page = browser.new_page(viewport={"width": 440, "height": 900})
+    address = write_recording(recording, folder / "chord.html").as_uri()
+    figures = ""
+    for at, caption in (1_001_000, "peer-3 is killed."), (2_500_000, f"{repair.says.partition(',')[0]}."):
+        page.goto("about:blank")
+        page.goto(f"{address}#from={at - 1000}&to={at + 1000}&at={at}")
+        page.wait_for_function("document.querySelector('.clock')?.textContent")
+        image = base64.b64encode(page.locator("canvas.system").screenshot()).decode()
+        figures += f'<td><img src="data:image/png;base64,{image}"><br>{caption}'
+    page.set_viewport_size({"width": 900, "height": 500})
+    page.goto("about:blank")
+    page.set_content(f'<table cellpadding=10 style="font: 14px system-ui; text-align: center"><tr>{figures}')
+    page.locator("table").screenshot(path=DOCS / "images/view-mending.png")
+    page.close()
+
+
 def live(page: Any) -> None:
     """The page of a run that goes on, some time after the leader was killed on it."""
     command = [sys.executable, "-m", "polyarch", "run", "raft", "kv", "--view"]
@@ -92,8 +116,9 @@ def live(page: Any) -> None:
         page.wait_for_timeout(2000)
         page.get_by_role("button", name="Pause").click()
         page.get_by_role("button", name="Resume").wait_for()
-        x, y = page.evaluate("polyarch.system.centre(polyarch.model.leader(polyarch.now))")
+        x, y = page.evaluate("polyarch.now.system.centre(polyarch.now.model.leader(polyarch.now.view.at))")
         page.locator("canvas.system").click(position={"x": x, "y": y})
+        page.get_by_role("button", name="Kill").click()
         page.get_by_role("button", name="Resume").click()
         page.get_by_text("operations succeed again").wait_for()
         page.wait_for_timeout(1500)

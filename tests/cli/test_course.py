@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import base64
+import gzip
 import io
+import json
 import re
 import shlex
 from pathlib import Path
@@ -162,6 +165,18 @@ def test_a_lesson_in_a_browser_hides_its_run_until_the_prediction(polyarch: Any,
     asked, hidden = (tmp_path / "lesson-1.html").read_text().split("<section hidden>")
     assert ("Your prediction" in asked, "Measured" in asked, "Measured: " in hidden) == (True, False, True)
     assert (tmp_path / re.findall('<iframe src="(.*?)"', hidden)[0]).exists()
+
+
+@pytest.mark.parametrize("number", [10, 11])
+def test_the_lessons_on_overlays_and_hybrids_open_their_picture(polyarch, tmp_path, monkeypatch, number):
+    opened = []
+    monkeypatch.setattr("polyarch.cli.lesson.show_page", opened.append)
+    monkeypatch.setattr("sys.stdin", io.StringIO("4\n"))
+    assert polyarch("lesson", number)[0] == 0
+    (page,) = opened
+    packed = re.search(r'id="recording">([^<]+)<', (tmp_path / page).read_text())[1]
+    (run,) = json.loads(gzip.decompress(base64.b64decode(packed)))["recording"]["runs"]
+    assert any(picture.get("links") for _, _, picture, _ in run["pictures"]["changes"])
 
 
 def test_a_mistake_is_reported_with_its_line_in_the_exercise(polyarch: Any, tmp_path: Path) -> None:

@@ -65,6 +65,11 @@ class Lesson(NamedTuple):
         return re.findall(named, self.parts["Exercise"], re.MULTILINE)
 
     @property
+    def opens_picture(self) -> bool:
+        """Whether its run is also shown in the viewer when the lesson is taken in a terminal."""
+        return "<!-- opens the run -->" in self.parts["Picture"]
+
+    @property
     def measured(self) -> str:
         """A regular expression for the predicted figure in the commands' output."""
         (found,) = re.findall(r"<!-- measured: (.*) -->", self.parts["Run"])
@@ -118,12 +123,16 @@ def lesson_(
     for program in lesson.programs:
         out.print(f"\n[bold]{program.name}[/]\n")
         out.print(Syntax(_nodes(program), "python", theme="ansi_dark", word_wrap=True), "")
-    shown, explained = _told(lesson.parts["Run"])
+    picture = Path(f"lesson-{number}-run-1.html") if lesson.opens_picture else None
+    shown, explained = _told(lesson.parts["Run"], picture)
     found = re.search(lesson.measured, " ".join(shown.split()))
     if found is not None:
         out.print(f"\n[bold]{_compared(predicted, found[1])}[/]")
     out.print("", _shown(explained), "\n[bold]Picture[/]\n", sep="\n")
     out.print(_shown(_told(lesson.parts["Picture"])[1]))
+    if picture is not None:
+        out.print("\nThe picture of this run is in ", end="")
+        show_page(picture)
     out.print("\n[bold]Exercise[/]\n", _shown(lesson.parts["Exercise"]), sep="\n")
     return 0
 
@@ -138,15 +147,16 @@ def _nodes(program: Path) -> str:
     return "\n\n".join(nodes.values()).strip() or text
 
 
-def _told(text: str) -> tuple[str, str]:
-    """Print a part of a lesson, and run its commands; returns their output, and the text after them."""
+def _told(text: str, page: Path | None = None) -> tuple[str, str]:
+    """Print a part of a lesson, and run its commands; returns their output, and the text after them.
+    ``page``: where to write the recording of the first command."""
     out, shown = output.console(), ""
     before, *rest = _RUN.split(re.sub(r"<!--.*-->\n*", "", text) + "\n")
     for at, (command, after) in enumerate(zip(rest[::2], rest[1::2], strict=True)):
         if before.strip():
             out.print(*[""] * (at > 0), _shown(before), sep="\n")
         out.print(f"\n[bold]$ polyarch {escape(command)}[/]", soft_wrap=True)
-        shown += _ran(command, _Copied(sys.stdout))
+        shown += _ran(command, _Copied(sys.stdout), None if at else page)
         before = after
     return shown, before
 
@@ -156,7 +166,7 @@ def _write_page(number: int, lesson: Lesson) -> Path:
     render, printed = MarkdownIt().render, list[str]()
 
     def part(name: str) -> str:
-        before, *rest = _RUN.split(_unlinked(lesson.parts[name]) + "\n")
+        before, *rest = _RUN.split(re.sub(r"<!--.*-->\n*", "", _unlinked(lesson.parts[name])) + "\n")
         made = f"<h2>{name}</h2>{render(before)}"
         for command, after in zip(rest[::2], rest[1::2], strict=True):
             run = Path(f"lesson-{number}-run-{len(printed) + 1}.html") if name == "Run" else None

@@ -33,6 +33,12 @@ class Computer(pa.Node):
         the question is passed on."""
         return 1
 
+    def picture(self) -> pa.Picture:
+        """Its place and its links in the viewer."""
+        me = int(self.address.partition("-")[2])
+        known = [f"computer-{(me + step) % COMPUTERS}" for step in KNOWN]
+        return pa.Picture(ring=me / COMPUTERS, links={"successor": known[0]}, knows={"shortcuts": known[1:]})
+
 
 class Client(pa.Node):
     """Asks any computer."""
