@@ -5,6 +5,7 @@ import itertools
 from pathlib import Path
 
 import aiohttp
+import pytest
 from aiohttp import web
 
 from polyarch.own_systems.workload.recording.journey import WrittenJourney
@@ -33,3 +34,27 @@ def test_a_cookie_that_an_image_renews_makes_no_new_person():
 
     steps = WrittenJourney(asyncio.run(record()), (), {}, Path()).steps
     assert [step["user"] for step in steps] == ["person-1", "person-2", "person-1", "person-2"]
+
+
+@pytest.mark.parametrize(
+    ("asked", "answered", "status"),
+    [(b"X: a\0b", b"X: a", b"400"), (b"X\0: a", b"X: a", b"400"), (b"X: a", b"X: a\x01b", b"502")],
+)
+def test_a_malformed_header_gets_a_status_and_no_traceback(caplog, asked, answered, status):
+    async def serve(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n%b\r\n\r\n" % answered)
+        writer.close()
+
+    async def ask():
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+            await (relay := Relay({"": Door(server.sockets[0].getsockname()[1])})).open()
+            reader, writer = await asyncio.open_connection("127.0.0.1", relay.addresses[""].split(":")[2])
+            writer.write(b"GET / HTTP/1.1\r\nHost: localhost\r\n%b\r\n\r\n" % asked)
+            line = await reader.readline()
+            writer.close()
+            await relay.close()
+            return line
+
+    assert asyncio.run(ask())[9:12] == status
+    assert caplog.records == []

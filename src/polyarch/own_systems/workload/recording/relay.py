@@ -8,11 +8,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import logging
 import re
 from collections.abc import Callable, Mapping
 
 import aiohttp
 from aiohttp import web
+from aiohttp.http import HttpProcessingError
 
 from polyarch.core import Failure, Request, Response
 from polyarch.own_systems.workload.recording.exchanges import Exchange
@@ -33,7 +35,17 @@ _OF_THE_HOP = re.compile(
 )
 _TEXT = re.compile(r"text/|json|xml|script|form")
 _HERE = re.compile(rb"(?:localhost|127\.0\.0\.1)(?:(:|%3A|%253A)(\d+)|(?<=/localhost)(?=[/\\\"'?]|$))", re.I)
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+"""The characters that no header may have."""
 
+
+def _is_our_fault(record: logging.LogRecord) -> bool:
+    """A malformed request gets 400, which says enough."""
+    return not (record.exc_info and isinstance(record.exc_info[1], HttpProcessingError))
+
+
+_LOG = logging.getLogger(__name__)
+_LOG.addFilter(_is_our_fault)
 
 Watched = Callable[[Exchange], contextlib.AbstractAsyncContextManager[object]]
 """Surrounds each request, which has its answer at the end."""
@@ -80,7 +92,9 @@ class Relay:
                 await door.exchange(Request("OPTIONS", "/"), None)  # shows whether it has TLS
             application = web.Application(client_max_size=_LARGEST)
             application.router.add_route("*", "/{path:(?s:.*)}", functools.partial(self._pass_on, service))
-            runner = web.AppRunner(application, access_log=None, shutdown_timeout=0.5, max_field_size=1 << 16)
+            runner = web.AppRunner(
+                application, access_log=None, logger=_LOG, shutdown_timeout=0.5, max_field_size=1 << 16
+            )
             self._runners.append(runner)
             await runner.setup()
             await web.TCPSite(runner, "127.0.0.1", 0).start()
@@ -142,6 +156,8 @@ class Relay:
         self, asked: Exchange, answer: aiohttp.ClientResponse, request: web.Request
     ) -> web.StreamResponse:
         lines = [(name.lower(), value) for name, value in answer.headers.items()]
+        if malformed := [name for name, value in lines if _CONTROL.search(value)]:
+            return web.Response(status=502, text=f"The application's header {malformed[0]} is malformed.\n")
         shown = [
             (name.title(), value if name == "set-cookie" else _moved_text(value, self._outward))
             for name, value in lines
