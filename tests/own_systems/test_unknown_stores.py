@@ -67,3 +67,8 @@ def test_a_store_that_keeps_its_files_in_a_folder_is_not_doubled(tmp_path, sourc
         tmp_path, {"image": "getmeili/meilisearch", **fields, "volumes": mounts}, "http://db:7700"
     )
     assert programs_in(found, "web") == (["web", "db"] if is_doubled else ["web"])
+
+
+def test_the_limit_on_ports_holds_on_an_engine_too(tmp_path):
+    with pytest.raises(ValueError, match="db: too many ports: the limit is 1000"):
+        project(tmp_path, {"image": "turn", "expose": ["1-60000"]})

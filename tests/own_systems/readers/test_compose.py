@@ -386,3 +386,11 @@ services:
     worker = description.services[0]
     assert (worker.folder, worker.environment["MODE"]) == ("/code", "production")
     assert front_of(description) == "web"
+
+
+@pytest.mark.parametrize("fields", ["expose: [1-60000]", "ports: [1-600], expose: [601-1001]"])
+def test_the_limit_on_ports_counts_those_in_ranges(project, fields):
+    assert "too many ports: the limit is 1000" in project.refused(
+        f"services: {{a: {{command: node, {fields}}}}}"
+    )
+    assert len(project.service("command: node\nexpose: [1-1000, 1-60000/udp]").ports) == 1000

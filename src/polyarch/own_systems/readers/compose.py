@@ -32,6 +32,7 @@ from polyarch.own_systems.readers.compose_values import (
     as_seconds,
     as_text,
     as_texts,
+    check_port_count,
     command_words,
     host_ports,
     is_true,
@@ -487,7 +488,8 @@ class _Project:
                     as_text(entry.get("target") if is_long else entry).rpartition(":")[2].partition("/")
                 )
                 if (as_text(entry.get("protocol")) if is_long else kind).lower() in ("", "tcp"):
-                    ports |= dict.fromkeys(as_ports(text, at)[:1000])
+                    ports |= dict.fromkeys(as_ports(text, at))
+                    check_port_count(found["ports"] | found["expose"], at)
                 elif key == "ports":
                     self.notes.add(at, f"port {text}: only TCP is connected")
         return (*found["ports"], *found["expose"]), tuple(found["ports"])

@@ -13,7 +13,7 @@ from typing import Any
 
 from polyarch.core.limits import COMPOSE
 from polyarch.own_systems.readers.compose_config import Rejected, composes_model, located
-from polyarch.own_systems.readers.compose_values import as_text, as_variable, is_true
+from polyarch.own_systems.readers.compose_values import MOST_PORTS, as_text, as_variable, is_true
 from polyarch.own_systems.readers.located_yaml import (
     Map,
     Notes,
@@ -39,7 +39,6 @@ _RESOURCES = ("services", "volumes", "networks", "secrets", "configs", "models")
 FORMER_BUILD = "x-polyarch-build"
 """The field that keeps the build of a service whose command ``polyarch.yaml`` replaces."""
 _MOST_FILES = 500
-_MOST_PORTS = 1000
 _NOT_FOR_COMPOSE = re.compile(r"the limit (for|is) |contains itself|only --on docker fetches")
 """Refusals that stand, because Compose would exhaust the machine or use the network."""
 
@@ -368,10 +367,8 @@ def _list(value: Any, place: Place, _: Path | None = None) -> list[Any]:
 
 def _ports(value: Any, place: Place, _: Path) -> list[Any]:
     ports = _list(value, place)
-    if len(ports) > _MOST_PORTS:
-        raise ValueError(
-            f"{place_of(ports[_MOST_PORTS], place)}: too many entries: the limit is {_MOST_PORTS}"
-        )
+    if len(ports) > MOST_PORTS:
+        raise ValueError(f"{place_of(ports[MOST_PORTS], place)}: too many entries: the limit is {MOST_PORTS}")
     return ports
 
 

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import difflib
 import re
+from collections.abc import Collection
 from decimal import Decimal
 from typing import Any
 
 from polyarch.own_systems.readers.located_yaml import Map, Override, Place, Plain, Text, place_of
 
+MOST_PORTS = 1000
 _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]{1,16}|0[bB][01]{1,64}|0[oO]?[0-7]{1,22}|[1-9][0-9]{0,19}|0)")
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
@@ -111,6 +113,12 @@ def as_ports(text: str, place: Place) -> range:
     """A port, or a range of them."""
     first, _, last = text.partition("-")
     return range(as_number(first, place, 65535), as_number(last or first, place, 65535) + 1)
+
+
+def check_port_count(ports: Collection[int], place: object) -> None:
+    """``ValueError`` if a service declares more ports than can be watched."""
+    if len(ports) > MOST_PORTS:
+        raise ValueError(f"{place}: too many ports: the limit is {MOST_PORTS}")
 
 
 def host_ports(entries: Any) -> dict[int, int]:

@@ -15,7 +15,7 @@ from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.products.signs import store_among
 from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
 from polyarch.own_systems.readers.compose_merge import overrides_of
-from polyarch.own_systems.readers.compose_values import as_seconds, host_ports
+from polyarch.own_systems.readers.compose_values import as_seconds, check_port_count, host_ports
 from polyarch.own_systems.readers.located_yaml import Map, Place, load
 from polyarch.own_systems.readers.stand_ins import read_stand_ins
 from polyarch.own_systems.sandbox.engine.connection import NotStarted
@@ -125,6 +125,7 @@ def _service(
     base, default = _dockerfile_hints(container.get("build") or {})
     ports = [p["target"] for p in container.get("ports", ()) if p.get("protocol", "tcp") == "tcp"]
     exposed = [port for entry in container.get("expose", ()) for port in _range(str(entry))]
+    check_port_count({*ports, *exposed}, places.get("expose") or places.get("ports") or name)
     mounts = container.get("volumes", ())
     code = [m["source"] for m in mounts if m["type"] == "bind" and Path(m["source"]).is_relative_to(root)]
     policy = container.get("deploy", {}).get("restart_policy")
