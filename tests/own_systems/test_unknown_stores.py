@@ -72,3 +72,8 @@ def test_a_store_that_keeps_its_files_in_a_folder_is_not_doubled(tmp_path, sourc
 def test_the_limit_on_ports_holds_on_an_engine_too(tmp_path):
     with pytest.raises(ValueError, match="db: too many ports: the limit is 1000"):
         project(tmp_path, {"image": "turn", "expose": ["1-60000"]})
+
+
+@pytest.mark.parametrize("image", ["axllent/mailpit:v1", "maildev/maildev", "mailhog/mailhog", "adminer"])
+def test_a_service_for_development_is_never_doubled(tmp_path, image):
+    assert programs_in(project(tmp_path, {"image": image}), "web") == ["web"]

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.core.records import Record
-from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.products import MAIL_CATCHERS, is_side_tool
 from polyarch.own_systems.stand_ins.records import StandInSettings
 
 _SOME_PORTS, _OTHER_PORTS = 10.0, 30.0
@@ -350,7 +350,9 @@ def _has_url_of(service: Service, other: Service) -> bool:
 
 
 def is_dashboard(service: Service) -> bool:
-    """Whether a service is for the system's operators, not for its users."""
+    """Whether a service is for the system's operators or developers, not for its users."""
+    if service.what in MAIL_CATCHERS:
+        return True
     words = (service.name, *service.command)
     return service.name in ("monitor", "monitoring") or any(map(is_side_tool, words))
 

@@ -33,6 +33,7 @@ from polyarch.own_systems.description import (
 from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.kafka.members import Memberships
 from polyarch.own_systems.logs import log_folder
+from polyarch.own_systems.products import MAIL_CATCHERS
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.detect import is_system as is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
@@ -359,7 +360,12 @@ class RunningProgram(LiveComponent):
         if self.declared.front and not isinstance(self.port, str):
             tcp = self.port if self.public else None
             self.port = await self.wires.door(self.declared.service.name, tcp=tcp)
-        elif not self.port and self.declared.service.what in ("", "Elasticsearch", *WEB_SERVERS):
+        elif not self.port and self.declared.service.what in (
+            "",
+            "Elasticsearch",
+            *WEB_SERVERS,
+            *MAIL_CATCHERS,
+        ):
             await self._open_side_door()
         if Path(str(self.port)).suffix[1:].isdigit():  # users find further doors beside it, as for HTTPS
             for port in self.declared.service.published[:8]:

@@ -43,6 +43,7 @@ from polyarch.own_systems.readers.dockerfile import Image, ignored, read_dockerf
 from polyarch.own_systems.readers.image_defaults import Defaults, defaults_of
 from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
+from polyarch.own_systems.readers.replacements import product_in
 from polyarch.own_systems.readers.stand_ins import read_stand_ins
 from polyarch.own_systems.readers.variables import read_variables
 from polyarch.own_systems.settings import KEYS
@@ -476,7 +477,7 @@ class _Project:
                              f"{_instead(name)}")  # fmt: skip
         if image.base and (other := start.other_version(image.base)):
             self.notes.add(place, f"{image.base}: {name} runs with {other}, which is on this machine")
-        return Program("", words, ())
+        return Program(product_in(told, words) if len(self.active) > 1 else "", words, ())
 
     def _ports(self, told: Map) -> tuple[tuple[int, ...], tuple[int, ...]]:
         """The ports on which it listens, and the published ones among them."""

@@ -38,6 +38,8 @@ _RESOURCES = ("services", "volumes", "networks", "secrets", "configs", "models")
 """What an included file adds to a project."""
 FORMER_BUILD = "x-polyarch-build"
 """The field that keeps the build of a service whose command ``polyarch.yaml`` replaces."""
+FORMER_IMAGE = "x-polyarch-image"
+"""The same for its image."""
 _MOST_FILES = 500
 _NOT_FOR_COMPOSE = re.compile(r"the limit (for|is) |contains itself|only --on docker fetches")
 """Refusals that stand, because Compose would exhaust the machine or use the network."""
@@ -308,6 +310,8 @@ def _with_ours(whole: Map, ours: Map) -> Map:
         elif "command" in own and services.get(name):
             if "build" in services[name]:
                 services[name][FORMER_BUILD] = services[name]["build"]
+            elif "image" in services[name]:
+                services[name][FORMER_IMAGE] = services[name]["image"]
             for replaced in ("image", "build", "entrypoint"):
                 services[name].pop(replaced, None)
     ours["services"] = Map(ours.place, ((k, v) for k, v in ours.map("services").items() if v is not None),

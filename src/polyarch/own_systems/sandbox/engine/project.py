@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from polyarch.own_systems.description import Description, Note, Project, Service, Volume
-from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.products import is_side_tool, mail_catcher_in
 from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.products.signs import store_among
 from polyarch.own_systems.readers.compose_config import Rejected, ask_compose
@@ -133,6 +133,9 @@ def _service(
     if policy is not None:
         restart, most = policy.get("condition") or "any", policy.get("max_attempts")
     conditions = [other.get("depends_on", {}).get(name, {}).get("condition") for other in containers.values()]
+    what = product_of(base or container.get("image", ""), command or default) or store_among(name, containers)
+    if not what and "build" not in container and len(containers) > 1:  # alone, it is what the user tests
+        what = mail_catcher_in(container.get("image", ""))
     return Service(
         name=name,
         command=(container.get("image") or container["build"]["context"], *(command or default)),
@@ -142,8 +145,7 @@ def _service(
             for key, value in container.get("environment", {}).items()
             if value is not None
         },
-        what=product_of(base or container.get("image", ""), command or default)
-        or store_among(name, containers),
+        what=what,
         replicas=_replicas(container),
         ports=tuple(dict.fromkeys((*ports, *exposed))),
         published=tuple(dict.fromkeys(ports)),
