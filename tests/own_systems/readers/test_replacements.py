@@ -1,6 +1,8 @@
 """The programs that ``polyarch.yaml`` names in place of images, or beside them."""
 
-from polyarch.own_systems.description import front_of, is_dashboard
+import pytest
+
+from polyarch.own_systems.description import front_of, is_dashboard, omissions
 from polyarch.own_systems.spares import programs_in
 
 
@@ -13,3 +15,35 @@ services:
 """)
     assert [(one.what, is_dashboard(one)) for one in found.services] == [("Mailpit", True), ("", False)]
     assert (front_of(found), programs_in(found, "shop")) == ("shop", ["shop"])
+
+
+@pytest.mark.parametrize(
+    ("fields", "path"),
+    [
+        ("image: shop, volumes: ['.:/app', 'files:/app/uploads']", "uploads"),
+        ("image: shop, working_dir: /no/app, volumes: ['files:/no/app/uploads']", "uploads"),
+        ("build: web, volumes: ['files:/app/uploads']", "web/uploads"),
+    ],
+)
+def test_a_command_that_starts_in_the_project_finds_its_mounts(project, fields, path):
+    project.file("web/Dockerfile", "FROM node\nWORKDIR /app\nCOPY . .")
+    project.file("web/shop.js")
+    project.file("polyarch.yaml", "services: {web: node web/shop.js}")
+    (web,) = project.read(f"services: {{web: {{{fields}}}}}\nvolumes: {{files: }}").services
+    assert web.folder == str(project.folder)
+    assert {one.target: one.name for one in web.volumes}[str(project.folder / path)] == "files"
+
+
+def test_a_mount_that_a_command_may_miss_is_named(project):
+    project.file("polyarch.yaml", "services: {web: node shop.js}")
+    text = "volumes: {files: }\nservices: {web: {image: shop, volumes: ['files:/srv/uploads']%s}}"
+    assert "finds the volume files only at /srv/uploads" in omissions(project.read(text % ""))
+    assert omissions(project.read(text % ", environment: {UPLOADS: /srv/uploads}")) == ""
+
+
+@pytest.mark.parametrize("image", ["redis:7", "bitnami/redis", "dragonflydb/dragonfly"])
+def test_a_replaced_store_is_still_one_and_starts_in_its_volume(project, image):
+    project.file("polyarch.yaml", "services: {db: redis-server --appendonly yes}")
+    text = f"services: {{db: {{image: {image}, volumes: ['data:/data']}}, web: {{command: node}}}}"
+    db, _ = project.read(f"{text}\nvolumes: {{data: }}").services
+    assert (db.what, db.folder) == ("Redis", "/data")

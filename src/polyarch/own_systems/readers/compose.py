@@ -24,7 +24,7 @@ from polyarch.own_systems.readers.compose_fields import (
     stop_signal,
     unknown_fields,
 )
-from polyarch.own_systems.readers.compose_merge import FORMER_BUILD, OURS, Resolved, Sources
+from polyarch.own_systems.readers.compose_merge import FORMER_BUILD, FORMER_IMAGE, OURS, Resolved, Sources
 from polyarch.own_systems.readers.compose_mounts import Mounts, with_own_folders
 from polyarch.own_systems.readers.compose_values import (
     as_number,
@@ -43,7 +43,7 @@ from polyarch.own_systems.readers.dockerfile import Image, ignored, read_dockerf
 from polyarch.own_systems.readers.image_defaults import Defaults, defaults_of
 from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
-from polyarch.own_systems.readers.replacements import product_in
+from polyarch.own_systems.readers.replacements import folder_of_store, product_in, with_mounts_in_project
 from polyarch.own_systems.readers.stand_ins import read_stand_ins
 from polyarch.own_systems.readers.variables import read_variables
 from polyarch.own_systems.settings import KEYS
@@ -75,6 +75,8 @@ class _Project:
         self.environment = environment
         self.root = path.parent.absolute()
         self.wrong: list[str] = []
+        self.former_sources: dict[str, dict[str, Path]] = {}
+        """By service: what the build that a command replaces would have copied, and where to."""
         self.mounts = Mounts(self.whole, self.sources.variables, self.notes, self.wrong)
 
     @contextlib.contextmanager
@@ -243,10 +245,15 @@ class _Project:
             inherits_command=not command,
             mounts=dict.fromkeys((*defaults.volumes, *image.volumes), False) | _lasting(mounts, told),
         )
-        folder = self._folder(name, told, image, mounts, words)
+        folder = folder_of_store(told, words, self.root) or self._folder(name, told, image, mounts, words)
         inside = as_text(told.get("working_dir")) or image.folder or "/"
         if inside != folder and "build" in told:
             words = with_paths(words, inside, Path(folder), mounts)
+        if told.keys() & {FORMER_BUILD, FORMER_IMAGE} and Path(folder).is_relative_to(self.root):
+            sources = {inside: Path(folder)} if inside != "/" else {}
+            sources |= self.former_sources.get(name, {}) | image.files.sources
+            settings = " ".join((*words, *environment.values()))
+            mounts = with_mounts_in_project(told, mounts, sources, settings, self.notes)
         here = image.files.find(folder) or Path(folder)
         search = search_path((here, self.root), self.environment)
         own = environment.pop("PATH", "").split(os.pathsep)
@@ -364,6 +371,7 @@ class _Project:
         if find_product(image.base) is not None:
             return kept
         kept.environment = image.environment
+        self.former_sources[name] = dict(image.files.sources)
         folder = image.files.find(image.folder or "/") or Path(built["build"]["context"])
         if not is_written_for(self.root, folder, self._words(told, "command") or ()):
             told["build"] = built["build"]
