@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
@@ -342,6 +342,33 @@ def has_only_consumers(description: Description) -> bool:
     services = description.services
     has_ports = any(s.ports or s.published for s in services if s.what in ("", *WEB_SERVERS))
     return not has_ports and any(s.published for s in services if s.what in ("Redis", "RabbitMQ", "Kafka"))
+
+
+def lacks_an_application(description: Description) -> bool:
+    """Whether it has only stores and tools, as a file does whose application runs beside it."""
+    return all(
+        service.what not in ("", *WEB_SERVERS) or any(map(is_side_tool, (service.name, *service.command)))
+        for service in description.services
+        if not service.completes
+    )
+
+
+def ports_on_localhost(
+    listening: Collection[tuple[str, int]], services: Mapping[str, Service]
+) -> dict[tuple[str, int], int]:
+    """By service and port of localhost: the port that it leads to.  A product is also at the port of the
+    machine at which it is published, and no other service is."""
+    published = {
+        (service.name, outer): port
+        for service in services.values()
+        if service.what not in ("", *WEB_SERVERS)
+        for port, outer in service.host_ports.items()
+    }
+    taken = {outer for _, outer in published}
+    found = {(name, port): port for name, port in listening if port not in taken}
+    return found | {
+        (name, outer): port for (name, outer), port in published.items() if (name, port) in listening
+    }
 
 
 def _has_url_of(service: Service, other: Service) -> bool:

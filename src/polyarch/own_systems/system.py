@@ -28,12 +28,14 @@ from polyarch.own_systems.description import (
     Service,
     front_of,
     has_only_consumers,
+    lacks_an_application,
     members_with,
 )
 from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.kafka.members import Memberships
 from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.products import MAIL_CATCHERS
+from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.detect import is_system as is_system
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
@@ -131,8 +133,20 @@ class OwnSystem(Architecture):
         description = self.description
         return description.front if self.setup == "cache" else self.front or front_of(description)
 
+    def _require_an_application(self, description: Description) -> None:
+        """Redis alone may be meant, because it answers lines of text."""
+        stores = {service.what for service in description.services if service.what in STORES}
+        may_be_meant = stores == {"Redis"} and not self.may_lack_a_front
+        is_named = self.front or description.front
+        if stores and lacks_an_application(description) and not may_be_meant and not is_named:
+            raise ValueError(
+                f"{self.file} has stores, but no application: add the command that starts yours to "
+                "polyarch.yaml, as in services: {app: npm start}"
+            )
+
     def build(self, system: System) -> None:
         description, front = self.description, self.front_service
+        self._require_an_application(description)
         programs = {}
         for service in description.services:
             program = Program(description, service, front=service.name == front)

@@ -2,8 +2,10 @@
 
 import pytest
 
-from polyarch.own_systems.description import front_of, is_dashboard, omissions
+from polyarch.core import System
+from polyarch.own_systems.description import front_of, is_dashboard, omissions, ports_on_localhost
 from polyarch.own_systems.spares import programs_in
+from polyarch.own_systems.system import OwnSystem
 
 
 def test_a_mail_catcher_is_none_of_the_users_programs(project):
@@ -47,3 +49,29 @@ def test_a_replaced_store_is_still_one_and_starts_in_its_volume(project, image):
     text = f"services: {{db: {{image: {image}, volumes: ['data:/data']}}, web: {{command: node}}}}"
     db, _ = project.read(f"{text}\nvolumes: {{data: }}").services
     assert (db.what, db.folder) == ("Redis", "/data")
+
+
+STORES = """
+services:
+  db: {image: postgres, environment: {POSTGRES_PASSWORD: x}, ports: ["5433:5432"]}
+  other: {image: postgres, environment: {POSTGRES_PASSWORD: x}, ports: ["5432:5432"]}
+  adminer: {image: adminer, ports: ["8080:8080"]}
+"""
+
+
+def test_a_file_with_only_stores_says_what_is_missing(project):
+    file = str(project.file("compose.yaml", STORES))
+    with pytest.raises(ValueError, match=r"has stores, but no application: .* services: {app: npm start}"):
+        OwnSystem(file=file).build(System())
+
+
+def test_one_line_adds_the_application_with_its_localhost_addresses(project):
+    project.file("polyarch.yaml", "services: {app: npm start}")
+    found = project.read(STORES)
+    services = {service.name: service for service in found.services}
+    assert (front_of(found), services["app"].needs) == ("app", {"db": "healthy", "other": "healthy"})
+    assert ports_on_localhost([("db", 5432), ("other", 5432), ("app", 3000)], services) == {
+        ("db", 5433): 5432,
+        ("other", 5432): 5432,
+        ("app", 3000): 3000,
+    }

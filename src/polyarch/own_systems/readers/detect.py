@@ -83,8 +83,9 @@ def read(
         return _renamed(_with_requests(read_procfile(path, environment), path, environment))
     from polyarch.own_systems.readers.compose import read_compose
     from polyarch.own_systems.readers.kafka import with_one_broker
+    from polyarch.own_systems.readers.replacements import with_added_programs
 
-    return _renamed(with_one_broker(read_compose(path, environment, overrides)))
+    return _renamed(with_added_programs(with_one_broker(read_compose(path, environment, overrides))))
 
 
 def _with_requests(found: Description, path: Path, environment: Mapping[str, str]) -> Description:

@@ -1,18 +1,20 @@
-"""What a program keeps of the service that it replaces, when ``polyarch.yaml`` gives that a command."""
+"""What the programs that ``polyarch.yaml`` names get from the Compose file: in place of a service, or beside
+its stores."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Literal
 
 from msgspec.structs import replace
 
-from polyarch.own_systems.description import Volume
+from polyarch.own_systems.description import Description, Service, Volume, lacks_an_application
 from polyarch.own_systems.products import mail_catcher_in
 from polyarch.own_systems.products.known import STORES, product_of
 from polyarch.own_systems.readers.commands import is_written_for
-from polyarch.own_systems.readers.compose_merge import FORMER_BUILD, FORMER_IMAGE
+from polyarch.own_systems.readers.compose_merge import FORMER_BUILD, FORMER_IMAGE, OURS
 from polyarch.own_systems.readers.compose_values import as_text
 from polyarch.own_systems.readers.located_yaml import Map, Notes
 
@@ -67,3 +69,31 @@ def with_mounts_in_project(
                 f"{target}: set working_dir to the image's folder",
             )
     return found
+
+
+def with_added_programs(description: Description) -> Description:
+    """Programs that are added to a file with only stores start after those, as they do by hand.  A single one
+    is the front."""
+    if Path(description.file).name == OURS:
+        return description
+    added = [service for service in description.services if not service.what and _is_only_ours(service)]
+    others = tuple(service for service in description.services if service not in added)
+    is_needed = any(service.name in other.needs for service in added for other in others)
+    if (
+        not added
+        or not others
+        or is_needed
+        or not lacks_an_application(replace(description, services=others))
+    ):
+        return description
+    needs: dict[str, Literal["healthy"]] = {other.name: "healthy" for other in others if other.what in STORES}
+    services = [
+        replace(service, needs={**needs, **service.needs}) if service in added else service
+        for service in description.services
+    ]
+    front = description.front or (added[0].name if len(added) == 1 else "")
+    return replace(description, services=tuple(services), front=front)
+
+
+def _is_only_ours(service: Service) -> bool:
+    return all(Path(place.rpartition(":")[0]).name == OURS for place in service.places.values())

@@ -16,7 +16,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from polyarch.own_systems.description import Description, unpublished
+from polyarch.own_systems.description import Description, ports_on_localhost, unpublished
 from polyarch.own_systems.feeds.files import Files
 from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.sandbox.commands import obey, receive, send
@@ -354,8 +354,9 @@ class Laboratory(Routing, Data):
         }
         for key in [key for key in self.open if key[:2] not in wanted and key[0] not in self.names.withdrawn]:
             self.wires.unlisten(self.open.pop(key))
+        local = ports_on_localhost(wanted, self.services)
         for place, (service, _) in list(self.on_localhost.items()):
-            if (service, place[1]) not in wanted:
+            if (service, place[1]) not in local:
                 self.give_up(self.instances[place[0]], place[1], taken=False)
         for service, port in wanted:
             wire = self.wire(service, port)
@@ -365,8 +366,9 @@ class Laboratory(Routing, Data):
                     if listener is not None:
                         self.open[service, port, address] = listener
                         self.wires.listen(listener, wire, self.source)
+        for (service, number), port in local.items():
             for instance in self.instances.values():
-                self.put_on_localhost(instance, service, port, wire)
+                self.put_on_localhost(instance, service, number, self.wire(service, port))
         self.ignore_the_cut_off()
 
     def ignore_the_cut_off(self) -> None:
