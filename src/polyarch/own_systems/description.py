@@ -265,14 +265,21 @@ def omissions(description: Description, error: str = "") -> str:
     ``error``: the output of what has failed."""
     texts = [f"{n.text} (line {n.line})" if n.line else n.text for n in description.notes if n.omission]
     if description.project is None:
-        if lacking := re.search(r'extension \W+([\w-]+)\W+ is not available|/([\w-]+)\.control"', error):
+        if lacking := _lacking_extension(error):
             texts.append(
-                f"the local PostgreSQL lacks {lacking[1] or lacking[2]}: install a PostgreSQL that has it, "
-                "and give the image a tag no newer than that"
+                f"the local PostgreSQL lacks {lacking}: install a PostgreSQL that has it (apt install "
+                "postgresql has the usual ones), and give the image a tag no newer than that"
             )
         if "value too large for defined data type" in error.lower():
             texts.append("a file or folder of another user or group cannot be written")
     return f"unlike with --on docker, {'; '.join(texts)}" if texts else ""
+
+
+def _lacking_extension(error: str) -> str:
+    if found := re.search(r'extension \W+([\w-]+)\W+ is not available|/([\w-]+)\.control"', error):
+        return found[1] or found[2]
+    # TypeORM hides its failure to create this one.
+    return "uuid-ossp" if re.search(r"function uuid_generate_v\w+\(\) does not exist", error) else ""
 
 
 def unpublished(service: Service, open_ports: Sequence[int]) -> str:

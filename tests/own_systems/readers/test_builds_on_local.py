@@ -91,3 +91,16 @@ def test_a_command_finds_a_file_that_the_build_renames(read, tmp_path, folder, s
     assert {one.target: one.source for one in web.volumes} == {
         f"{folder}/app.txt": str(tmp_path / "web/target/shop-1.txt")
     }
+
+
+def test_an_extension_that_a_library_creates_at_the_start_is_provided(read, tmp_path, monkeypatch):
+    older = tmp_path / "old/bin"
+    monkeypatch.setattr(
+        postgresql, "installed_postgresql", lambda _, oldest=0: None if oldest else (older, 15)
+    )
+    database = {"image": "postgres:17", "environment": {"POSTGRES_PASSWORD": "example"}}
+    entity = {"src/user.entity.ts": "@PrimaryGeneratedColumn('uuid') id: string;"}
+    advice = omissions(read(entity, **database), "function uuid_generate_v4() does not exist")
+    assert "lacks uuid-ossp: install a PostgreSQL that has it (apt install postgresql" in advice
+    found = read({"old/share/extension/uuid-ossp.control": ""}, **database)
+    assert found.services[0].command[0] == f"{older}/postgres"
