@@ -122,3 +122,20 @@ def test_a_service_that_still_computes_gets_more_time_to_open_its_port(here: Her
     lab = here.open("computing", replace(slow, ports=(81,), published=(81,)))
     assert here.run(start_all(lab))["slow"].ports == (81,)
     here.run(lab.close())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("restarts", "ending"), [(True, "keeps exiting"), (False, "ended with status 3")])
+def test_a_server_whose_forked_worker_cannot_load_does_not_start(here: Here, tmp_path, restarts, ending):
+    forks = """import os, socket, time
+door = socket.create_server(('', 8123))
+if not os.fork():
+    while time.process_time() < 0.4: pass
+    sys.exit('KeyError: SECRET_KEY')
+os.wait()
+door.close()
+sys.exit(3)"""
+    lab = here.open(f"forks-{restarts}", script("web", forks, restarts=restarts, **at(3)), logs=str(tmp_path))
+    with pytest.raises(ComponentError, match=rf"compose.yaml:3: web {ending} \(KeyError: SECRET_KEY\)"):
+        here.run(lab.start("web-0"))
+    here.run(lab.close())

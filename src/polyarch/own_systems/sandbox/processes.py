@@ -47,6 +47,8 @@ UNUSED_PORT = 10.0
 ``ports`` from a web service, and a server that is starting hardly rests so long."""
 CRASHES = 5
 """Ends in a row after which a service that was never ready is given up, although it is restarted."""
+LOADING = 10.0
+"""Seconds for which the forked workers of a server are awaited at its first start, while they compute."""
 _STOP_SIGNALS = {"PostgreSQL": "SIGINT", "nginx": "SIGQUIT"}
 """Those that the products' images set."""
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -74,6 +76,20 @@ def _programs_below(parent: psutil.Process) -> list[psutil.Process]:
         is_wrapper = words[1:2] == ["-c"] and words[0].endswith("sh") and "trap " not in " ".join(words)
         found += (is_wrapper and _programs_below(child)) or [child]
     return found
+
+
+def _has_a_loading_worker(pid: int) -> bool:
+    """Whether a server has forked a copy of itself that computes, or that has just died.  gunicorn opens its
+    port before its workers load the application, and ends if they cannot."""
+    with contextlib.suppress(psutil.Error):
+        for worker in psutil.Process(pid).children(recursive=True):
+            status, parent = worker.status(), worker.parent()
+            if status == psutil.STATUS_ZOMBIE:
+                return True
+            is_busy = status in (psutil.STATUS_RUNNING, psutil.STATUS_DISK_SLEEP)
+            if is_busy and parent is not None and worker.cmdline() == parent.cmdline():
+                return True
+    return False
 
 
 class Instance:
@@ -260,6 +276,7 @@ class Instance:
             complete = all(port in self.ports for port in self.service.ports) or now - first > MORE_PORTS
             complete = complete and not self.service.awaits_its_port(self.ports, now - first)
             listens = self.ports and complete and now - last >= SETTLED
+            listens = listens and not (now - first < LOADING and self._is_loading())
             if not self.ports and now - began > QUIET and now - measured > 0.25:
                 measured = now
                 if (ticks := self._worked()) > worked + TICKS * 0.01:
@@ -327,6 +344,12 @@ class Instance:
     async def execute(self, command: list[str], log: str) -> int:
         """Run a command beside its program, and return the exit status."""
         return await (await self._enter([command], Path(log))).wait()
+
+    def _is_loading(self) -> bool:
+        """Whether one of the user's programs may yet fail its first start, although it listens."""
+        if self.ready_at or self.service.what or self.service.idle or self.process is None:
+            return False
+        return _has_a_loading_worker(self.process.pid)
 
     def _seems_a_worker(self) -> bool:
         return not self.service.ports and (self.service.health is not None or self.network.is_connected())
