@@ -253,3 +253,19 @@ def test_views_and_large_objects_are_noticed_and_an_ignored_store_is_rewound(tmp
         assert [*system.changes.hidden] == ["db sums", "db pg_largeobject"]
         assert system.rewind(mark) == {}
         assert cache.keys() == system.read() == []
+
+
+def test_a_new_chunk_of_timescaledb_is_a_write_to_its_table(tmp_path, mode):
+    """The statements are those by which the extension stores a first row."""
+    with running(tmp_path, {"db": POSTGRESQL}, mode) as system:
+        run = system.postgresql()
+        run("""CREATE SCHEMA _timescaledb_internal; CREATE SCHEMA _timescaledb_catalog;
+        CREATE TABLE _timescaledb_catalog.chunk (id serial); CREATE TABLE readings (value int)""")
+        mark = system.open()
+        run("""CREATE TABLE _timescaledb_internal._hyper_1_1_chunk () INHERITS (readings);
+        INSERT INTO _timescaledb_catalog.chunk DEFAULT VALUES;
+        INSERT INTO _timescaledb_internal._hyper_1_1_chunk VALUES (7)""")
+        assert [(one.table, one.after) for one in system.read()] == [("readings", '{"value":7}')]
+        assert system.rewind(mark) == {}
+        assert run("SELECT * FROM readings") == []
+        assert len(run("SELECT * FROM _timescaledb_catalog.chunk")) == 1

@@ -18,22 +18,28 @@ from polyarch.own_systems.products.product import PATIENCE
 _DATABASES = """SELECT datname, txid_current_snapshot()::text FROM pg_database
 WHERE NOT datistemplate AND datallowconn AND has_database_privilege(oid, 'CONNECT') ORDER BY oid DESC"""
 _VISIBLE = """relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema', 'polyarch')
+AND nspname || '.' || relname !~ '^_timescaledb_(catalog|config|cache|internal.bgw_)'
 AND has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(n.oid, 'USAGE')"""
+_CHUNKS = """SELECT inhrelid AS id, inhparent AS parent FROM pg_inherits JOIN pg_class c ON c.oid = inhrelid
+JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = '_timescaledb_internal'"""
+"""The tables in which TimescaleDB keeps the rows of their parents."""
 # The objects of users have ids from 16384 on.
 _SCHEMA_STAMP = """SELECT
 (SELECT sum(xmin::text::bigint) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'm')),
 (SELECT sum(xmin::text::bigint) FROM pg_attribute WHERE attrelid >= 16384 AND attnum > 0),
 (SELECT sum(xmin::text::bigint) FROM pg_trigger WHERE NOT tgisinternal)"""
-_TABLES = f"""WITH RECURSIVE roots AS (
+_TABLES = f"""WITH RECURSIVE chunks AS ({_CHUNKS}), roots AS (
     SELECT oid, relname AS root FROM pg_class WHERE relkind IN ('r', 'p') AND NOT relispartition
+    AND oid NOT IN (SELECT id FROM chunks)
     UNION ALL SELECT inhrelid, root FROM roots JOIN pg_inherits ON inhparent = roots.oid
-    JOIN pg_class p ON p.oid = inhrelid AND relispartition)
+    JOIN pg_class p ON p.oid = inhrelid AND (relispartition OR p.oid IN (SELECT id FROM chunks)))
 SELECT format('%I.%I', nspname, relname), root,
 ARRAY(SELECT (attname::text, quote_ident(attname), format_type(atttypid, atttypmod),
     EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND attnum = ANY(indkey)),
     atthasdef AND coalesce(to_json(a) ->> 'attgenerated', '') <> '')
     FROM pg_attribute a WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum),
-EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{LOG}' AND tgenabled = 'A')
+EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{LOG}' AND tgenabled = 'A'),
+c.oid IN (SELECT id FROM chunks)
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN roots ON roots.oid = c.oid
 WHERE relkind = 'r' AND {_VISIBLE} ORDER BY 1"""
 _BLOCK = 10
@@ -128,8 +134,8 @@ class PostgreSql(Sql):
         stamp = await self._fetch(database, _SCHEMA_STAMP)
         if self.stamps.get((database, "schema")) != stamp:
             tables = {
-                Table(database, quoted, name, tuple(Column(*one) for one in columns)): has_triggers
-                for quoted, name, columns, has_triggers in await self._fetch(database, _TABLES)
+                Table(database, quoted, name, tuple(Column(*one) for one in columns), is_chunk): has_triggers
+                for quoted, name, columns, has_triggers, is_chunk in await self._fetch(database, _TABLES)
             }
             await self._set_tables(self._tables_of(database), tables)
             self.sequences[database] = dict(await self._fetch(database, _SEQUENCES))
@@ -193,6 +199,9 @@ class PostgreSql(Sql):
         session = await self._session(table.database)
         unlogged = "SELECT relpersistence = 'u' FROM pg_class WHERE oid = $1::text::regclass"
         if await session.fetchval(unlogged, table.quoted):  # a crash empties it, and fires no trigger
+            return False
+        chunked = f"SELECT true FROM ({_CHUNKS}) chunks WHERE $1::text::regclass IN (id, parent)"
+        if await session.fetchval(chunked, table.quoted):  # TimescaleDB would copy them to every chunk
             return False
         await session.execute(";".join(triggers.for_postgresql(table.quoted)))
         return True

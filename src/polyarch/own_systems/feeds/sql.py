@@ -30,6 +30,8 @@ class Table(NamedTuple):
     quoted: str
     name: str
     columns: tuple[Column, ...]
+    is_chunk: bool = False
+    """Whether the server makes it for the first row that needs it, which changes no schema."""
 
     @property
     def place(self) -> Place:
@@ -97,7 +99,8 @@ class Sql(Feed):
             if table.place not in self.tables:
                 await self._meet(table)
                 self.tables[table.place] = table
-                self.history.record({_schema_of(table): 1})
+                if not table.is_chunk:
+                    self.history.record({_schema_of(table): 1})
 
     async def _exceeds(self, table: Table, rows: int) -> bool:
         return bool(await self._fetch(table.database, f"SELECT 1 FROM {table.quoted} LIMIT 1 OFFSET {rows}"))
