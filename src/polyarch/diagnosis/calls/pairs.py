@@ -22,7 +22,9 @@ _QUICK, _MOST = 4, 24
 _TRANSACTIONS = 2
 """Further transactions of a long request that are held at their first write."""
 _NEAR = 100
-"""Requests that lie further apart in a journey belong to different tests, and do not race."""
+"""Requests that lie further apart in a journey race only if they change the same row."""
+_MOST_DISTANT = 10
+"""The distant rivals of one request.  A test suite may change one row in hundreds of ways."""
 _SHORT = 12
 """A request with more calls reads so many tables that a common one says little.  It gets only the nearest of
 such rivals."""
@@ -175,10 +177,28 @@ def _near(request: Request) -> list[Request]:
     return sorted(others, key=lambda one: (abs(one.at - request.at), -one.at))
 
 
+def _distant(request: Request) -> list[Request]:
+    """The distant writes that change one of its rows: one of each name, the rarest row first."""
+    rows = _shared_rows(request)
+    far = (other for other in request.route.requests if not -_NEAR <= other.at - request.at < _NEAR)
+    writes = (other for other in far if rows and other.works and other.samples and other.samples[0].changes)
+    shared = {other: common for other in writes if (common := rows & _shared_rows(other))}
+    writers = Counter(row for common in shared.values() for row in common)
+
+    def rank(other: Request) -> tuple[int, int]:
+        return min(writers[row] for row in shared[other]), abs(other.at - request.at)
+
+    by_name: dict[str, Request] = {}
+    for other in sorted(shared, key=rank):
+        by_name.setdefault(other.name, other)
+    return [*by_name.values()][:_MOST_DISTANT]
+
+
 def _rivals(request: Request) -> list[Request]:
     """The requests of a journey whose reads and writes meet its own, the likeliest first, and one of each
     kind.  One that was refused shows no writes, but may succeed if it comes earlier."""
-    others = [one for one in _near(request) if not one.usual.is_read or _changes_a_row_of(one, request)]
+    candidates = [*_near(request), *_distant(request)]
+    others = [one for one in candidates if not one.usual.is_read or _changes_a_row_of(one, request)]
     everywhere = Counter(row for one in others for row in _shared_rows(one))
     is_short = len(request.calls) <= _SHORT
     ranked: dict[object, tuple[int, Request]] = {}
@@ -238,7 +258,7 @@ def _preparing(earlier: Request, later: Request) -> list[Request]:
         ]
         made = ids & {key for one in writes for _, _, key in _new_rows(one)}
         wanted += [one for one in writes if made & {*_words(one), *(row[2] for row in _new_rows(one))}]
-    return [one for one in between if one in wanted]
+    return sorted(set(wanted), key=lambda step: step.at)
 
 
 def route_of(name: str) -> str:
@@ -264,7 +284,7 @@ def _new_rows(request: Request) -> set[tuple[str, str, str]]:
 def _changes_what_came_between(earlier: Request, later: Request) -> bool:
     """Whether the later request changes a row that would not exist yet."""
     between = earlier.route.requests[earlier.at : later.at]
-    sent = _preparing(earlier, later)
+    sent = set(_preparing(earlier, later))
     new = {row for one in between if one not in sent for row in _new_rows(one)}
     rows = _shared_rows(later)
     return bool(rows) and rows <= new and earlier.name != later.name.partition(" (")[0]
