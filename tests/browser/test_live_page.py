@@ -17,9 +17,9 @@ pytestmark = pytest.mark.browser
 
 
 @contextlib.contextmanager
-def watched(browser, *arguments):
+def watched(browser, *arguments, python=("-m", "polyarch")):
     """The process of a run, and its page."""
-    command = [sys.executable, "-m", "polyarch", "run", *arguments, "--view"]
+    command = [sys.executable, *python, "run", *arguments, "--view"]
     errors = []
     context = browser.new_context(viewport={"width": 1400, "height": 900})
     context.set_default_timeout(90_000)
@@ -133,6 +133,23 @@ def test_the_leader_is_killed_and_its_election_examined_while_the_run_goes_on(br
             button(page, "Save the recording").click()
         download.value.save_as(tmp_path / "whole.json")
         assert load_recording(tmp_path / "whole.json").runs[0].checks
+
+
+def test_a_page_keeps_its_place_when_the_past_is_thinned_out(browser):
+    little_room = (
+        "import runpy, polyarch.report.view.past as past; past.LIMIT = 400; "
+        "runpy.run_module('polyarch', run_name='__main__')"
+    )
+    with watched(browser, "raft", "kv", python=("-c", little_room)) as (_, page):
+        page.locator(".node").select_option(label="server-1")
+        page.get_by_label("Step back").click()
+        button(page, "Back to now").wait_for()
+        link = page.evaluate("() => (window.first = polyarch.now.model, polyarch.now.link)")
+        page.wait_for_function("() => polyarch.now.model !== first && !polyarch.now.stale")
+        assert page.evaluate("polyarch.now.link") == link
+        assert page.evaluate("polyarch.now.model.sent[0]") > 0
+        button(page, "Back to now").click()
+        page.wait_for_function("at => polyarch.now.view.at > at", arg=link["at"])
 
 
 RING = """() => { const { system, model: { nodes }, view } = polyarch.now;

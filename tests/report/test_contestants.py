@@ -35,7 +35,7 @@ def test_bottlenecks_and_single_points_of_failure_are_marked(found):
 
 def test_one_table_and_three_charts_are_not_folded(found):
     unfolded = elements(comparison_document(found)).partition("<details>")[0]
-    assert (unfolded.count("<table>"), unfolded.count("<figure")) == (1, 2 + 3)
+    assert (unfolded.count("<table"), unfolded.count("<figure")) == (1, 2 + 3)
 
 
 def test_a_record_without_wires_keeps_its_table_of_weaknesses(found):

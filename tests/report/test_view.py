@@ -142,6 +142,7 @@ def test_a_broken_promise_is_a_title_that_states_the_problem(schedule: str, head
     told = tell(headlined(example, search.remake(example)))
     assert told.headline == headline
     assert example.violation.kind in told.headline + told.note
+    assert not any("not listed" in line.text for line in told.happened)
 
 
 @pytest.mark.parametrize(

@@ -52,7 +52,7 @@ export class Inspector {
   }
 
   #facts() {
-    const { model, view: { node, at } } = this.page, { nodes } = model, part = model.parts[nodes.part(node)];
+    const { model, view: { node, at } } = this.page, { nodes } = model;
     const { role, group, links = {}, knows = {}, state = {}, cells, owns } = nodes.picture(node, at);
     const listed = (to) => {
       const names = [to].flat().filter(Boolean);
@@ -62,7 +62,6 @@ export class Inspector {
     const percent = (turn) => `${(100 * turn).toFixed(1)} %`;
     const facts = [
       ["status", down ?? (model.leader(at) === node && !role ? "running, and leads" : "running")],
-      part.component && ["product", part.component],
       role && ["role", role],
       group && ["in", group],
       ...Object.entries(state),

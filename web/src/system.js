@@ -80,13 +80,14 @@ export class SystemPicture {
     /** The declared links that are drawn. */
     this.links = reach ? [] : nodes.ids.flatMap((from) => nodes.held(from, at, "links").flatMap(([name, those]) => those.map((to) => ({ from, to, name }))));
     const across = ({ from, to }) => !nodes.declared.links || (layered && nodes.role(from) !== nodes.role(to));
+    const toHub = ({ from, to }) => !nodes.declared.links && from !== CLIENTS && nodes.role(from) !== nodes.role(to) && count <= CROWD;
     /** The connections that are drawn besides. */
-    this.wires = wired ? [...model.wires.values()].filter(across) : [];
+    this.wires = wired || count <= CROWD ? [...model.wires.values()].filter(wired ? across : toHub) : [];
     drawCurves(pen, this.wires.map(({ from, to }) => this.#curve(from, to)), { stroke: "quiet", alpha: 0.4 });
     const held = new Set(this.links.map(({ from, to }) => from * count + to));
-    const dense = this.links.length > 5 * count, crowd = count > CROWD, faint = dense || view.own.length > 0;
     const style = ({ from, to }) => (nodes.state(to, at) === "crash" ? "stale" : !held.has(to * count + from) ? "one way" : from < to ? "mutual" : "");
     const styled = Map.groupBy(this.links, style), curves = (name) => (styled.get(name) ?? []).map(({ from, to }) => this.#curve(from, to));
+    const dense = this.links.length - (styled.get("")?.length ?? 0) > 3 * count, crowd = count > CROWD, faint = dense || view.own.length > 0;
     const line = { stroke: "quiet", width: crowd ? 0.6 : dense ? 1 : 1.6, alpha: faint ? 0.4 : 0.95 }, head = crowd ? 0 : count > 50 ? 4 : 7;
     drawCurves(pen, curves("mutual"), line);
     drawCurves(pen, curves("one way"), { ...line, head });

@@ -19,7 +19,6 @@ from typing import Any
 
 from polyarch.core.messages import schema_of
 from polyarch.core.records import Record
-from polyarch.core.redaction import redacted_field
 
 _MOST_CELLS = 256
 _LONGEST_TEXT = 120
@@ -140,6 +139,8 @@ def _text(name: str, value: object) -> str:
 @functools.lru_cache(maxsize=4096)
 def _masked(name: str, text: str) -> str:
     """A text without secrets.  It is cut afterwards, because a cut could disguise a secret."""
+    from polyarch.core.redaction import redacted_field  # only recorded runs pay for its patterns
+
     text = redacted_field(name, text)
     return text if len(text) <= _LONGEST_TEXT else text[: _LONGEST_TEXT - 1] + "…"
 

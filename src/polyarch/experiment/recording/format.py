@@ -457,9 +457,12 @@ def _pictures(taken: Taken) -> Pictures:
     nodes = taken.pictures.nodes
     first = {change.node: change for change in taken.pictures.changes if change.at <= taken.begin}
     changes = [Change(0, change.node, change.picture) for change in first.values()]
+    events = taken.pictures.events
     for change in taken.pictures.changes:
         if taken.begin < change.at <= taken.end:
             changes.append(msgspec.structs.replace(change, at=(change.at - taken.begin) // 1000))
+        elif change.says:
+            events -= 1
     parts = tuple(taken.homes[address] for address in nodes)
     numbers = {address: number for number, address in enumerate(nodes)}
     messages = taken.between_processes() if len(set(parts)) < len(parts) else []
@@ -467,7 +470,7 @@ def _pictures(taken: Taken) -> Pictures:
         nodes,
         parts,
         tuple(changes),
-        taken.pictures.events,
+        events,
         senders=tuple(numbers.get(message.sender, -1) for message in messages),
         receivers=tuple(numbers.get(message.target, -1) for message in messages),
     )

@@ -25,6 +25,8 @@ _TOGETHER = 20_000
 """Faults that begin within this many microseconds are described together."""
 _BOTH_WAYS = 500_000
 """The same for two one-way faults of a link, because a busy machine may be slow."""
+_GROUP = 8
+"""The most nodes with pictures that are taken for a group of servers, and not for an overlay."""
 _FAULTS = 200
 """The most faults that are listed."""
 _NEEDED = 5
@@ -483,8 +485,9 @@ class _Teller:
         chosen = max(hit, key=lambda i: self.took[i]) if hit else self._dearest()
         begin, end = o.begin[chosen], o.end[chosen]
         margin = max(100, (end - begin) // 20)
-        on_a_ring = any(change.picture.ring is not None for change in run.pictures.changes[:1])
-        follow = chosen if len(run.parts) > 40 or on_a_ring else -1
+        # The path of one operation shows how an overlay works, unless it fetches a whole file.
+        is_overlay = len(run.pictures.nodes) > _GROUP and len(o.begin) > 1
+        follow = chosen if len(run.parts) > 40 or is_overlay else -1
         return max(0, begin - margin), end + margin, (begin + end) // 2, follow
 
     def _look_at_violation(self, violated: Violated) -> tuple[int, int, int, int]:

@@ -187,7 +187,11 @@ class Station(Participant):
 
     def picture(self) -> Picture:
         place = self.ring.index(self.address)
-        return Picture(ring=place / len(self.ring), state={"in possession": self.token is not None})
+        return Picture(
+            ring=place / len(self.ring),
+            role="idle" if self.token is None else "holder",
+            links={"successor": self.ring[(place + 1) % len(self.ring)]},
+        )
 
 
 class TokenRing(Architecture):
