@@ -93,10 +93,9 @@ export class RunPage {
     if (model.many && view.own.length) hint = `${all} messages; ${peers.toLocaleString("en")} of ${(model.parts.length - model.clients).toLocaleString("en")} processes, in the order in which they were reached`;
     this.find("hint").textContent = hint;
     model.kinds.explain(this.find("kinds"), this.spacetime.topics);
-    const thumb = this.find("thumb"), track = thumb.parentElement.clientWidth;
-    const wide = Math.max(44, (track * length) / model.length), rest = model.length - length;
-    thumb.style.width = `${wide}px`;
-    thumb.style.left = `${rest > 0 ? ((track - wide) * view.begin) / rest : 0}px`;
+    const thumb = this.find("thumb"), wide = `max(44px, ${(100 * length) / model.length}%)`, rest = model.length - length;
+    thumb.style.width = wide;
+    thumb.style.left = `calc((100% - ${wide}) * ${rest > 0 ? view.begin / rest : 0})`;
     const bar = this.find("window");
     bar.setAttribute("aria-valuemax", Math.round(model.length / 1000));
     bar.setAttribute("aria-valuenow", Math.round(view.begin / 1000));
