@@ -49,6 +49,9 @@ CRASHES = 5
 """Ends in a row after which a service that was never ready is given up, although it is restarted."""
 LOADING = 10.0
 """Seconds for which the forked workers of a server are awaited at its first start, while they compute."""
+_FORKING = 0.5
+"""The same for the server itself: before it forks them, and after they have loaded or died."""
+_BUSY = (psutil.STATUS_RUNNING, psutil.STATUS_DISK_SLEEP, psutil.STATUS_ZOMBIE)
 _STOP_SIGNALS = {"PostgreSQL": "SIGINT", "nginx": "SIGQUIT"}
 """Those that the products' images set."""
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -78,17 +81,21 @@ def _programs_below(parent: psutil.Process) -> list[psutil.Process]:
     return found
 
 
-def _has_a_loading_worker(pid: int) -> bool:
-    """Whether a server has forked a copy of itself that computes, or that has just died.  gunicorn opens its
-    port before its workers load the application, and ends if they cannot."""
+def _busy_below(pid: int) -> list[psutil.Process]:
+    """The descendants that compute, or that have just died."""
+    found = []
     with contextlib.suppress(psutil.Error):
-        for worker in psutil.Process(pid).children(recursive=True):
-            status, parent = worker.status(), worker.parent()
-            if status == psutil.STATUS_ZOMBIE:
-                return True
-            is_busy = status in (psutil.STATUS_RUNNING, psutil.STATUS_DISK_SLEEP)
-            if is_busy and parent is not None and worker.cmdline() == parent.cmdline():
-                return True
+        for process in psutil.Process(pid).children(recursive=True):
+            with contextlib.suppress(psutil.Error):
+                if process.status() in _BUSY:
+                    found.append(process)
+    return found
+
+
+def _is_a_forked_worker(process: psutil.Process) -> bool:
+    with contextlib.suppress(psutil.Error):
+        parent = process.parent()
+        return parent is not None and process.cmdline() == parent.cmdline()
     return False
 
 
@@ -254,7 +261,7 @@ class Instance:
         that has ended successfully.  ``completes``: only the last will do.  ComponentError on a timeout or
         if it ends."""
         began = time.monotonic()
-        first = last = quiet_since = measured = began
+        first = last = quiet_since = measured = loading = began
         seen: Ports = {}
         worked = 0
         allowance = Allowance(self.service.start_seconds)
@@ -276,7 +283,12 @@ class Instance:
             complete = all(port in self.ports for port in self.service.ports) or now - first > MORE_PORTS
             complete = complete and not self.service.awaits_its_port(self.ports, now - first)
             listens = self.ports and complete and now - last >= SETTLED
-            listens = listens and not (now - first < LOADING and self._is_loading())
+            # gunicorn opens its port before its workers load the application, and ends if they cannot.
+            busy = self._busy_at_first_start() if self.ports and now - first < LOADING else []
+            if any(map(_is_a_forked_worker, busy)):
+                loading = now
+            if busy and now - max(first, loading) < _FORKING:
+                listens = False
             if not self.ports and now - began > QUIET and now - measured > 0.25:
                 measured = now
                 if (ticks := self._worked()) > worked + TICKS * 0.01:
@@ -345,11 +357,11 @@ class Instance:
         """Run a command beside its program, and return the exit status."""
         return await (await self._enter([command], Path(log))).wait()
 
-    def _is_loading(self) -> bool:
-        """Whether one of the user's programs may yet fail its first start, although it listens."""
+    def _busy_at_first_start(self) -> list[psutil.Process]:
+        """The busy processes of one of the user's programs, which may yet fail although it listens."""
         if self.ready_at or self.service.what or self.service.idle or self.process is None:
-            return False
-        return _has_a_loading_worker(self.process.pid)
+            return []
+        return _busy_below(self.process.pid)
 
     def _seems_a_worker(self) -> bool:
         return not self.service.ports and (self.service.health is not None or self.network.is_connected())
