@@ -198,7 +198,7 @@ def test_failures_are_counted_for_the_fault_that_caused_them() -> None:
     outcome = tuple(int(i >= 80) for i in range(120))
     faults = Disturbance("crash", (1,), start=500_000), Disturbance("crash", (2,), start=2_000_000)
     told = tell(made(*[3000] * 120, outcome=outcome, disturbances=faults, leaders=()))
-    assert told.headline == "No operation succeeded when server-1 died."
+    assert told.headline == "No operation succeeded when server-1 died while server-0 was down."
     assert [line.effect_of for line in told.happened if "failed" in line.text] == [2_000_000]
 
 

@@ -92,6 +92,20 @@ class Blame:
             and (takeover is None or end <= takeover or o.begin[i] < takeover - self._lately)
         ]
 
+    def already_dead(self, incident: Incident) -> list[int]:
+        """The processes that were dead when a fault stopped the system until the next repair.
+        Their deaths may share the blame, as when a majority is lost."""
+        earlier = [
+            other
+            for other in self.incidents
+            if other.kind == "crash" and other.start < incident.start < (other.end or self.run.duration)
+        ]
+        repair = min(other.end or self.run.duration for other in (*earlier, incident))
+        successes = zip(self._begins, self.ends)
+        if any(begin >= incident.start and end < repair for begin, end in successes):
+            return []
+        return [process for other in earlier for process in other.who]
+
     def worst(self, *, latest: bool) -> Incident | None:
         """The incident that did most harm.  ``latest``: of those that no later one has taken over from."""
 

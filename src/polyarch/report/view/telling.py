@@ -191,7 +191,11 @@ class _Teller:
         if past := FAULTS[incident.kind].traffic[1]:
             return f"while {past.format(amount=amount_in_words(incident))}"
         name = f"{self._title()}'s leader" if incident.led and len(incident.who) == 1 else incident.name
-        return f"when {_clause(name, _WHEN[incident.kind])}"
+        when = f"when {_clause(name, _WHEN[incident.kind])}"
+        dead = self.blame.already_dead(incident)
+        if not dead:
+            return when
+        return f"{when} while {self._named(dead)} {'was' if len(dead) == 1 else 'were'} down"
 
     # -- sentences --------------------------------------------------------------------------------------
 
