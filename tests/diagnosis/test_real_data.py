@@ -40,6 +40,7 @@ def sandbox(mode="namespaces", **fields):
 def protected(box, shared=()):
     """A write to ``db`` after the end of the user's own use, and whether the sandbox was sealed."""
     visitor = Mock(subject=Mock(sandbox=box, operations=AsyncMock()))
+    visitor.stores.ignored = []
     visitor.changes.shared, visitor.context.feeds = shared, ("db",)
     seen = Observation(changes=(Change("db", "orders", "row", "1", None, "{}"),))
     write = Mock(seen=seen, route=Mock(visitor=visitor), is_unsafe=False, is_read=False, untested="")
@@ -79,14 +80,16 @@ def test_nothing_is_sent_again_where_programs_can_pass_the_wires(fields, reason)
     assert "--resend" in write.cure
 
 
+@pytest.mark.parametrize("ignored", [[], ["ledger.test"]])
 @pytest.mark.parametrize("callee", ["ledger.test", "db"])
-def test_a_page_that_needs_a_sealed_host_is_no_evidence_of_harm(callee):
+def test_a_page_that_needs_a_sealed_host_is_no_evidence_of_harm(callee, ignored):
     visitor = Mock(subject=Mock(sandbox=sandbox(outside=OUTSIDE), operations=AsyncMock()))
+    visitor.stores.ignored = ignored
     call = Timed(Call("GET /rates", "web", callee, "GET rates"), 0.1, 0.2)
     seen = Observation(answers=(Answer("GET /rates", "accepted", "200", 0.3),), calls=(call,))
     page = Mock(seen=seen, is_read=True, untested="")
     asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[page])))
-    assert bool(page.untested) == (callee == "ledger.test")
+    assert bool(page.untested) == (callee == "ledger.test" and not ignored)
 
 
 def test_a_write_to_shared_data_is_not_sent_again():
@@ -122,6 +125,7 @@ def test_only_new_attempts_of_the_services_that_took_part_are_a_gap():
     host.stopped += 1
     assert asyncio.run(stopped.gap(["web"])).endswith("ledger.test without --resend")
     assert asyncio.run(stopped.gap(["worker"])) == ""
+    assert asyncio.run(StoppedCalls(box, {"web-0": "web"}, {}, ["ledger.test"]).gap(["web"])) == ""
 
 
 @pytest.mark.parametrize("attempts", [0, 1])

@@ -158,4 +158,4 @@ def test_real_data_stays_as_it_is(request, tmp_path, real, sandbox, case):
         assert "need user namespaces" in said
     elif is_refused or "--serve" not in line:
         assert "--resend" in said
-        assert done.returncode != 0 or case == "init", said
+        assert done.returncode != 0, said

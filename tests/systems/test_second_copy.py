@@ -69,7 +69,8 @@ def test_what_the_second_copy_leaves_undone_is_not_cleared(monkeypatch):
     found = pa.break_(**TESTS)
     assert found.copies == 2
     assert "why" in found.undecided
-    assert "What web sends to bank.example was not seen." in [gap.reason for gap in found.calls.gaps]
+    reason = "web was kept from reaching bank.example, so that work was not seen."
+    assert reason in [gap.reason for gap in found.calls.gaps]
     assert {found.verdict(write.request, "partial") for write in found.calls.tested} == {"open"}
 
 

@@ -187,7 +187,8 @@ class _Drafter:
                     return None
                 copy.playing.player.setup.values |= secrets
                 copy.show()
-                stopped = about_the_seal(copy.subject.wait(sandbox.outside_hosts))
+                places, ignored = copy.subject.wait(sandbox.outside_hosts), copy.visitor.stores.ignored
+                stopped = about_the_seal([place for place in places if place.name not in ignored])
         except SessionError as error:
             if not is_about_the_seal(str(error)):
                 raise

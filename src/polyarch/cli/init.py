@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +15,7 @@ from polyarch.cli import options
 from polyarch.cli.output import console, progress
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted
+from polyarch.core.suggestions import shell_line
 from polyarch.experiment.errors import BadUse
 
 if TYPE_CHECKING:
@@ -78,12 +78,12 @@ def init_(
         shown = traffic or ask or until_enter
         drafted = draft_from_use(system, output, shown, on=on, parameters=parameters, progress=tell)
     out = console()
-    for line in _told(drafted, on):
+    for line in _told(drafted, {"on": on, "allow": allow, "resend": resend or None}):
         out.print(Text(printable(redacted(line))), soft_wrap=line.startswith("  polyarch "))
-    return 0 if drafted.writes or drafted.is_unchecked else 3
+    return 0 if drafted.writes else 3
 
 
-def _told(drafted: Drafted, on: str | None) -> Iterator[str]:
+def _told(drafted: Drafted, options: dict[str, object]) -> Iterator[str]:
     if drafted.replayed:
         yield "The draft was replayed on a fresh copy."
     for one in drafted.replayed:
@@ -105,4 +105,4 @@ def _told(drafted: Drafted, on: str | None) -> Iterator[str]:
     used = drafted.settings
     move = "" if drafted.file.absolute() == used.absolute() else f" Move it to {used}."
     yield f"{drafted.file} was written.{move} Then run:" if move else f"{drafted.file} was written. Now run:"
-    yield "  " + shlex.join(["polyarch", "break", str(drafted.system), *(["--on", on] if on else [])])
+    yield "  " + shell_line("break", drafted.system, options=options)

@@ -99,7 +99,7 @@ class Summary:
         behind = [n for n in subject.parts if n not in usual.fronts and not is_dashboard(subject.services[n])]
         if usual.durations and behind and not exercised & {*behind}:
             yield "no request reached any of the services behind the front"
-        if any(host.stopped for host in self.outside.hosts):
+        if any(host.stopped and host.name not in self.load.stores.ignored for host in self.outside.hosts):
             yield "calls to outside hosts were stopped, which may have caused or hidden findings"
         if not usual.durations:
             yield "no request was accepted, even with all parts in order"

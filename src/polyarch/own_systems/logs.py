@@ -45,7 +45,7 @@ def log_folder(project: str, chosen: str = "") -> Path:
 def with_logs(message: str, folder: Path | str) -> str:
     """A message about a failed start, which also says where the logs are."""
     if len(items_of(message)) == 1:
-        return f"{message}; the logs are in {folder}"
+        return f"{message.removesuffix('.')}; the logs are in {folder}"
     return message.replace(":\n", f" (the logs are in {folder}):\n", 1)
 
 

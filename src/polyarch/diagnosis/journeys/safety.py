@@ -68,12 +68,13 @@ async def protect_real_data(journey: Journey) -> None:
     if description.sealed:
         assert subject.operations is not None
         await subject.operations.seal()
+    needed = set(host_names(description.outside)) - set(journey.visitor.stores.ignored)
     everything = why_kept_back(subject.sandbox)
     for shown in journey.shown:
         if why := everything or _shared_write(shown, journey.visitor.changes.shared):
             shown.is_unsafe, shown.untested, shown.cure = True, why, SEND_AGAIN
         elif not give_up_if_stopped(shown, shown.seen) and shown.is_read:
-            _skip_if_read_from(host_names(description.outside), shown)
+            _skip_if_read_from(needed, shown)
 
 
 def give_up_if_stopped(request: Shown, undisturbed: Observation) -> bool:

@@ -28,11 +28,17 @@ class StoppedCalls:
     """The attempts of a system to reach real hosts and files."""
 
     def __init__(
-        self, sandbox: Sandbox, services: Mapping[str, str], programs: Mapping[str, RunningProgram]
+        self,
+        sandbox: Sandbox,
+        services: Mapping[str, str],
+        programs: Mapping[str, RunningProgram],
+        ignored: Collection[str] = (),
     ) -> None:
-        """``services``: the name that stands for each process."""
+        """``services``: the name that stands for each process.  ``ignored``: the places without which the
+        user says that the application works."""
         self._sandbox, self._services, self._programs = sandbox, services, programs
         self._before = Counter[tuple[str, str]]()
+        self._ignored = ignored
 
     @property
     def stranded(self) -> str:
@@ -56,5 +62,6 @@ class StoppedCalls:
             place
             for place in stopped_since(self._before, await self._sandbox.outside_hosts())
             if self._services.get(place.process, place.service) in involved
+            and place.name not in self._ignored
         ]
         return f"the application was {_kept_from(places)}" if places else ""

@@ -61,7 +61,9 @@ class Visitor:
         self.reads_refusals = False
         self.refusals: list[tuple[Point, str]] = []
         self.sqlite = SqliteCalls(self.subject)
-        self.stopped = StoppedCalls(self.subject.sandbox, self.services, self.subject.programs)
+        self.stopped = StoppedCalls(
+            self.subject.sandbox, self.services, self.subject.programs, stores.ignored
+        )
         self.joining = False
         self.asked: list[Message] = []
         """The user's own requests."""

@@ -15,7 +15,7 @@ RESEND = "Replace that host with a stand-in or a service of yours, or add --rese
 CURES = {
     "--resend": RESEND,
     "--allow network": "Use a service of yours instead, or list that host under outside in polyarch.yaml.",
-    "--allow files": "Use a path in the project's folder, or add --allow files if it is only test data.",
+    "--allow files": "Use a path in the project's folder; with --allow files it is changed, but not tested.",
 }
 """The ways out for a program that was stopped, by the option that would have let it through."""
 
@@ -111,7 +111,7 @@ def about_the_seal(hosts: Sequence[OutsideHost]) -> str:
 
 def is_about_the_seal(message: str) -> bool:
     """Whether an error says that something was stopped to protect real data."""
-    return any(cure in message for cure in CURES.values())
+    return any(cure.removesuffix(".") in message for cure in CURES.values())
 
 
 def attempts_in(hosts: Iterable[OutsideHost]) -> Counter[tuple[str, str]]:
