@@ -23,14 +23,14 @@ from typing import Any
 
 import msgspec
 
-from polyarch.diagnosis.aims import AT_A_CALL
-from polyarch.diagnosis.calls.overlaps import Raced, alone, serial_orders
-from polyarch.diagnosis.calls.strikes import strike
-from polyarch.diagnosis.diagnose import Examiner, Scope
-from polyarch.diagnosis.invariants import Invariants
-from polyarch.diagnosis.kinds import faults
-from polyarch.diagnosis.load.users import Scripted
-from polyarch.diagnosis.loop.driver import Loop
+from polyarch.diagnosis.checks.writes.calls.overlaps import Raced, alone, serial_orders
+from polyarch.diagnosis.checks.writes.calls.strikes import strike
+from polyarch.diagnosis.checks.writes.kinds import faults
+from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.lab.invariants import Invariants
+from polyarch.diagnosis.lab.load.users import Scripted
+from polyarch.diagnosis.oracle.aims import AT_A_CALL
+from polyarch.diagnosis.outages.diagnose import Examiner, Scope
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

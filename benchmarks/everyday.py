@@ -17,8 +17,8 @@ from pathlib import Path
 import msgspec
 
 from common import arguments, emit, environment
-from polyarch.diagnosis.diagnose import Examiner, Scope
-from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.lab.load.users import Scripted
+from polyarch.diagnosis.outages.diagnose import Examiner, Scope
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

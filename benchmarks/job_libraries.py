@@ -20,7 +20,7 @@ from pathlib import Path
 import msgspec
 
 from common import arguments, emit, environment
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 
 PROJECT = Path(__file__).resolve().parents[1] / "tests/systems/projects/gifts"
 CELERY = {"LIBRARY": "with_celery", "WORKER": "celery --app with_celery worker --concurrency 1"}

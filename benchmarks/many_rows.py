@@ -13,9 +13,9 @@ import json
 import time
 from collections.abc import Callable
 
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.observation import Answer, Context, Observation
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 
 SHAPES: dict[str, Callable[[int, int], dict[str, object]]] = {

@@ -28,8 +28,8 @@ from typing import Any
 import polyarch as pa
 from common import arguments, emit, environment
 from limited.projects import PROJECTS, RELEASED, released, written
-from polyarch.diagnosis.limits.figures import capacity_in, delay_of, median_in
-from polyarch.diagnosis.limits.loading import warm_up
+from polyarch.diagnosis.capacity.limits.figures import capacity_in, delay_of, median_in
+from polyarch.diagnosis.capacity.limits.loading import warm_up
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.prediction import keep_delays

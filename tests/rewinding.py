@@ -12,8 +12,8 @@ import pytest
 import uvloop
 from msgspec.structs import replace
 
-from polyarch.diagnosis.runner.changes import Changes
-from polyarch.diagnosis.stores import Stores
+from polyarch.diagnosis.lab.runner.changes import Changes
+from polyarch.diagnosis.lab.stores import Stores
 from polyarch.own_systems.feeds.feed import net
 from polyarch.own_systems.sandbox.client import Lab
 from polyarch.own_systems.system import OwnSystem, laboratory

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 import yaml
 
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.report.own_system.sarif import sarif_json
 
 STEPS = yaml.safe_load((Path(__file__).parents[1] / "action.yml").read_text())["runs"]["steps"]

@@ -222,7 +222,7 @@ def test_a_cycle_is_found() -> None:
         ("experiment.trial.trial", "from polyarch.checking import execute"),
         ("experiment.catalogue", "from polyarch.experiment.results.run import RunRecord"),
         ("choosing.studies.compare", "from polyarch.diagnosis import diagnose"),
-        ("diagnosis.diagnose", "from polyarch.report.deploy import plan"),
+        ("diagnosis.outages.diagnose", "from polyarch.report.deploy import plan"),
         ("api", "from polyarch.evidence import claims"),
     ],
 )
@@ -243,25 +243,15 @@ def test_the_simulator_needs_nothing_of_a_live_system() -> None:
     assert done.stdout == "\n"
 
 
-def test_checkers_and_what_they_learn_from_need_no_sandbox_and_no_clock() -> None:
-    pure = tuple(f"polyarch.diagnosis.{name}" for name in ("checkers", "usual", "observation", "key_names"))
-    records = (
-        "diagnosis.aims",
-        "diagnosis.call_records",
-        "diagnosis.hints",
-        "runtimes.links.call_names",
-        "own_systems.feeds.feed",
-    )
-    records += "diagnosis.outages", "diagnosis.parts", "diagnosis.record", "diagnosis.ways"
+def test_the_oracle_needs_no_sandbox_and_no_clock() -> None:
+    records = "diagnosis.oracle", "runtimes.links.call_names", "own_systems.feeds.feed", "runtimes.faults"
     records += "experiment.results", "experiment.probes.outage", "experiment.trial.spec"
     records += ("experiment.trial.aggregate",)  # figures of a history
     records += "own_systems.products", "own_systems.workload.job", "own_systems.description"
     records += "runtimes.links.ledger", "runtimes.links.call_faults", "own_systems.stand_ins.records"
     records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces
-    allowed = (*pure, "polyarch.core", *(f"polyarch.{name}" for name in records))
-    for path in (
-        path for name in ("checkers", "usual") for path in (SOURCE / "diagnosis" / name).glob("*.py")
-    ):
+    allowed = ("polyarch.core", *(f"polyarch.{name}" for name in records))
+    for path in (SOURCE / "diagnosis" / "oracle").rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
             names = [one.name for one in node.names] if isinstance(node, ast.Import) else []
             if isinstance(node, ast.ImportFrom):

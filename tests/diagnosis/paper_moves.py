@@ -7,14 +7,15 @@ from types import SimpleNamespace
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.journeys.visible import page_of
-from polyarch.diagnosis.moves import plays, steps
-from polyarch.diagnosis.moves.move import all_moves
-from polyarch.diagnosis.moves.unchanged import Unchanged
-from polyarch.diagnosis.moves.verdicts import Verdict, follow
-from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
+from polyarch.diagnosis.checks.architectures import plays
+from polyarch.diagnosis.checks.architectures.move import all_moves
+from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
+from polyarch.diagnosis.checks.architectures.verdicts import Verdict, follow
+from polyarch.diagnosis.lab.instances import steps
+from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
+from polyarch.diagnosis.lab.journeys.visible import page_of
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
 

@@ -10,19 +10,19 @@ from unittest import mock
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
-from polyarch.diagnosis.aims import LOST_REPLY, LOST_REQUEST, Call
-from polyarch.diagnosis.journeys.results import Results
-from polyarch.diagnosis.journeys.rewinding import Rewound
-from polyarch.diagnosis.journeys.selection import writes_of
-from polyarch.diagnosis.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.loop.driver import Loop
-from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis
-from polyarch.diagnosis.runner.learning import Learner
-from polyarch.diagnosis.runner.perform import VisitRunner
-from polyarch.diagnosis.runner.visits import answer_of
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.series import in_turns
+from polyarch.diagnosis.checks.writes.results import Results
+from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.series import in_turns
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.lab.journeys.rewinding import Rewound
+from polyarch.diagnosis.lab.journeys.selection import writes_of
+from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
+from polyarch.diagnosis.lab.runner.learning import Learner
+from polyarch.diagnosis.lab.runner.perform import VisitRunner
+from polyarch.diagnosis.lab.runner.visits import answer_of
+from polyarch.diagnosis.oracle.aims import LOST_REPLY, LOST_REQUEST, Call
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.own_systems.feeds.feed import Change
 
 

@@ -9,18 +9,19 @@ from urllib.parse import parse_qsl
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.journeys.visible import page_of
-from polyarch.diagnosis.moves import steps as moves
-from polyarch.diagnosis.moves.unchanged import Unchanged
-from polyarch.diagnosis.moves.verdicts import OBSTACLES
-from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
-from polyarch.diagnosis.runner.changes import Column, Inventory
-from polyarch.diagnosis.versions import alone, order, steps
-from polyarch.diagnosis.versions.references import Versions
-from polyarch.diagnosis.versions.tasks import Installation
-from polyarch.diagnosis.versions.verdicts import ALL_STAGES, Stages
+from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
+from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES
+from polyarch.diagnosis.checks.upgrades import alone, order
+from polyarch.diagnosis.checks.upgrades.references import Versions
+from polyarch.diagnosis.checks.upgrades.tasks import Installation
+from polyarch.diagnosis.checks.upgrades.verdicts import ALL_STAGES, Stages
+from polyarch.diagnosis.lab.instances import steps as moves
+from polyarch.diagnosis.lab.instances import version_steps as steps
+from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
+from polyarch.diagnosis.lab.journeys.visible import page_of
+from polyarch.diagnosis.lab.runner.changes import Column, Inventory
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.versions.migration import Task

@@ -4,9 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.diagnosis.baseline import compared_timeout, is_new_need, was_examined
-from polyarch.diagnosis.record import Asked, Finding, Need, Proof, Wait
-from polyarch.diagnosis.runner.timeouts import longest_timeout
+from polyarch.diagnosis.engine.scope import longest_timeout
+from polyarch.diagnosis.findings.baseline import compared_timeout, is_new_need, was_examined
+from polyarch.diagnosis.findings.record import Finding, Need
+from polyarch.diagnosis.oracle.outages import Wait
+from polyarch.diagnosis.oracle.usual.reach import Asked, Proof
 
 LOGIN, SAVED = ('POST /login {"password": "' + word + '"}' for word in ("example", "***"))
 

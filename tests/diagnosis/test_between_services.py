@@ -7,22 +7,22 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from polyarch.diagnosis.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUSED, Aim, Call
-from polyarch.diagnosis.baseline import predates
-from polyarch.diagnosis.call_records import Calls, Refusal
-from polyarch.diagnosis.calls import findings
-from polyarch.diagnosis.calls.between_services import calls_for
-from polyarch.diagnosis.calls.pairs import may_meet_its_next_run, points_of
-from polyarch.diagnosis.calls.results import Result
-from polyarch.diagnosis.calls.sequence import sequence_of
-from polyarch.diagnosis.checkers import overtaking
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.journeys.controls import skipped_write
-from polyarch.diagnosis.kinds import late_jobs, races, refused_reads
-from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Recovery, Timed
-from polyarch.diagnosis.record import Diagnosis, Finding, Hop
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.checks.writes.calls import findings
+from polyarch.diagnosis.checks.writes.calls.between_services import calls_for
+from polyarch.diagnosis.checks.writes.calls.pairs import may_meet_its_next_run, points_of
+from polyarch.diagnosis.checks.writes.calls.results import Result
+from polyarch.diagnosis.checks.writes.calls.sequence import sequence_of
+from polyarch.diagnosis.checks.writes.kinds import late_jobs, races, refused_reads
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.baseline import predates
+from polyarch.diagnosis.findings.record import Diagnosis, Finding, Hop
+from polyarch.diagnosis.lab.journeys.controls import skipped_write
+from polyarch.diagnosis.oracle.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUSED, Aim, Call
+from polyarch.diagnosis.oracle.call_records import Calls, Refusal
+from polyarch.diagnosis.oracle.checkers import overtaking
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Answer, Context, Http, Observation, Recovery, Timed
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.report.own_system.sequence_diagram import sequence_diagram
 from polyarch.report.own_system.services import service_sentences

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.aims import Call, parse_call
-from polyarch.diagnosis.baseline import judged, unmeasured, weaker_than
-from polyarch.diagnosis.call_records import CallResult, Calls, RequestCalls, Struck
-from polyarch.diagnosis.runner.caches import has_refilled
-from polyarch.diagnosis.stores import Contents, loss_of
+from polyarch.diagnosis.findings.baseline import judged, unmeasured, weaker_than
+from polyarch.diagnosis.lab.stores import Contents, loss_of
+from polyarch.diagnosis.oracle.aims import Call, parse_call
+from polyarch.diagnosis.oracle.call_records import CallResult, Calls, RequestCalls, Struck
+from polyarch.diagnosis.outages.runner.caches import has_refilled
 from polyarch.runtimes.links.call_faults import REQUEST, Conversation, Orders, Point, Watch
 from polyarch.runtimes.links.call_names import SESSION, Namer, may_write
 

@@ -5,17 +5,17 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from polyarch.diagnosis.aims import Aim, Call
-from polyarch.diagnosis.calls.stories import clauses
-from polyarch.diagnosis.checkers.accounting import account
-from polyarch.diagnosis.checkers.loads import LoadChecker, why_incomparable
-from polyarch.diagnosis.checkers.races import judge_race, repeated_work
-from polyarch.diagnosis.checkers.totals import Rates, Step
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.observation import Answer, Context, Http, Observation, Timed
-from polyarch.diagnosis.outages import LiveOutage, Observed
-from polyarch.diagnosis.usual.facts import Place, facts_of
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.checks.writes.calls.stories import clauses
+from polyarch.diagnosis.oracle.aims import Aim, Call
+from polyarch.diagnosis.oracle.checkers.accounting import account
+from polyarch.diagnosis.oracle.checkers.loads import LoadChecker, why_incomparable
+from polyarch.diagnosis.oracle.checkers.races import judge_race, repeated_work
+from polyarch.diagnosis.oracle.checkers.totals import Rates, Step
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Answer, Context, Http, Observation, Timed
+from polyarch.diagnosis.oracle.outages import LiveOutage, Observed
+from polyarch.diagnosis.oracle.usual.facts import Place, facts_of
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import WAITING, Change
 
 CALLS = ["INSERT INTO orders", "UPDATE users", "UPDATE orders"]

@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from polyarch.core.job import Done
-from polyarch.diagnosis.checkers.consequences import Answers, Work
+from polyarch.diagnosis.oracle.checkers.consequences import Answers, Work
 from polyarch.own_systems.workload.job import Audit
 
 NAMES = ("1000000000000001", "1000000000000002", "1000000000000003", "1000000000000004")

@@ -5,12 +5,12 @@ import tempfile
 
 import pytest
 
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.call_records import CallResult, Calls, Gap, RequestCalls, Struck, Writes
-from polyarch.diagnosis.copies.merging import _merged_calls
-from polyarch.diagnosis.copies.shares import Share, Start
-from polyarch.diagnosis.copies.turns import turns
-from polyarch.diagnosis.series import Experiment
+from polyarch.diagnosis.engine.series import Experiment
+from polyarch.diagnosis.engine.shares import Share, Start
+from polyarch.diagnosis.engine.turns import turns
+from polyarch.diagnosis.findings.merging import _merged_calls
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.call_records import CallResult, Calls, Gap, RequestCalls, Struck, Writes
 
 PLANNED = [
     Experiment(part, way, print, group)

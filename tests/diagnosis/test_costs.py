@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.diagnosis.usual.costs import cost_of, repeated_writes, service_of
+from polyarch.diagnosis.oracle.usual.costs import cost_of, repeated_writes, service_of
 from polyarch.runtimes.links.ledger import Exchange
 
 

@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 from paper_moves import PaperMoves
 
-from polyarch.diagnosis.moves import steps
-from polyarch.diagnosis.moves.databases import attached_poolers
-from polyarch.diagnosis.moves.findings import finding
-from polyarch.diagnosis.moves.setups import Checked, verdict_of
-from polyarch.diagnosis.record import Moved
+from polyarch.diagnosis.capacity.setups import Checked, verdict_of
+from polyarch.diagnosis.checks.architectures.databases import attached_poolers
+from polyarch.diagnosis.checks.architectures.findings import finding
+from polyarch.diagnosis.findings.record import Moved
+from polyarch.diagnosis.lab.instances import steps
 from polyarch.own_systems.attachments.postgresql_wire import Message, query
 from polyarch.own_systems.attachments.session_state import SessionState
 

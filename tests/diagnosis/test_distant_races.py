@@ -3,7 +3,7 @@
 import pytest
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.calls.pairs import pairs_of
+from polyarch.diagnosis.checks.writes.calls.pairs import pairs_of
 
 
 def serve(system, path, _):

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 import pytest
 
 from polyarch.core import Done
-from polyarch.diagnosis.baseline import expectations, is_new, judged, unmeasured
-from polyarch.diagnosis.checkers.findings import Findings
-from polyarch.diagnosis.checkers.needs import needs_of
-from polyarch.diagnosis.outages import Observed
-from polyarch.diagnosis.record import Finding
-from polyarch.diagnosis.stores import loss_of
-from polyarch.diagnosis.usual.reach import Reach
+from polyarch.diagnosis.findings.baseline import expectations, is_new, judged, unmeasured
+from polyarch.diagnosis.findings.needs import needs_of
+from polyarch.diagnosis.findings.of_outages import Findings
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.stores import loss_of
+from polyarch.diagnosis.oracle.outages import Observed
+from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.experiment.probes.outage import Outage
 from polyarch.own_systems.products.product import Contents
 from polyarch.runtimes.links.ledger import Exchange, told

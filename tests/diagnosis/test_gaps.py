@@ -9,18 +9,19 @@ import pytest
 from msgspec.structs import replace
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.aims import RACE, SQLITE, Aim, Call
-from polyarch.diagnosis.calls import overlaps
-from polyarch.diagnosis.calls.coverage import gaps_under_load
-from polyarch.diagnosis.calls.pairs import Pair, twice
-from polyarch.diagnosis.journeys import results, selection
-from polyarch.diagnosis.journeys.controls import Controls
-from polyarch.diagnosis.kinds import faults, old_pages, races, repeats, retries, swaps
-from polyarch.diagnosis.observation import Answer, Http, Observation, Recovery, Timed
-from polyarch.diagnosis.runner.plans import Sent
-from polyarch.diagnosis.runner.sqlite_calls import Holding
-from polyarch.diagnosis.runner.sqlite_holds import SqliteHolds
-from polyarch.diagnosis.usual.facts import Place
+from polyarch.diagnosis.checks.writes import results
+from polyarch.diagnosis.checks.writes.calls import overlaps
+from polyarch.diagnosis.checks.writes.calls.coverage import gaps_under_load
+from polyarch.diagnosis.checks.writes.calls.pairs import Pair, twice
+from polyarch.diagnosis.checks.writes.kinds import faults, old_pages, races, repeats, retries, swaps
+from polyarch.diagnosis.lab.journeys import selection
+from polyarch.diagnosis.lab.journeys.controls import Controls
+from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.lab.runner.sqlite_calls import Holding
+from polyarch.diagnosis.lab.runner.sqlite_holds import SqliteHolds
+from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.oracle.observation import Answer, Http, Observation, Recovery, Timed
+from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.own_systems.feeds.feed import Change
 
 PAY = "POST /bill"

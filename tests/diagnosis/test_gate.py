@@ -11,11 +11,11 @@ import yaml
 from msgspec.structs import replace
 
 from polyarch.core import Verdict
-from polyarch.diagnosis.call_records import Gap
-from polyarch.diagnosis.gate import gated, without_ignored_gaps
-from polyarch.diagnosis.journeys.results import Results, joined
-from polyarch.diagnosis.moves import setups
-from polyarch.diagnosis.record import Diagnosis, Moved
+from polyarch.diagnosis.capacity import setups
+from polyarch.diagnosis.checks.writes.results import Results, joined
+from polyarch.diagnosis.findings.gate import gated, without_ignored_gaps
+from polyarch.diagnosis.findings.record import Diagnosis, Moved
+from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.experiment.results.targets import Judged
 from polyarch.report.own_system.for_ci import junit_xml, markdown
 from polyarch.report.own_system.sarif import sarif_json

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.limits import loading, survey
+from polyarch.diagnosis.capacity.limits import loading, survey
 from polyarch.experiment.interrupts import Interrupted
 
 pytestmark = [pytest.mark.local, pytest.mark.slow, pytest.mark.usefixtures("namespaces")]

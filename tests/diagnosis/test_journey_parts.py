@@ -7,16 +7,16 @@ from msgspec.structs import replace
 
 import polyarch as pa
 from polyarch.core import Request, Response
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.calls.pairs import first_writes
-from polyarch.diagnosis.checkers.races import judge_race
-from polyarch.diagnosis.checkers.repeats import is_repaired_by_a_retry, judge_repeat
-from polyarch.diagnosis.checkers.verdicts import verdict_on
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
-from polyarch.diagnosis.series import Experiment, in_turns
-from polyarch.diagnosis.usual.background import pauses_in
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.checks.writes.calls.pairs import first_writes
+from polyarch.diagnosis.engine.series import Experiment, in_turns
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.checkers.races import judge_race
+from polyarch.diagnosis.oracle.checkers.repeats import is_repaired_by_a_retry, judge_repeat
+from polyarch.diagnosis.oracle.checkers.verdicts import verdict_on
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
+from polyarch.diagnosis.oracle.usual.background import pauses_in
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.workload.recording.people import People
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes

@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.diagnosis.stores import Contents, loss_of
+from polyarch.diagnosis.lab.stores import Contents, loss_of
 
 
 def told(name, **more):

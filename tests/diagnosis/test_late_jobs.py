@@ -8,12 +8,12 @@ import pytest
 from msgspec.structs import replace
 from test_between_services import CONTEXT, JOB, label, seen, usual
 
-from polyarch.diagnosis.checkers import overtaking
-from polyarch.diagnosis.kinds import late_jobs
-from polyarch.diagnosis.loop.kind import Ending
-from polyarch.diagnosis.loop.steps import Confirm, Doubt, Reference
-from polyarch.diagnosis.record import Finding
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.checks.writes.kind import Ending
+from polyarch.diagnosis.checks.writes.kinds import late_jobs
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.steps import Confirm, Doubt, Reference
+from polyarch.diagnosis.oracle.checkers import overtaking
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import WAITING, Change
 
 RED, BLUE = label("red"), label("blue")

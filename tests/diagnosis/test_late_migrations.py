@@ -5,7 +5,7 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
-from polyarch.diagnosis.journeys import watching
+from polyarch.diagnosis.lab.journeys import watching
 from polyarch.own_systems.feeds.feed import Change
 
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 from polyarch.core import Done
-from polyarch.diagnosis.load.from_a_journey import adopt_the_journey
+from polyarch.diagnosis.lab.load.from_a_journey import adopt_the_journey
 from polyarch.own_systems.workload.job import Requests
 
 STEPS = [

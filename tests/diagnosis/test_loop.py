@@ -9,13 +9,13 @@ import pytest
 from msgspec.structs import replace
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.calls.pairs import twice
-from polyarch.diagnosis.kinds import faults, races, repeats
-from polyarch.diagnosis.loop.kind import Ending, Inquiry, all_kinds
-from polyarch.diagnosis.loop.ledger import not_fully_tested
-from polyarch.diagnosis.loop.steps import Confirm, Observe
-from polyarch.diagnosis.observation import Answer, Observation
-from polyarch.diagnosis.runner.origins import Fresh
+from polyarch.diagnosis.checks.writes.calls.pairs import twice
+from polyarch.diagnosis.checks.writes.kind import Ending, Inquiry, all_kinds
+from polyarch.diagnosis.checks.writes.kinds import faults, races, repeats
+from polyarch.diagnosis.engine.ledger import not_fully_tested
+from polyarch.diagnosis.lab.runner.origins import Fresh
+from polyarch.diagnosis.lab.steps import Confirm, Observe
+from polyarch.diagnosis.oracle.observation import Answer, Observation
 from polyarch.report.own_system.writes import kinds_sentences
 
 PAY, UNKNOWN = "POST /bill", "open open open open"

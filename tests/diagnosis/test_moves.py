@@ -10,11 +10,11 @@ from paper_moves import PaperMoves
 
 import polyarch as pa
 from polyarch.core import Request, Response
-from polyarch.diagnosis.journeys.visible import embedded_words
-from polyarch.diagnosis.moves import steps
-from polyarch.diagnosis.moves.baselines import beside, is_ruled_out
-from polyarch.diagnosis.moves.http_caching import Reuse, reuse_of
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.checks.architectures.http_caching import Reuse, reuse_of
+from polyarch.diagnosis.findings.baseline_of_rows import beside, is_ruled_out
+from polyarch.diagnosis.findings.record import Diagnosis
+from polyarch.diagnosis.lab.instances import steps
+from polyarch.diagnosis.lab.journeys.visible import embedded_words
 from polyarch.experiment.errors import BadUse
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.workload.recording.substitutes import substitutes

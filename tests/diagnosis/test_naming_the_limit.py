@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.limits import loading, survey
-from polyarch.diagnosis.limits.counting import counted
-from polyarch.diagnosis.limits.naming import capacity_of
-from polyarch.diagnosis.limits.slots import Call, Count, limits_in, sites_of
-from polyarch.diagnosis.limits.workers import with_more_workers
-from polyarch.diagnosis.runner.undisturbed import Observer
-from polyarch.diagnosis.usual import spans
+from polyarch.diagnosis.capacity.limits import loading, survey
+from polyarch.diagnosis.capacity.limits.counting import counted
+from polyarch.diagnosis.capacity.limits.naming import capacity_of
+from polyarch.diagnosis.capacity.limits.slots import Call, Count, limits_in, sites_of
+from polyarch.diagnosis.capacity.limits.workers import with_more_workers
+from polyarch.diagnosis.oracle.usual import spans
+from polyarch.diagnosis.outages.runner.undisturbed import Observer
 from polyarch.experiment.probes.saturation import Effort, Saturated
 from polyarch.experiment.results.limits import Limit
 from polyarch.experiment.results.profile import Span

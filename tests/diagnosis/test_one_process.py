@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from polyarch.diagnosis.moves import measuring
+from polyarch.diagnosis.capacity import measuring
 
 
 def cost(name, seconds):

@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.aims import Aim, Call
-from polyarch.diagnosis.checkers.accounting import account
-from polyarch.diagnosis.checkers.sagas import has_turned_back, passes_jobs_on
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.journeys.controls import Controls
-from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.lab.journeys.controls import Controls
+from polyarch.diagnosis.oracle.aims import Aim, Call
+from polyarch.diagnosis.oracle.checkers.accounting import account
+from polyarch.diagnosis.oracle.checkers.sagas import has_turned_back, passes_jobs_on
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 
 CONTEXT = Context(

@@ -2,7 +2,7 @@
 
 from rich.console import Console
 
-from polyarch.diagnosis.usual.reach import Reach
+from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.report.document import Document, Grid
 from polyarch.report.own_system.two_screens import shortened
 from polyarch.report.table import shown

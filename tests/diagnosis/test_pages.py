@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from polyarch.core import Response
-from polyarch.diagnosis.checkers.pages import page_differences
-from polyarch.diagnosis.journeys.visible import page_of
-from polyarch.diagnosis.observation import Observation
+from polyarch.diagnosis.lab.journeys.visible import page_of
+from polyarch.diagnosis.oracle.checkers.pages import page_differences
+from polyarch.diagnosis.oracle.observation import Observation
 
 
 def run(body="", status=200, **headers):

@@ -5,11 +5,18 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from polyarch.diagnosis.checkers.promises import Form, is_event, judge_promise
-from polyarch.diagnosis.checkers.repeats import doubled_work
-from polyarch.diagnosis.checkers.sequences import edits_of, is_applied, is_dropped, offers, shows, withdrawn
-from polyarch.diagnosis.observation import Answer, Context, Observation
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.oracle.checkers.promises import Form, is_event, judge_promise
+from polyarch.diagnosis.oracle.checkers.repeats import doubled_work
+from polyarch.diagnosis.oracle.checkers.sequences import (
+    edits_of,
+    is_applied,
+    is_dropped,
+    offers,
+    shows,
+    withdrawn,
+)
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 
 OK = Answer("POST /", "accepted", "200")

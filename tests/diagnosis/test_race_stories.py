@@ -4,11 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.diagnosis.aims import RACE, SQLITE, Aim, Call
-from polyarch.diagnosis.calls.pairs import Pair
-from polyarch.diagnosis.calls.stories import race_story
-from polyarch.diagnosis.observation import Observation, Timed
-from polyarch.diagnosis.runner.plans import Sent
+from polyarch.diagnosis.checks.writes.calls.pairs import Pair
+from polyarch.diagnosis.checks.writes.calls.stories import race_story
+from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.oracle.observation import Observation, Timed
 
 THREAD, COMMENT, REMOVAL = (
     Call("POST /new", "web", SQLITE, name)

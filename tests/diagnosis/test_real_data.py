@@ -8,11 +8,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.journeys.playing import Playing
-from polyarch.diagnosis.journeys.safety import lift_the_seal, protect_real_data
-from polyarch.diagnosis.observation import Answer, Observation, Timed
-from polyarch.diagnosis.runner.stopped import StoppedCalls
+from polyarch.diagnosis.lab.journeys.playing import Playing
+from polyarch.diagnosis.lab.journeys.safety import lift_the_seal, protect_real_data
+from polyarch.diagnosis.lab.runner.stopped import StoppedCalls
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Answer, Observation, Timed
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.own_systems.description import Description, Service
@@ -55,7 +55,7 @@ def test_a_write_is_repeated_behind_the_seal_unless_it_is_resent(resend):
 
 
 def test_the_seal_stays_for_processes_that_may_be_waiting_to_migrate(monkeypatch):
-    monkeypatch.setattr("polyarch.diagnosis.journeys.safety._RETRY_SECONDS", 0)
+    monkeypatch.setattr("polyarch.diagnosis.lab.journeys.safety._RETRY_SECONDS", 0)
     box = sandbox(outside=OUTSIDE)
     box.outside_hosts = AsyncMock(
         side_effect=[

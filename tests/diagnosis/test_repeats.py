@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.baseline import is_new, judged
-from polyarch.diagnosis.copies.merging import ranked
-from polyarch.diagnosis.kinds import repeats
-from polyarch.diagnosis.repairs import is_gone
-from polyarch.diagnosis.request_names import is_listed
+from polyarch.diagnosis.checks.repairs import is_gone
+from polyarch.diagnosis.checks.writes.kinds import repeats
+from polyarch.diagnosis.findings.baseline import is_new, judged
+from polyarch.diagnosis.findings.merging import ranked
+from polyarch.diagnosis.findings.request_names import is_listed
 
 
 def verdict(serve, line, fields=None, once=(), **headers):

@@ -3,10 +3,10 @@
 import pytest
 
 from polyarch.api import repeating
-from polyarch.diagnosis import call_records
-from polyarch.diagnosis.call_records import Calls, Gap
-from polyarch.diagnosis.journeys.saved import SavedFinding
-from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.saved import SavedFinding
+from polyarch.diagnosis.oracle import call_records
+from polyarch.diagnosis.oracle.call_records import Calls, Gap
 from polyarch.report.own_system import closing
 
 ORDER = "POST /orders"

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from paper_system import PaperSystem
 
 from polyarch.api.saving import with_saved_findings
-from polyarch.diagnosis.damage import BYPASSED
-from polyarch.diagnosis.journeys.saved import read_finding
-from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.damage import BYPASSED
+from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.saved import read_finding
 from polyarch.own_systems.feeds.feed import Change
 
 SEAT = Finding(

@@ -12,15 +12,15 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from polyarch.diagnosis.call_records import WRONG
-from polyarch.diagnosis.checkers.accounting import account
-from polyarch.diagnosis.checkers.findings import Findings
-from polyarch.diagnosis.checkers.races import judge_race
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.observation import Context, Observation
-from polyarch.diagnosis.outages import LiveOutage, Observed
-from polyarch.diagnosis.parts import Parts
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.findings.of_outages import Findings
+from polyarch.diagnosis.oracle.call_records import WRONG
+from polyarch.diagnosis.oracle.checkers.accounting import account
+from polyarch.diagnosis.oracle.checkers.races import judge_race
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Context, Observation
+from polyarch.diagnosis.oracle.outages import LiveOutage, Observed
+from polyarch.diagnosis.oracle.parts import Parts
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.description import Service
 
 PROJECTS = Path(__file__).parents[1] / "systems/projects"

@@ -14,14 +14,14 @@ import pytest
 from msgspec.structs import replace
 
 import polyarch as pa
-from polyarch.diagnosis.calls.overlaps import Raced, alone, serial_orders
-from polyarch.diagnosis.calls.pairs import Pair
-from polyarch.diagnosis.checkers.races import judge_race, unsteady_work
-from polyarch.diagnosis.checkers.repeats import judge_repeat, work_done_again
-from polyarch.diagnosis.loop.driver import Loop
-from polyarch.diagnosis.observation import Context, Observation
-from polyarch.diagnosis.runner.plans import Sent
-from polyarch.diagnosis.usual.requests import Usual
+from polyarch.diagnosis.checks.writes.calls.overlaps import Raced, alone, serial_orders
+from polyarch.diagnosis.checks.writes.calls.pairs import Pair
+from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.oracle.checkers.races import judge_race, unsteady_work
+from polyarch.diagnosis.oracle.checkers.repeats import judge_repeat, work_done_again
+from polyarch.diagnosis.oracle.observation import Context, Observation
+from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 
 Samples = list[Observation]

@@ -5,10 +5,10 @@ from unittest import mock
 
 import pytest
 
-from polyarch.diagnosis.call_records import Calls
-from polyarch.diagnosis.journeys import examination
-from polyarch.diagnosis.journeys.second_copy import Outcome, SecondCopy, Taken
-from polyarch.diagnosis.scope import Scope
+from polyarch.diagnosis.checks.writes import examination
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.second_copy import Outcome, SecondCopy, Taken
+from polyarch.diagnosis.oracle.call_records import Calls
 
 
 @pytest.mark.parametrize(

@@ -7,15 +7,15 @@ import pytest
 from msgspec.structs import replace
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.baseline import is_new
-from polyarch.diagnosis.call_records import Calls, Unguarded
-from polyarch.diagnosis.damage import BYPASSED, merged_by
-from polyarch.diagnosis.journeys.lines import Sources
-from polyarch.diagnosis.kinds import faults, races, repeats
-from polyarch.diagnosis.observation import Timed
-from polyarch.diagnosis.record import ChangedRow, Diagnosis, Finding
-from polyarch.diagnosis.repairs import has_lost_its_check
+from polyarch.diagnosis.checks.repairs import has_lost_its_check
+from polyarch.diagnosis.checks.writes.kinds import faults, races, repeats
+from polyarch.diagnosis.findings.baseline import is_new
+from polyarch.diagnosis.findings.damage import BYPASSED, merged_by
+from polyarch.diagnosis.findings.lines import Sources
+from polyarch.diagnosis.findings.record import ChangedRow, Diagnosis, Finding
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.call_records import Calls, Unguarded
+from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.runtimes.links.call_names import MAIL
 
 POST = "POST /letters"

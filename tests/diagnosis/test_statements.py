@@ -7,12 +7,12 @@ import struct
 import pytest
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.journeys.selection import writes_of
-from polyarch.diagnosis.observation import Observation
-from polyarch.diagnosis.runner.wire_log import calls_in
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.usual.statements import numbered_like, statement_of
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.lab.journeys.selection import writes_of
+from polyarch.diagnosis.lab.runner.wire_log import calls_in
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.statements import numbered_like, statement_of
 from polyarch.runtimes.links.call_faults import Conversation, Orders, Watch
 from polyarch.runtimes.links.call_names import Namer, without_values
 

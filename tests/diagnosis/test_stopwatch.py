@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.diagnosis.runner.timeouts import Stopwatch
-from polyarch.diagnosis.usual.reach import Reach
+from polyarch.diagnosis.oracle.usual.reach import Reach
+from polyarch.diagnosis.outages.runner.timeouts import Stopwatch
 from polyarch.own_systems.sandbox.operations import Connection
 
 

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from paper_versions import Copy, Version, upgrade
 
 from polyarch.core import Request, Response
-from polyarch.diagnosis.moves.steps import Restore
-from polyarch.diagnosis.runner.changes import Changes, Unreadable
-from polyarch.diagnosis.versions.forms import without_fields
-from polyarch.diagnosis.versions.references import value_of
-from polyarch.diagnosis.versions.stage import VersionStage
-from polyarch.diagnosis.versions.verdicts import Stages
+from polyarch.diagnosis.checks.upgrades.forms import without_fields
+from polyarch.diagnosis.checks.upgrades.references import value_of
+from polyarch.diagnosis.checks.upgrades.verdicts import Stages
+from polyarch.diagnosis.lab.instances.steps import Restore
+from polyarch.diagnosis.lab.instances.version_stage import VersionStage
+from polyarch.diagnosis.lab.runner.changes import Changes, Unreadable
 from polyarch.own_systems.feeds.mongodb import MongoDb
 from polyarch.own_systems.feeds.sql import Sql, Table
 from polyarch.own_systems.versions.migration import Task

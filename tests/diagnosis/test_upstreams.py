@@ -1,6 +1,6 @@
 """The remedy for nginx's fail_timeout."""
 
-from polyarch.diagnosis.remedies.upstreams import eager_files, with_short_timeouts
+from polyarch.diagnosis.findings.remedies.upstreams import eager_files, with_short_timeouts
 
 SITE = """upstream a {
     server x:1 fail_timeout=30s backup;

@@ -5,9 +5,9 @@ import pytest
 from msgspec.structs import replace
 
 from polyarch.core import Done
-from polyarch.diagnosis.observation import Observation, Undisturbed
-from polyarch.diagnosis.usual.spans import spans_in
-from polyarch.diagnosis.usual.system import UsualSystem
+from polyarch.diagnosis.oracle.observation import Observation, Undisturbed
+from polyarch.diagnosis.oracle.usual.spans import spans_in
+from polyarch.diagnosis.oracle.usual.system import UsualSystem
 from polyarch.runtimes.links.ledger import Exchange
 
 EPOCH = 1000.0

@@ -11,16 +11,16 @@ import pytest
 from msgspec.structs import replace
 
 from polyarch.core import Response
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.checkers.accounting import account
-from polyarch.diagnosis.checkers.work import judge
-from polyarch.diagnosis.journeys import watching
-from polyarch.diagnosis.journeys.selection import writes_of
-from polyarch.diagnosis.observation import Answer, Context, Observation, Timed
-from polyarch.diagnosis.usual.caches import Use, caches_in
-from polyarch.diagnosis.usual.requests import Usual
-from polyarch.diagnosis.usual.row_index import RowIndex
-from polyarch.diagnosis.usual.timers import timers_in
+from polyarch.diagnosis.lab.journeys import watching
+from polyarch.diagnosis.lab.journeys.selection import writes_of
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.checkers.accounting import account
+from polyarch.diagnosis.oracle.checkers.work import judge
+from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
+from polyarch.diagnosis.oracle.usual.caches import Use, caches_in
+from polyarch.diagnosis.oracle.usual.requests import Usual
+from polyarch.diagnosis.oracle.usual.row_index import RowIndex
+from polyarch.diagnosis.oracle.usual.timers import timers_in
 from polyarch.own_systems.feeds.feed import FAILED, LIFETIME, RESULT, Change
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 

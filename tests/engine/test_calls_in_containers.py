@@ -25,7 +25,7 @@ def test_all_four_faults_strike_between_containers(tmp_path):
 
 
 def test_sqlite_in_a_volume_and_a_race_are_seen_in_containers(tmp_path, monkeypatch):
-    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     monkeypatch.setenv("POLYARCH_STACKS", "off")  # lines take time, and have a test of their own
     folder = shutil.copytree(ROOT / "tests/systems/projects/effects", tmp_path / "effects")
     ask = ["POST /sqlite/{unique}", "POST /voucher/{unique}"]

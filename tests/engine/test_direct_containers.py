@@ -3,7 +3,7 @@
 import pytest
 from running import Running, project
 
-from polyarch.diagnosis.limits.direct import Direct
+from polyarch.diagnosis.capacity.limits.direct import Direct
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
 

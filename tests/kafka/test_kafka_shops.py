@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 
 pytestmark = pytest.mark.kafka
 SHOP = Path(__file__).with_name("shop")

@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 import polyarch as pa
-from polyarch.diagnosis.record import Finding
-from polyarch.diagnosis.remedies.fix import remedies
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.findings.remedies.fix import remedies
 from polyarch.own_systems.sandbox.engine import connection
 from polyarch.runtimes.base import SessionError
 

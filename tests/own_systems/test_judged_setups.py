@@ -12,8 +12,8 @@ import polyarch as pa
 from polyarch.api.setups import Setups
 from polyarch.api.wording import held_against, judged
 from polyarch.core import Done, Response
-from polyarch.diagnosis.moves import setups
-from polyarch.diagnosis.moves.findings import finding
+from polyarch.diagnosis.capacity import setups
+from polyarch.diagnosis.checks.architectures.findings import finding
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.run import Comparison, RunRecord, Spread, by_kind, operations_of
@@ -95,7 +95,7 @@ def test_a_journey_is_checked_before_a_comparison(
     examined.unjudged = {}
     monkeypatch.setattr(setups, "examine_moves", lambda *_: examined)
     monkeypatch.setattr(setups, "gated", lambda found, _: found)
-    monkeypatch.setattr("polyarch.diagnosis.unchanged.judge_by_unchanged", lambda _: None)
+    monkeypatch.setattr("polyarch.diagnosis.capacity.unchanged.judge_by_unchanged", lambda _: None)
     system = OwnSystem(file=str(file), setup="replicas")
     checked = Setups([Question(system, Requests(file=str(file)), "local")])
     runs = (msgspec.structs.replace(run_with(), parameters=system.values),)

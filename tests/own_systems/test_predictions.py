@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 import polyarch as pa
 from polyarch.core.placement import Place, one_way
-from polyarch.diagnosis.limits import loading, survey
+from polyarch.diagnosis.capacity.limits import loading, survey
 from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span, read

@@ -2,7 +2,7 @@
 
 import os
 
-from polyarch.diagnosis.journeys.lines import Sources
+from polyarch.diagnosis.findings.lines import Sources
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.stacks.dumps import goroutines_in, runtime_of, threads_in
 

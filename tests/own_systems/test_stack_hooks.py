@@ -12,9 +12,9 @@ import zlib
 
 import pytest
 
-from polyarch.diagnosis.aims import Call
-from polyarch.diagnosis.journeys.lines import Sources, has_shifted, telling
-from polyarch.diagnosis.record import Location
+from polyarch.diagnosis.findings.lines import Sources, has_shifted, telling
+from polyarch.diagnosis.findings.record import Location
+from polyarch.diagnosis.oracle.aims import Call
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.stacks.asking import ASK, Frame, Stack, ask_in, stacks_in
 from polyarch.own_systems.stacks.hooks import FOLDER, has_hooks, hook_files, hook_variables

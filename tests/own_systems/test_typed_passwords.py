@@ -6,11 +6,11 @@ import pytest
 
 from polyarch.core import Response
 from polyarch.core.redaction import redacted, redacted_log, remember_typed, spare, without_secrets
-from polyarch.diagnosis.checkers.wording import ignore_entry, name_of
-from polyarch.diagnosis.journeys.shown import _without_ids
-from polyarch.diagnosis.record import Finding, Location
-from polyarch.diagnosis.request_names import is_called, is_listed
-from polyarch.diagnosis.usual.facts import Kind, Place
+from polyarch.diagnosis.findings.record import Finding, Location
+from polyarch.diagnosis.findings.request_names import is_called, is_listed
+from polyarch.diagnosis.lab.journeys.shown import _without_ids
+from polyarch.diagnosis.oracle.checkers.wording import ignore_entry, name_of
+from polyarch.diagnosis.oracle.usual.facts import Kind, Place
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.fingerprints import fingerprints
 from polyarch.own_systems.masking import redact_logs

@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.table import Table
 from yardstick import polyarch, record_in
 
-from polyarch.diagnosis.moves.local_state import SHARED_SQLITE
+from polyarch.diagnosis.checks.architectures.local_state import SHARED_SQLITE
 
 USERS = {"wagtail": "wagtail_with_an_upload", "gitea-ha": "installed_gitea"}
 CELLS = {"yes": "yes", "if": "if", "no": "NO", "unknown": "?", "untried": "-"}

@@ -22,7 +22,7 @@ from rich.console import Console
 from rich.table import Table
 from users import PASSWORD
 
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
 from polyarch.report.own_system.findings import by_cause
 
 NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())

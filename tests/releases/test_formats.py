@@ -10,7 +10,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.checking.loop import search
-from polyarch.diagnosis.journeys.saved import read_finding
+from polyarch.diagnosis.findings.saved import read_finding
 from polyarch.experiment import catalogue
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results import profile, run, stored

@@ -14,18 +14,18 @@ from msgspec.structs import replace
 
 import polyarch as pa
 from polyarch.api.saving import in_a_script, parts_of
-from polyarch.diagnosis.call_records import Gap
-from polyarch.diagnosis.calls import overlaps
-from polyarch.diagnosis.calls.pairs import Pair
-from polyarch.diagnosis.calls.rows import changed_rows
-from polyarch.diagnosis.journeys.results import _distinct
-from polyarch.diagnosis.kinds import races
-from polyarch.diagnosis.loop.notes import Notes
-from polyarch.diagnosis.record import ChangedRow, Diagnosis, Location
-from polyarch.diagnosis.repairs import is_gone, repaired
-from polyarch.diagnosis.runner.plans import Sent
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.usual.facts import facts_of
+from polyarch.diagnosis.checks.repairs import is_gone, repaired
+from polyarch.diagnosis.checks.writes.calls import overlaps
+from polyarch.diagnosis.checks.writes.calls.pairs import Pair
+from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
+from polyarch.diagnosis.checks.writes.kinds import races
+from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.checks.writes.results import _distinct
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.record import ChangedRow, Diagnosis, Location
+from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.oracle.call_records import Gap
+from polyarch.diagnosis.oracle.usual.facts import facts_of
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.report.own_system.closing import closing
 from polyarch.report.own_system.findings import by_cause

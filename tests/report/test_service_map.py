@@ -6,8 +6,9 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.record import KINDS, Diagnosis, Finding, Part, Proof
-from polyarch.diagnosis.usual.costs import Call, RequestCost, Step
+from polyarch.diagnosis.findings.record import KINDS, Diagnosis, Finding, Part
+from polyarch.diagnosis.oracle.usual.costs import Call, RequestCost, Step
+from polyarch.diagnosis.oracle.usual.reach import Proof
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.own_system.diagnosis import diagnosis_document, outcome
 from polyarch.report.own_system.page import diagnosis_elements

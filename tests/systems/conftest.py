@@ -14,7 +14,7 @@ import msgspec
 import pytest
 from examined import Examined
 
-from polyarch.diagnosis.diagnose import Diagnosis
+from polyarch.diagnosis.outages.diagnose import Diagnosis
 
 PROJECTS = Path(__file__).with_name("projects")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.diagnosis.diagnose import Diagnosis
+from polyarch.diagnosis.outages.diagnose import Diagnosis
 
 
 class Examined:

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.kinds import faults
+from polyarch.diagnosis.checks.writes.kinds import faults
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("without_lines"), pytest.mark.slow]
 
@@ -22,9 +22,9 @@ BUGS = json.loads((PROJECT / "bugs.json").read_text())
 @pytest.fixture(autouse=True)
 def _no_slow_workers(monkeypatch):
     """These programs have no backoffs or timers to wait for.  The benchmark keeps the usual patience."""
-    monkeypatch.setattr("polyarch.diagnosis.calls.strikes._PATIENT", 1.0)
-    monkeypatch.setattr("polyarch.diagnosis.runner.learning._WORKERS", 0.5)
-    monkeypatch.setattr("polyarch.diagnosis.runner.recovery.RECOVERY", 5.0)
+    monkeypatch.setattr("polyarch.diagnosis.checks.writes.calls.strikes._PATIENT", 1.0)
+    monkeypatch.setattr("polyarch.diagnosis.lab.runner.learning._WORKERS", 0.5)
+    monkeypatch.setattr("polyarch.diagnosis.lab.runner.recovery.RECOVERY", 5.0)
 
 
 @pytest.fixture
@@ -76,7 +76,7 @@ def test_the_twins_raise_no_alarm(diagnosed):
 
 
 def test_an_unsent_message_and_a_crash_count_although_the_stores_are_in_order(namespaces, monkeypatch):
-    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     ask = [f"POST /{name}/{{unique}}" for name in ("notify", "notify_again", "uncaught")]
     found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, parts="redis", fault_kinds="partition")
     unsent, crash = found.findings
@@ -108,7 +108,7 @@ def test_a_read_back_misses_an_expiring_key_and_a_baseline_compares_each_call(na
 def test_a_quick_run_stops_a_request_between_two_writes_although_the_first_is_retried(
     namespaces, monkeypatch
 ):
-    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     found = pa.run(PROJECT / "compose.yaml", on="local", ask="POST /second_write/{unique}", quick=True)
     assert [(one.kind, one.call.split()[-1]) for one in found.findings] == [("partial", "receipts")]
 
@@ -185,7 +185,7 @@ def test_an_invariant_fails_the_run_although_its_data_is_ignored(namespaces, tmp
 
 
 def test_a_large_table_sqlite_and_a_retry_are_seen_live(namespaces, tmp_path, monkeypatch):
-    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     folder = shutil.copytree(PROJECT.with_name("effects"), tmp_path / "effects")
     bugs = json.loads((folder / "bugs.json").read_text())
     visits = {name: bugs[name][1] for name in ("large_table", "sqlite", "late_key")}
@@ -222,7 +222,7 @@ def test_copies_share_the_experiments_and_give_one_record(namespaces):
 
 
 def test_each_value_of_a_list_that_leads_to_other_writes_is_broken(namespaces, monkeypatch):
-    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     ask = "POST /by_method/{visa,amex,wallet,giro,cash}"
     found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, fault_kinds="mute", workers=1)
     assert [(one.kind, one.call) for one in found.findings] == [("twice", f"{ask}: web>redis INCRBY credit")]
@@ -231,7 +231,7 @@ def test_each_value_of_a_list_that_leads_to_other_writes_is_broken(namespaces, m
 
 def test_work_that_a_program_does_well_after_its_answer_belongs_to_the_request(namespaces, monkeypatch):
     monkeypatch.undo()  # this program does have a timer
-    monkeypatch.setattr("polyarch.diagnosis.diagnose.Examiner.experiments", lambda self: [])
+    monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     ask = "POST /after_the_answer/{unique}"
     found = pa.run(PROJECT / "without-worker.yaml", on="local", ask=ask, fault_kinds="mute", workers=1)
     assert [(one.kind, one.call) for one in found.findings] == [("twice", f"{ask}: web>redis INCRBY credit")]

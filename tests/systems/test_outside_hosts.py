@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 import polyarch as pa
-from polyarch.diagnosis.baseline import was_examined
+from polyarch.diagnosis.findings.baseline import was_examined
 
 pytestmark = [
     pytest.mark.systems,

@@ -12,8 +12,8 @@ from bson import Decimal128
 import polyarch as pa
 from polyarch.checking.stores.cluster import running
 from polyarch.checking.stores.subject import subject_of
-from polyarch.diagnosis.checkers.wording import told
-from polyarch.diagnosis.usual.facts import facts_of
+from polyarch.diagnosis.oracle.checkers.wording import told
+from polyarch.diagnosis.oracle.usual.facts import facts_of
 from polyarch.own_systems.feeds.known import FEEDS
 from polyarch.own_systems.products.known import STORES
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.journeys import second_copy
-from polyarch.diagnosis.journeys.examination import WriteExamination
-from polyarch.diagnosis.journeys.results import Results
+from polyarch.diagnosis.checks.writes.examination import WriteExamination
+from polyarch.diagnosis.checks.writes.results import Results
+from polyarch.diagnosis.engine import second_copy
 from polyarch.own_systems.stand_ins.records import OutsideHost
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]

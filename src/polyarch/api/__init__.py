@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from polyarch.choosing.studies.scale import Scale
     from polyarch.choosing.studies.sweep import Sweep
     from polyarch.choosing.studies.transparency import Transparency
-    from polyarch.diagnosis.diagnose import Diagnosis
+    from polyarch.diagnosis.outages.diagnose import Diagnosis
     from polyarch.experiment.errors import BadUse
     from polyarch.experiment.results.choice import Choice
     from polyarch.experiment.results.profile import Profile
@@ -109,7 +109,7 @@ _HOMES = {
     "CheckRecord": "checking.loop.records",
     "Choice": "experiment.results.choice",
     "Comparison": "experiment.results.run",
-    "Diagnosis": "diagnosis.record",
+    "Diagnosis": "diagnosis.findings.record",
     "Exported": "report.deploy.plan",
     "Placed": "choosing.studies.placement",
     "Traced": "experiment.results.traced",

@@ -16,7 +16,7 @@ from polyarch.own_systems.readers.detect import is_system
 
 if TYPE_CHECKING:
     from polyarch.api.showing import Browse
-    from polyarch.diagnosis.record import Diagnosis, Finding
+    from polyarch.diagnosis.findings.record import Diagnosis, Finding
 
 
 def break_(
@@ -70,7 +70,7 @@ def break_(
     from polyarch.api.showing import Showing, until_enter
     from polyarch.api.upgrading import old_version_of
     from polyarch.api.writes import WriteTests
-    from polyarch.diagnosis.baseline import expectations
+    from polyarch.diagnosis.findings.baseline import expectations
 
     check_use(browse, tests, on, parameters)
     if resend:

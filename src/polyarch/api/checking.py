@@ -35,8 +35,8 @@ from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:
     from polyarch.checking.stores.records import StoreCheck, StoreReplay
-    from polyarch.diagnosis.exploring import SystemCheck
-    from polyarch.diagnosis.record import Diagnosis
+    from polyarch.diagnosis.findings.record import Diagnosis
+    from polyarch.diagnosis.outages.exploring import SystemCheck
 
 
 def check(

@@ -307,7 +307,7 @@ def scale(
                 for doubt in Setups([ask(size) for size in questions]).doubts:
                     say(doubt)
                 return _scale(ask, list(questions), effort, parameter=parameter)
-            from polyarch.diagnosis.limits.scaling import Scaling
+            from polyarch.diagnosis.capacity.limits.scaling import Scaling
             from polyarch.report.limits import early_sentence
 
             return Scaling(

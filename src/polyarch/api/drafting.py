@@ -18,11 +18,11 @@ from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import is_secret
-from polyarch.diagnosis.journeys.examination import Source, fresh_copy
-from polyarch.diagnosis.journeys.safety import SEND_AGAIN, why_kept_back
-from polyarch.diagnosis.load.first_aid import MIGRATE
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.checks.writes.examination import Source, fresh_copy
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
+from polyarch.diagnosis.lab.load.first_aid import MIGRATE
+from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve

@@ -18,20 +18,20 @@ from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.api.writes import WriteTests
 from polyarch.core.durations import parse_duration
 from polyarch.core.suggestions import suggested
-from polyarch.diagnosis.aims import RACE, parse_call
-from polyarch.diagnosis.baseline import judged, read_baseline, unmeasured
-from polyarch.diagnosis.checkers.findings import REPLACE
-from polyarch.diagnosis.copies.shares import MOST
-from polyarch.diagnosis.diagnose import Scope, SessionError, diagnose
-from polyarch.diagnosis.gate import gated, without_ignored_gaps
-from polyarch.diagnosis.journeys.locating import with_hooks
-from polyarch.diagnosis.moves.examination import ALL
-from polyarch.diagnosis.moves.move import all_moves
-from polyarch.diagnosis.record import Costs, Diagnosis, Fix
-from polyarch.diagnosis.remedies.fix import remedies, with_results
-from polyarch.diagnosis.repairs import repaired
-from polyarch.diagnosis.runner.learning import names_a_write
-from polyarch.diagnosis.ways import USUAL, WAYS
+from polyarch.diagnosis.checks.architectures.examination import ALL
+from polyarch.diagnosis.checks.architectures.move import all_moves
+from polyarch.diagnosis.checks.repairs import repaired
+from polyarch.diagnosis.engine.shares import MOST
+from polyarch.diagnosis.findings.baseline import judged, read_baseline, unmeasured
+from polyarch.diagnosis.findings.gate import gated, without_ignored_gaps
+from polyarch.diagnosis.findings.of_outages import REPLACE
+from polyarch.diagnosis.findings.record import Costs, Diagnosis, Fix
+from polyarch.diagnosis.findings.remedies.fix import remedies, with_results
+from polyarch.diagnosis.lab.journeys.locating import with_hooks
+from polyarch.diagnosis.lab.runner.learning import names_a_write
+from polyarch.diagnosis.oracle.aims import RACE, parse_call
+from polyarch.diagnosis.oracle.ways import USUAL, WAYS
+from polyarch.diagnosis.outages.diagnose import Scope, SessionError, diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file

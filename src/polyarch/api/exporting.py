@@ -10,7 +10,7 @@ from polyarch.api.comparing import compare
 from polyarch.api.own_system import in_a_sandbox
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
-from polyarch.diagnosis.diagnose import Diagnosis, diagnose
+from polyarch.diagnosis.outages.diagnose import Diagnosis, diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve

@@ -21,15 +21,15 @@ from polyarch.choosing.applications.drafts import draft
 from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import remembering_options, suggested
-from polyarch.diagnosis.gate import gated
-from polyarch.diagnosis.journeys.examination import Source
-from polyarch.diagnosis.moves.examination import ALL, MoveExamination, shown_copy
-from polyarch.diagnosis.moves.findings import some
-from polyarch.diagnosis.moves.measuring import Measurement, measure, mix_of, observed
-from polyarch.diagnosis.moves.verdicts import OBSTACLES
-from polyarch.diagnosis.record import Diagnosis
-from polyarch.diagnosis.runner.stopped import reason_and_cure
-from polyarch.diagnosis.scope import Scope
+from polyarch.diagnosis.capacity.measuring import Measurement, measure, mix_of, observed
+from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
+from polyarch.diagnosis.checks.architectures.findings import some
+from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES
+from polyarch.diagnosis.checks.writes.examination import Source
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.gate import gated
+from polyarch.diagnosis.findings.record import Diagnosis
+from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.files import write_file

@@ -15,20 +15,19 @@ from polyarch.api.upgrading import old_version_of
 from polyarch.api.wording import diagnosed, in_words
 from polyarch.api.writes import examination_for
 from polyarch.core.suggestions import suggested
-from polyarch.diagnosis.aims import AT_A_CALL, RACE
-from polyarch.diagnosis.diagnose import diagnose
-from polyarch.diagnosis.gate import gated
-from polyarch.diagnosis.invariants import CAUSE as INVARIANT
-from polyarch.diagnosis.journeys.examination import Source
-from polyarch.diagnosis.journeys.locating import with_hooks
-from polyarch.diagnosis.journeys.saved import SavedFinding, read_finding
-from polyarch.diagnosis.moves.move import all_moves
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
-from polyarch.diagnosis.repairs import has_lost_its_check, is_gone, recurrences
-from polyarch.diagnosis.request_names import is_called
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.versions.steps import STAGES
-from polyarch.diagnosis.ways import WAYS
+from polyarch.diagnosis.checks.architectures.move import all_moves
+from polyarch.diagnosis.checks.repairs import has_lost_its_check, is_gone, recurrences
+from polyarch.diagnosis.checks.writes.examination import Source
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.gate import gated
+from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Diagnosis, Finding
+from polyarch.diagnosis.findings.request_names import is_called
+from polyarch.diagnosis.findings.saved import SavedFinding, read_finding
+from polyarch.diagnosis.lab.instances.version_steps import STAGES
+from polyarch.diagnosis.lab.journeys.locating import with_hooks
+from polyarch.diagnosis.oracle.aims import AT_A_CALL, RACE
+from polyarch.diagnosis.oracle.ways import WAYS
+from polyarch.diagnosis.outages.diagnose import diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.stored import cached_finding, is_name_of_a_finding
 from polyarch.experiment.results.targets import Judged

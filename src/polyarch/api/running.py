@@ -32,7 +32,7 @@ from polyarch.own_systems.readers.detect import is_system
 from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:
-    from polyarch.diagnosis.diagnose import Costs, Diagnosis
+    from polyarch.diagnosis.outages.diagnose import Costs, Diagnosis
     from polyarch.experiment.trial.spec import Question
 
 
@@ -130,8 +130,8 @@ def run(
         kind = Trial
         if resolve.is_own(question.architecture):
             from polyarch.api.examining import Examination
-            from polyarch.diagnosis.baseline import expectations
-            from polyarch.diagnosis.single_load import OwnTrial, held_to
+            from polyarch.diagnosis.findings.baseline import expectations
+            from polyarch.diagnosis.outages.single_load import OwnTrial, held_to
 
             kind = OwnTrial if own else Trial
             asked = Examination(**vars(diagnosing))
@@ -150,7 +150,7 @@ def run(
     def work(tell: Progress | None) -> RunRecord | Diagnosis:
         watched = reporting([question], tell)
         if own:
-            from polyarch.diagnosis.unchanged import judge_by_unchanged
+            from polyarch.diagnosis.capacity.unchanged import judge_by_unchanged
 
             judge_by_unchanged(watched)
         if examined:
@@ -204,8 +204,8 @@ def calibrate(
         return describe_traces(traces, describe, parameters)
     from polyarch.choosing.studies import calibration
     from polyarch.choosing.studies.work_costs import measure_costs
-    from polyarch.diagnosis.calibrate import calibrate_own
-    from polyarch.diagnosis.describe import check_describable, write_description
+    from polyarch.diagnosis.capacity.calibrate import calibrate_own
+    from polyarch.diagnosis.capacity.describe import check_describable, write_description
 
     with one_line():
         conditions = Conditions(on=on or "local", seed=seed, per_process=per_process)

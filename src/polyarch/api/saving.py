@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from polyarch.core.redaction import MASK, redacted, secrets_in
 from polyarch.core.suggestions import given_options, shell_line
-from polyarch.diagnosis.damage import BYPASSED
-from polyarch.diagnosis.journeys.saved import OPTIONS, SavedFinding, file_name
-from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.damage import BYPASSED
+from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.saved import OPTIONS, SavedFinding, file_name
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
 from polyarch.experiment.trial.spec import Question

@@ -21,8 +21,8 @@ class Setups:
         self._breakages: dict[tuple[str, str], str] = {}
         self._open: dict[tuple[str, str], str] = {}
         if any(is_own(question.architecture) for question in questions):
-            from polyarch.diagnosis.moves.setups import check_questions, doubts_in
-            from polyarch.diagnosis.unchanged import judge_by_unchanged
+            from polyarch.diagnosis.capacity.setups import check_questions, doubts_in
+            from polyarch.diagnosis.capacity.unchanged import judge_by_unchanged
 
             checked = check_questions(questions)
             self.doubts = doubts_in({setup: found for (_, setup), found in checked.items() if found.doubt})
@@ -50,7 +50,7 @@ class Setups:
     def _in_run(self, run: RunRecord) -> RunRecord:
         if not self._breakages and not self._open:
             return run
-        from polyarch.diagnosis.moves.setups import setups_in
+        from polyarch.diagnosis.capacity.setups import setups_in
 
         for setup in setups_in(run.parameters):
             key = run.parameters["file"], setup

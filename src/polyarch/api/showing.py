@@ -15,13 +15,13 @@ from typing import Any, cast
 
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import redacted_data
-from polyarch.diagnosis.journeys.published import published_ports
-from polyarch.diagnosis.journeys.safety import SEND_AGAIN, why_kept_back
-from polyarch.diagnosis.journeys.selection import is_lasting_write, work_of
-from polyarch.diagnosis.journeys.shown import Shown
-from polyarch.diagnosis.journeys.watching import Watcher
-from polyarch.diagnosis.load.first_aid import error_since, logs_of
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.lab.journeys.published import published_ports
+from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
+from polyarch.diagnosis.lab.journeys.selection import is_lasting_write, work_of
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.journeys.watching import Watcher
+from polyarch.diagnosis.lab.load.first_aid import error_since, logs_of
+from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.files import write_file

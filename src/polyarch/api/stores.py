@@ -23,7 +23,7 @@ from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:
     from polyarch.checking.stores.records import StoreCheck, StoreReplay
-    from polyarch.diagnosis.exploring import Plan, SystemCheck
+    from polyarch.diagnosis.outages.exploring import Plan, SystemCheck
     from polyarch.experiment.trial.spec import Question
     from polyarch.own_systems.workload.job import Requests
 
@@ -97,8 +97,8 @@ def check_system(
             return performed(work, where, progress)
 
     def of_a_system(where: str) -> SystemCheck:
-        from polyarch.diagnosis.exploring import Plan
-        from polyarch.diagnosis.runner.schedules import PROMISES, given_faults
+        from polyarch.diagnosis.outages.exploring import Plan
+        from polyarch.diagnosis.outages.runner.schedules import PROMISES, given_faults
 
         with one_line():
             options = dict(others)
@@ -137,7 +137,7 @@ def _recorded(found: R, file: str | Path | None) -> R:
     if file is not None and found.violation is None:
         say_unrecorded(file)
     elif file is not None:
-        from polyarch.diagnosis.exploring import SystemCheck
+        from polyarch.diagnosis.outages.exploring import SystemCheck
         from polyarch.report.checking import stores
         from polyarch.report.own_system import schedules
 
@@ -173,8 +173,8 @@ def _replay_schedule(
     file: Path, own: Sequence[str | Path], options: Mapping[str, Any], progress: Progress | None
 ) -> SystemCheck:
     from polyarch.api.own_system import in_a_sandbox
-    from polyarch.diagnosis.exploring import Plan
-    from polyarch.diagnosis.runner.schedules import load_schedule
+    from polyarch.diagnosis.outages.exploring import Plan
+    from polyarch.diagnosis.outages.runner.schedules import load_schedule
 
     with one_line():
         _refuse_others(options, (*_OF_SANDBOXES, "ask", "audit", "front"), "the replay of a schedule")
@@ -199,7 +199,7 @@ def _question(file: str | Path, conditions: Conditions, options: Mapping[str, An
 
 
 def _explored(question: Question, plan: Plan, progress: Progress | None) -> SystemCheck:
-    from polyarch.diagnosis.exploring import explore
+    from polyarch.diagnosis.outages.exploring import explore
     from polyarch.report.own_system import schedules  # noqa: F401  (it registers the display)
 
     return performed(lambda tell: explore(reporting([question], tell)[0], plan), question.runtime, progress)

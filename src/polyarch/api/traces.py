@@ -32,7 +32,7 @@ def traces_in(*given: object) -> list[Path]:
 def describe_traces(paths: list[Path], file: str | Path | None, others: Mapping[str, object]) -> Traced:
     """Write the description.  ``others``: further options, none of which applies."""
     from polyarch.choosing.traces.draft import drafted
-    from polyarch.diagnosis.describe import check_describable
+    from polyarch.diagnosis.capacity.describe import check_describable
 
     with one_line():
         if others:

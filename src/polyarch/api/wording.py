@@ -17,7 +17,7 @@ from polyarch.report.verdict import answer, sentences
 
 if TYPE_CHECKING:
     from polyarch.choosing.studies.scale import Scale
-    from polyarch.diagnosis.record import Diagnosis
+    from polyarch.diagnosis.findings.record import Diagnosis
 
 R = TypeVar("R", bound=Record)
 
@@ -35,7 +35,7 @@ def held_against(expected: Sequence[targets.Target], found: R, *, is_named: bool
     if not expected:
         return found
     from polyarch.choosing.studies.scale import ScalePoint
-    from polyarch.diagnosis.record import Diagnosis
+    from polyarch.diagnosis.findings.record import Diagnosis
 
     if getattr(found, "job", "") == "requests":
         expected = [_with_the_unanswered(target) for target in expected]

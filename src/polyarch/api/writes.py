@@ -14,14 +14,14 @@ from msgspec.structs import replace
 from polyarch.api.saving import with_saved_findings
 from polyarch.api.showing import Showing
 from polyarch.api.wording import in_words
-from polyarch.diagnosis.aims import AT_A_CALL
-from polyarch.diagnosis.journeys.examination import Source, examine_writes, fresh_copy
-from polyarch.diagnosis.journeys.results import joined
-from polyarch.diagnosis.moves.examination import examine_moves
-from polyarch.diagnosis.record import Diagnosis, Finding
-from polyarch.diagnosis.runner.learning import Request, name_of, names_a_write
-from polyarch.diagnosis.scope import Scope
-from polyarch.diagnosis.versions.examination import examine_versions
+from polyarch.diagnosis.checks.architectures.examination import examine_moves
+from polyarch.diagnosis.checks.upgrades.examination import examine_versions
+from polyarch.diagnosis.checks.writes.examination import Source, examine_writes, fresh_copy
+from polyarch.diagnosis.checks.writes.results import joined
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.lab.runner.learning import Request, name_of, names_a_write
+from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.stand_ins.records import is_about_the_seal
 from polyarch.own_systems.workload.job import Requests

@@ -11,7 +11,7 @@ from polyarch.core import Verdict
 
 if TYPE_CHECKING:
     from polyarch.checking.stores.records import StoreCheck
-    from polyarch.diagnosis.exploring import SystemCheck
+    from polyarch.diagnosis.outages.exploring import SystemCheck
 
 
 class Case(NamedTuple):

@@ -8,7 +8,7 @@ import pytest
 import polyarch as pa
 from polyarch.checking.stores.nemesis import Strike, given_faults
 from polyarch.checking.stores.subject import subject_of
-from polyarch.diagnosis.runner import schedules
+from polyarch.diagnosis.outages.runner import schedules
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.runtimes.faults.kinds import FAULTS, OF_PROGRAMS

@@ -8,7 +8,7 @@ import pytest
 import polyarch as pa
 from polyarch.api import stores
 from polyarch.checking.stores.subject import is_store
-from polyarch.diagnosis.runner.schedules import draw
+from polyarch.diagnosis.outages.runner.schedules import draw
 
 SERVER = """
 import http.client, http.server, sys

@@ -7,9 +7,9 @@ import sys
 import pytest
 
 from polyarch.choosing.applications.reader import read
-from polyarch.diagnosis.describe import check_describable, write_description
-from polyarch.diagnosis.limits.survey import with_work
-from polyarch.diagnosis.usual.spans import learned, tree_of
+from polyarch.diagnosis.capacity.describe import check_describable, write_description
+from polyarch.diagnosis.capacity.limits.survey import with_work
+from polyarch.diagnosis.oracle.usual.spans import learned, tree_of
 from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Profile

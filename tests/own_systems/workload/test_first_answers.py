@@ -7,12 +7,12 @@ import sys
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.load.caveats import Caveats
-from polyarch.diagnosis.load.guessing import Guesser
-from polyarch.diagnosis.load.users import Scripted
-from polyarch.diagnosis.runner.control import ControlRun
-from polyarch.diagnosis.series import Experiment
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.engine.series import Experiment
+from polyarch.diagnosis.lab.load.guessing import Guesser
+from polyarch.diagnosis.lab.load.users import Scripted
+from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.outages.caveats import Caveats
+from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.system import OwnSystem

@@ -9,8 +9,8 @@ import pytest
 
 from polyarch.core import Request, Response
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.load.guessing import way_out
-from polyarch.diagnosis.load.traffic import _Connection
+from polyarch.diagnosis.lab.load.guessing import way_out
+from polyarch.diagnosis.outages.traffic import _Connection
 from polyarch.own_systems.description import Description, Project, Service, Volume
 from polyarch.own_systems.workload.formats.sources import requests, template
 from polyarch.own_systems.workload.guessing.discovery import Discovery

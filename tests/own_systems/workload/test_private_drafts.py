@@ -14,8 +14,8 @@ from planted_secrets import FIELDS, multipart, planted, post
 from polyarch.core import Random, Response, redaction
 from polyarch.core.known_secrets import KnownSecrets
 from polyarch.core.redaction import redacted, redacted_log, without_secrets
-from polyarch.diagnosis.journeys.shown import _without_ids
-from polyarch.diagnosis.usual.costs import shape
+from polyarch.diagnosis.lab.journeys.shown import _without_ids
+from polyarch.diagnosis.oracle.usual.costs import shape
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.workload.recording.exchanges import Exchange, meant
 from polyarch.own_systems.workload.recording.links import Links, route_words

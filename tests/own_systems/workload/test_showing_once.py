@@ -13,9 +13,9 @@ import pytest
 import urllib3
 import yaml
 
-from polyarch.diagnosis.load.users import Scripted
-from polyarch.diagnosis.runner.control import ControlRun
-from polyarch.diagnosis.subject import Subject
+from polyarch.diagnosis.lab.load.users import Scripted
+from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.system import OwnSystem

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from polyarch.diagnosis.load.users import Scripted
+from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.settings import read_settings

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from polyarch.core import Response
-from polyarch.diagnosis.journeys.playing import Played, Playing
+from polyarch.diagnosis.lab.journeys.playing import Played, Playing
 from polyarch.own_systems.workload.recording.exchanges import Exchange, meant
 from polyarch.own_systems.workload.recording.journey import WrittenJourney
 from polyarch.own_systems.workload.recording.links import Links

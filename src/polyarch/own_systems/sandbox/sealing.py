@@ -2,7 +2,7 @@
 
 The only route to such a host is a wire, which carries TCP alone.  The seal therefore stops starts,
 migrations, timers and error handlers as well as requests.  A sandbox is sealed before its first process
-starts; only ``diagnosis/journeys/safety.py`` lifts that, while a person uses the application."""
+starts; only the lab's ``safety.py`` lifts that, while a person uses the application."""
 
 from __future__ import annotations
 

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.gate import accepting
-from polyarch.diagnosis.moves.local_state import SHARED_SQLITE
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.checks.architectures.local_state import SHARED_SQLITE
+from polyarch.diagnosis.findings.gate import accepting
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.experiment.results.choice import Choice
 from polyarch.report.choice.advice import application_answer
 from polyarch.report.figures import counted, several

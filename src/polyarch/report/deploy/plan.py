@@ -12,7 +12,7 @@ from pathlib import Path
 from polyarch.choosing.applications.generated import Deployed
 from polyarch.choosing.search.losses import tolerated
 from polyarch.core import Architecture, Dns, Record, System
-from polyarch.diagnosis.diagnose import Diagnosis
+from polyarch.diagnosis.outages.diagnose import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.environment import Environment, environment

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from polyarch.diagnosis.aims import Aim
-from polyarch.diagnosis.call_records import (
+from polyarch.diagnosis.oracle.aims import Aim
+from polyarch.diagnosis.oracle.call_records import (
     UNJUDGED,
     WRONG,
     CallResult,

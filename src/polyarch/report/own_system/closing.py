@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.call_records import Calls
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.report.figures import counted, several
 from polyarch.report.own_system.exit_code import exit_sentences
 from polyarch.report.own_system.findings import by_cause

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.report.document import Cell, Grid, Row
 
 _TONES = {"works": "good", "degrades": "", "fails": "bad", "hangs": "bad"}

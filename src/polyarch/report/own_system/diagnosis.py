@@ -9,10 +9,11 @@ from collections.abc import Iterator, Sequence
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.checkers.findings import PHRASES
-from polyarch.diagnosis.record import CONFIRMED, Costs, Diagnosis, Finding, Fix, Proof
-from polyarch.diagnosis.usual.costs import RequestCost
-from polyarch.diagnosis.ways import WAYS
+from polyarch.diagnosis.findings.of_outages import PHRASES
+from polyarch.diagnosis.findings.record import CONFIRMED, Costs, Diagnosis, Finding, Fix
+from polyarch.diagnosis.oracle.usual.costs import RequestCost
+from polyarch.diagnosis.oracle.usual.reach import Proof
+from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several

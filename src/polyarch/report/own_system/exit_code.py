@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from polyarch.diagnosis.gate import OUT_OF_TIME, accepting
-from polyarch.diagnosis.moves.findings import some
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.checks.architectures.findings import some
+from polyarch.diagnosis.findings.gate import OUT_OF_TIME, accepting
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.experiment.results.run import why_inconclusive
 from polyarch.experiment.results.targets import decided
 from polyarch.report.figures import counted

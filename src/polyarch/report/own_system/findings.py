@@ -8,11 +8,18 @@ from collections.abc import Iterator, Sequence
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.call_records import without_ignoring
-from polyarch.diagnosis.calls.pairs import route_of
-from polyarch.diagnosis.checkers.findings import NOT_TRIED
-from polyarch.diagnosis.record import OF_A_SERVICE, RACE_ERROR, REPEATED_AMOUNT, Diagnosis, Finding, Location
-from polyarch.diagnosis.ways import LATE_START, WAYS
+from polyarch.diagnosis.findings.of_outages import NOT_TRIED
+from polyarch.diagnosis.findings.record import (
+    OF_A_SERVICE,
+    RACE_ERROR,
+    REPEATED_AMOUNT,
+    Diagnosis,
+    Finding,
+    Location,
+)
+from polyarch.diagnosis.findings.request_names import route_of
+from polyarch.diagnosis.oracle.call_records import without_ignoring
+from polyarch.diagnosis.oracle.ways import LATE_START, WAYS
 from polyarch.report.figures import counted
 from polyarch.report.own_system.two_screens import cut, height
 from polyarch.report.table import Command

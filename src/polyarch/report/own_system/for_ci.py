@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis, Finding
 from polyarch.report.document import Cell
 from polyarch.report.junit import Case, printable, suite_xml, whole_run
 from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.record import Diagnosis, Moved
+from polyarch.diagnosis.findings.record import Diagnosis, Moved
 from polyarch.report.document import Cell, Grid, Row
 from polyarch.report.figures import several
 from polyarch.report.own_system.findings import indented

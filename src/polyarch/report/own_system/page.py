@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from html import escape
 
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis, Finding, Location, Moment
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis, Finding, Location, Moment
 from polyarch.report.document import Cell, Grid
 from polyarch.report.own_system.diagnosis import diagnosis_document
 from polyarch.report.own_system.findings import also_seen, by_cause, is_mild, label_of, subject_of, title_of

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from polyarch.diagnosis.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.report.own_system.findings import surprises_first
 
 _RULES = {

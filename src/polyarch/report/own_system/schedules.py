@@ -7,9 +7,9 @@ from pathlib import Path
 
 from rich.console import RenderableType
 
-from polyarch.diagnosis.aims import Aim, parse_call
-from polyarch.diagnosis.exploring import SystemCheck, Violation
-from polyarch.diagnosis.record import Costs
+from polyarch.diagnosis.findings.record import Costs
+from polyarch.diagnosis.oracle.aims import Aim, parse_call
+from polyarch.diagnosis.outages.exploring import SystemCheck, Violation
 from polyarch.experiment.recording.format import (
     Disturbance,
     Messages,

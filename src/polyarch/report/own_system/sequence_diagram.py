@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from polyarch.diagnosis.record import Hop
+from polyarch.diagnosis.findings.record import Hop
 from polyarch.report.charts import drawing, text
 from polyarch.report.document import Picture
 from polyarch.report.wiring import ARROWHEAD

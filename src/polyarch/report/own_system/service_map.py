@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.call_records import Calls
-from polyarch.diagnosis.record import Diagnosis, Finding, Part
-from polyarch.diagnosis.ways import WAYS
+from polyarch.diagnosis.findings.record import Diagnosis, Finding, Part
+from polyarch.diagnosis.oracle.call_records import Calls
+from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report import wiring

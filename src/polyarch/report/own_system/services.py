@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from polyarch.diagnosis.aims import LATE
-from polyarch.diagnosis.call_records import Calls, Refusal
-from polyarch.diagnosis.record import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
+from polyarch.diagnosis.oracle.aims import LATE
+from polyarch.diagnosis.oracle.call_records import Calls, Refusal
 from polyarch.report.figures import several
 
 _SERVICES, _REQUESTS = 4, 3

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.aims import AT_A_CALL, AT_CALLS
-from polyarch.diagnosis.call_records import Calls, Gap, ignoring
-from polyarch.diagnosis.record import OF_WRITES, Diagnosis
-from polyarch.diagnosis.stores import counted
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.aims import AT_A_CALL, AT_CALLS
+from polyarch.diagnosis.oracle.call_records import Calls, Gap, ignoring
 from polyarch.report.document import Cell, Grid, Row
 from polyarch.report.own_system.calls import call_grids, coverage_sentences
 from polyarch.report.own_system.closing import closing, closing_lines

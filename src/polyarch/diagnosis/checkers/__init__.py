@@ -1,7 +1,0 @@
-"""Pure functions that judge observations.  They import no sandbox and no clock.
-
-A disturbed run must end as some undisturbed run does: ``work`` judges one request, ``races`` two, and
-``totals`` a whole load.  ``accounting`` names the writes that none of them can see, and ``wording`` describes
-changes.  A name may withhold a verdict, but never clears one.
-
-``findings``, ``needs``, ``consequences`` and ``cards`` say what follows from the outage of a whole part."""

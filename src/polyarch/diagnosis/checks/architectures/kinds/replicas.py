@@ -1,0 +1,285 @@
+"""``replicas``: each program has a second instance, with its own memory and files."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from polyarch.diagnosis.checks.architectures import timers
+from polyarch.diagnosis.checks.architectures.findings import finding, some
+from polyarch.diagnosis.checks.architectures.http_caching import lifetime
+from polyarch.diagnosis.checks.architectures.local_state import Suspect, explain, try_without_files
+from polyarch.diagnosis.checks.architectures.move import Move
+from polyarch.diagnosis.checks.architectures.plays import before, go_on, play, probe, rule_out_chance
+from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, late_writes
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.instances.steps import (
+    BOTH,
+    FIRST,
+    SECOND,
+    NoStart,
+    RaceAcross,
+    Remark,
+    Report,
+    Restart,
+    Restore,
+    Run,
+    Send,
+    StartAnew,
+    Withhold,
+)
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.checkers.pages import page_difference
+from polyarch.diagnosis.oracle.checkers.wording import told
+from polyarch.diagnosis.oracle.usual.facts import Place
+from polyarch.runtimes.links.call_names import may_write
+
+_PLACE = "On a second instance"
+_ONE_TIMER = "Run the timer in one separate process, or let each instance claim its work atomically first."
+_STARTS = 4
+"""New copies in which a collision must show again.  One instance may be up well before the other."""
+_DOUBLED = 1.5
+"""Two timers do twice the work of one, but a window may hold one tick more or less."""
+
+
+class _Shadowed(NamedTuple):
+    """A run in which the second instance has got each read too, but no write."""
+
+    first: Run
+    second: Run
+
+
+def experiments(known: Unchanged) -> Steps[str]:
+    """See ``Move.experiments``."""
+    if not (yield from _can_run_together(known)):
+        return ""
+    runs = yield from _shadowed(known, known.steps)
+    suspects = [suspect for step in runs.second if (suspect := _suspect(known, runs, step))]
+    for step in reversed(known.compared):  # so that it has seen no earlier write
+        if not step.is_read and (difference := (yield from probe(known, runs.first[step], SECOND))):
+            suspects.append(Suspect(runs.first[step], difference))
+    affected = yield from explain(known, suspects, partial(_repeat, known), _PLACE)
+    yield from try_without_files(known, runs.first, affected, _PLACE)
+    affected |= yield from _jobs(known, runs.first)
+    yield from _timers(known)
+    yield from _first_start(known)
+    races = yield from _races(known, affected)
+    return f"two instances agree in {counted(len(known.compared), 'step')}; {races}"
+
+
+def _can_run_together(known: Unchanged) -> Steps[bool]:
+    for _ in range(2):
+        try:
+            yield Restart(known.start, BOTH)
+            return True
+        except NoStart as error:
+            service, cause = error.service, error.cause
+    yield Restart(known.start)  # the control
+    yield Report(
+        finding(
+            (),
+            kind="stuck",
+            cause="no-second-start",
+            service=service,
+            title="A second instance does not start",
+            evidence=f"One instance of {service} starts, but two do not: {cause.rstrip('.')}.",
+            advice="If it locks a file or a queue in a volume, move that to a server that all instances use.",
+        )
+    )
+    yield Withhold("nothing else could be tried without a second instance")
+    return False
+
+
+# -- state in one instance --------------------------------------------------------------------------------
+
+
+def _shadowed(known: Unchanged, steps: Sequence[Shown], last: Shown | None = None) -> Steps[_Shadowed]:
+    """Taking turns would miss an outdated copy: both must have read before one writes.  ``last``: a write
+    that the second instance gets too."""
+    runs = _Shadowed({}, {})
+    for step in steps:
+        if step.is_read or step is last:
+            aside = runs.second[step] = yield from Send(step, SECOND, known.patience(step), is_aside=True)
+            if aside.seen.changes or not step.is_read:
+                yield Restore(aside.before)
+        runs.first[step] = yield from Send(step, FIRST, known.patience(step))
+    return runs
+
+
+def _repeat(known: Unchanged, step: Shown) -> Steps[Suspect | None]:
+    yield Restart(known.start, BOTH)
+    return _suspect(known, (yield from _shadowed(known, [*before(known, step), step], step)), step)
+
+
+def _suspect(known: Unchanged, runs: _Shadowed, step: Shown) -> Suspect | None:
+    usual, outcome = runs.first[step], runs.second[step]
+    difference = known.difference(outcome, usual)
+    is_doubled = len(late_writes(outcome.seen)) > len(known.late_writes(step)) > 0
+    if is_doubled and not (difference and difference.page):
+        return None  # both have taken up its job, which has an experiment of its own
+    earlier = [old for old in runs.second if old.at < step.at and old.sent.target == step.sent.target]
+    if step.is_read and (lifetime(outcome.response) or 0) > 0:  # it may be as old as it says
+        pages = ([sample.page for sample in (runs.first[old], *known.samples(old))] for old in earlier)
+        if any(not page_difference(samples, outcome.page) for samples in pages):
+            return None
+    # A value that varies between runs, such as a token, can be outdated too.
+    is_old = any(outcome.page == runs.second[old].page == runs.first[old].page for old in earlier)
+    if not difference and is_old and (page := page_difference([usual.page], outcome.page)):
+        difference = Difference(outcome, page)
+    return Suspect(usual, difference) if difference else None
+
+
+# -- work that both do ------------------------------------------------------------------------------------
+
+
+def _jobs(known: Unchanged, run: Run) -> Steps[set[Shown]]:
+    """Hold the work after each answer until the other instance's timer has had its turn.  Any step that the
+    mere presence of that instance has changed is tried too."""
+    late = {step.name: step for step in reversed(known.compared) if known.late_writes(step)}.values()
+    slow: Run = {}
+    if late:
+        slow = yield from _with_slow_jobs(known, late, BOTH)
+    outcomes = (outcome for step in known.compared for outcome in (run[step], slow.get(step)) if outcome)
+    suspects = {outcome.step: outcome for outcome in outcomes if known.difference(outcome)}
+    yield from rule_out_chance(known, [*suspects.values()])
+    for step, suspect in suspects.items():
+        if not known.difference(suspect):
+            continue
+        if known.late_writes(step):
+            alone = (yield from _with_slow_jobs(known, [step], (FIRST,)))[step]
+        else:  # the clock may have changed all later pages too
+            known.runs.append((yield from play(known)))
+            alone = known.runs[-1][step]
+        if not (first := known.difference(suspect, alone)):
+            continue
+        again = yield from _with_slow_jobs(known, [step], BOTH)
+        difference = known.difference(again[step], alone)
+        if difference and (difference.page or difference.rows.keys() & first.rows.keys()):
+            yield Report(_about_a_job(known, difference))
+            return {step}
+        yield Withhold(f"{step.name} differed once beside a second instance, but not again")
+        break
+    return set()
+
+
+def _with_slow_jobs(known: Unchanged, slow: Collection[Shown], instances: tuple[int, ...]) -> Steps[Run]:
+    """Play the journey up to the last of these steps."""
+    last, run = max(slow, key=lambda step: step.at), Run()
+    yield Restart(known.start, instances)
+    for step in *before(known, last), last:
+        held = next(iter(known.late_writes(step)), None) if step in slow else None
+        run[step] = yield from Send(step, FIRST, known.patience(step), held=held, seconds=known.wait)
+    return run
+
+
+def _about_a_job(known: Unchanged, difference: Difference) -> Finding:
+    evidence = f"While a second instance runs, {difference.clause}. That instance got no request"
+    if late := known.late_writes(difference.step):
+        return finding(
+            [difference],
+            kind="twice",
+            cause="both-do-the-job",
+            call=late[0],
+            advice=_ONE_TIMER,
+            title="Both instances take up the same job",
+            evidence=f"{evidence}, so its timer or worker took part.",
+        )
+    return finding(
+        [difference],
+        cause="second-instance-interferes",
+        title="A second instance changes the data",
+        evidence=f"{evidence}.",
+        advice="Move what each start or timer writes into one separate process.",
+    )
+
+
+def _timers(known: Unchanged) -> Steps[None]:
+    yield Remark(timers.UNSEEN)
+    kinds = [kind for kind in timers.work_in(known, known.idle) if kind.verb in ("insert", "rise", "fall")]
+    for _ in range(2):
+        if not kinds:
+            return
+        alone = yield from timers.idle_work(known, (FIRST,))
+        both = yield from timers.idle_work(known, BOTH)
+        kinds = [kind for kind in kinds if both[kind] > _DOUBLED * alone[kind] > 0]
+    for kind in kinds:
+        clause = told(kind, frozenset(), alone[kind], both[kind])
+        yield Report(
+            finding(
+                (),
+                kind="twice",
+                cause=f"both-timers {kind.place}",
+                service=timers.owner(known, kind),
+                title="A timer runs in each instance",
+                advice=_ONE_TIMER,
+                evidence=f"With two idle instances, {clause} within {timers.WINDOW:.0f} s.",
+            )
+        )
+
+
+def _first_start(known: Unchanged) -> Steps[None]:
+    """Both may find an empty database, and both fill it."""
+    if (alone := known.beginning) is None or not any(alone.rows.values()):
+        return
+    tables, times = [*alone.rows], 0
+    for _ in range(_STARTS):
+        both = yield from StartAnew()
+        if larger := [table for table in tables if both.rows.get(table, 0) > alone.rows[table] > 0]:
+            tables, times = larger, times + 1
+        if times != 1:
+            break
+    if times == 1:
+        yield Withhold(f"{tables[0][1]} got more rows when two instances started at once, but only one time")
+    if times < 2:
+        return
+    clause = f"{tables[0][1]} gets {both.rows[tables[0]]} rows instead of {alone.rows[tables[0]]}"
+    # Each instance may also register itself, in a table that no request reads.
+    calls = [call for step in known.steps for call in step.calls if not may_write(call.name)]
+    readers = [call.caller for table in tables for call in calls if Place(*table).is_named_by(call)]
+    yield Report(
+        finding(
+            (),
+            kind="race",
+            cause="both-start",
+            service=[*readers, *known.programs][0],
+            title="Both instances prepare the database",
+            severity="error" if readers else "warning",
+            evidence=f"When two instances start at once on empty stores, {clause}.",
+            advice="Migrate and seed in a one-off task before the instances start, or under a database lock.",
+        )
+    )
+
+
+def _races(known: Unchanged, affected: Collection[Shown]) -> Steps[str]:
+    if failing := [step.name for step in known.steps if step in affected and not step.is_read]:
+        yield Withhold(f"races between the instances need a repair of {some(failing)} first")
+        return ""
+    if not (writes := [step for step in known.compared if not step.is_read]):
+        return "there is no write to race"
+    yield Restart(known.start, BOTH)
+    crossed = yield from RaceAcross((yield from go_on(known, known.steps)), writes)
+    for race in crossed.findings:
+        evidence = f"{race.evidence} That needs two instances: within one, this overlap ends as it should."
+        yield Report(
+            replace(
+                race,
+                cause=f"race-across {race.request}",
+                title="Requests take turns only within one process",
+                evidence=evidence,
+                pages=tuple(dict.fromkeys(filter(None, [race.request, race.other]))),
+            )
+        )
+    if crossed.undecided:
+        yield Withhold(f"races of {some(crossed.undecided)} have no verdict; break without --as says why")
+        return ""
+    if not crossed.overlaps:
+        return "no write makes a call at which it could be raced"
+    return f"no new race in {counted(crossed.overlaps, 'overlap')}"
+
+
+MOVE = Move("replicas", 1, experiments, needs_spares=True)

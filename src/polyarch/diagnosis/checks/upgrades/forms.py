@@ -1,0 +1,79 @@
+"""A form may come from one version and go to the other.  The journey has only what the new form sends."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Collection
+from html.parser import HTMLParser
+from typing import NamedTuple
+from urllib.parse import unquote_plus
+
+from msgspec.structs import replace
+
+from polyarch.core import Request, Response
+from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.own_systems.versions.merging import OLD
+
+_PART = re.compile(rb'(?i)content-disposition:[^\r\n]*?\bname="([^"]*)"')
+
+
+class FormChange(NamedTuple):
+    """The names of the fields that only one version's form has."""
+
+    added: frozenset[str] = frozenset()
+    removed: frozenset[str] = frozenset()
+
+
+def form_change(known: Versions, step: Shown) -> FormChange:
+    """How the form that a step sends differs on the old version's page."""
+    sent = {name for name, _ in step.form.fields} if _is_a_form(step.sent) else set()
+    for page in (page for page in step.earlier_pages if sent and page.person == step.person):
+        forms, old = _forms_in(page.response), known.alone(OLD, Phase.JOURNEY, page)
+        new = max(forms, key=lambda names: len(names & sent), default=frozenset())
+        if new & sent and old and (old_forms := _forms_in(old[0].response)):
+            at_its_place = old_forms[min(forms.index(new), len(old_forms) - 1)]
+            before = max([at_its_place, *old_forms], key=lambda names: len(names & new))
+            return FormChange(frozenset(sent & new - before), before - new - sent)
+    return FormChange()
+
+
+def _is_a_form(request: Request) -> bool:
+    return "form" in request.headers.get("content-type", "")
+
+
+def without_fields(names: Collection[str], request: Request) -> Request:
+    """As a form that lacks these fields would send it."""
+    if boundary := re.search(r'boundary="?([^";]+)', request.headers.get("content-type", "")):
+        separator = f"--{boundary[1]}".encode()
+        parts = request.body.split(separator)
+        kept = [
+            p for p in parts if not (name := _PART.search(p)) or name[1].decode(errors="replace") not in names
+        ]
+    else:
+        separator, parts = b"&", request.body.split(b"&")
+        kept = [p for p in parts if unquote_plus(p.partition(b"=")[0].decode(errors="replace")) not in names]
+    headers = {name: value for name, value in request.headers.items() if name != "content-length"}
+    return replace(request, body=separator.join(kept), headers=headers)
+
+
+def _forms_in(response: Response) -> list[frozenset[str]]:
+    reader = _Fields()
+    if "html" in response.content_type:
+        with contextlib.suppress(AssertionError):  # how the parser refuses an unknown declaration
+            reader.feed(response.body.decode(errors="replace"))
+    return [frozenset(names) for names in reader.forms]
+
+
+class _Fields(HTMLParser):
+    def __init__(self) -> None:
+        super().__init__()
+        self.forms: list[set[str]] = []
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        name = dict(attrs).get("name")
+        if tag == "form":
+            self.forms.append(set())
+        elif tag in ("input", "select", "textarea", "button") and name and self.forms:
+            self.forms[-1].add(name)

@@ -1,0 +1,319 @@
+"""The steps of one race: learn the serial orders, hold the first request at each point, and confirm."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from polyarch.diagnosis.checks.writes.calls.aftermath import aftermath, steps_after
+from polyarch.diagnosis.checks.writes.calls.findings import (
+    race_damage,
+    race_finding,
+    race_premise,
+    race_record,
+)
+from polyarch.diagnosis.checks.writes.calls.harm import is_mere_surplus
+from polyarch.diagnosis.checks.writes.calls.pairs import Pair
+from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.findings.damage import BYPASSED
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.findings.request_names import is_called
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.runner.learning import IDLE, Request
+from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sent, plan_of
+from polyarch.diagnosis.lab.runner.visits import QUIET
+from polyarch.diagnosis.lab.steps import (
+    Abandon,
+    CheckInvariants,
+    Confirm,
+    Doubt,
+    Note,
+    Observe,
+    Reference,
+    Steps,
+)
+from polyarch.diagnosis.oracle.aims import RACE, Call
+from polyarch.diagnosis.oracle.call_records import Gap, Race
+from polyarch.diagnosis.oracle.checkers.races import (
+    Overlap,
+    accepted_in,
+    errors_in,
+    judge_race,
+    unsteady_work,
+)
+from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.requests import Usual
+from polyarch.diagnosis.oracle.usual.statements import transactions_of
+
+_SAMPLES, _CONFIRMED = 2, 5
+"""Undisturbed runs of each order: at first, and before a finding."""
+_REWOUND = 2
+"""Fewer are enough after a rewind, since only clocks and random values vary.  One follows the race."""
+_CONTROLS = 3
+"""Visits that must fail before a request counts as broken for good.  One may get a dead connection."""
+_PATIENT = 1.0
+"""Seconds for which a worker's result is awaited."""
+_HEAD_STARTS = (0.5, 0.2)
+"""If a request cannot be held, the other begins later instead: by the length of the write, so that the two
+writes do not collide, and by these shares of the time before it, so that the reads still overlap."""
+
+
+class Raced(NamedTuple):
+    """An overlap that has happened."""
+
+    pair: Pair
+    seen: Observation
+
+
+class Caught(NamedTuple):
+    """An overlap that ends wrongly."""
+
+    pair: Pair
+    finding: Finding
+    race: Race
+
+
+def is_caught(notes: Notes, pair: Pair) -> bool:
+    """Whether these requests have a finding, whichever of them was held."""
+    return any({*caught.pair.sent} == {*pair.sent} for caught in notes.of(Caught))
+
+
+def _is_known(notes: Notes, pair: Pair, damage: Sequence[str]) -> bool:
+    """Whether these requests have findings with all of this damage."""
+    own = (caught.finding for caught in notes.of(Caught) if {*caught.pair.sent} == {*pair.sent})
+    return bool(damage) and {*damage} <= {name for finding in own for name in finding.damage}
+
+
+def undecided(notes: Notes, pair: Pair, why: str, ignore: Sequence[str] = ()) -> list[Gap]:
+    """Neither write of an undecided race is cleared."""
+    reason = f"It is unknown what happens if {pair.other} runs during {pair.first.name}: {why}."
+    tested = {pair.first.name, *(write.name for write in notes.writes)}
+    names = dict.fromkeys(sent.request.name for sent in pair.sent)
+    return [Gap(name, (RACE,), reason, tuple(dict.fromkeys(ignore))) for name in names if name in tested]
+
+
+def serial_orders(pair: Pair, samples: int) -> Steps[list[Usual]]:
+    """Both orders, or none if one of them cannot be run."""
+    orders = []
+    for plan in pair.orders:
+        if (usual := (yield from Reference(plan, samples))) is None:
+            return []
+        orders.append(usual)
+    return orders
+
+
+def alone(pair: Pair, seen: Observation, samples: int) -> Steps[list[Usual]]:
+    """The request that succeeded, if the other was refused."""
+    accepted = [sent for sent, answer in zip(pair.sent, seen.answers) if answer.accepted]
+    if not 0 < len(accepted) < len(pair.sent):
+        return []
+    usual = yield from Reference(pair.plan(accepted), samples)
+    return [usual] if usual else []
+
+
+def overlap(notes: Notes, pair: Pair, points: Sequence[Call]) -> Steps[bool]:
+    """Try each point.  Returns whether the search has ended early: wrong data may spoil a visit for good."""
+    are_readers = all(sent.request.usual.is_read for sent in pair.sent) and pair.second != Sent(pair.first)
+    samples = 1 if pair.first.usual.is_rewound and not are_readers else _SAMPLES
+    plans = [pair.plan(pair.sent, call) for call in points]
+    while plans:
+        plan = plans.pop(0)
+        if not (orders := (yield from serial_orders(pair, samples))):
+            return False  # the ledger has the reason
+        seen = yield from Observe(plan, _patience(plan, orders, 0.0))
+        yield from _note(notes, pair, seen)
+        if seen.caveat:
+            yield Doubt(undecided(notes, pair, seen.caveat))
+        if seen.has_collided and not plan.head_start:
+            plans += _with_head_starts(plan)
+        if seen.was_locked_out and notes.scope.quick:
+            plans = [other for other in plans if not _is_behind_the_same_lock(plan, other)]
+        if (yield from _judge(notes, pair, plan, orders, seen)):
+            return True
+    return False
+
+
+def _is_behind_the_same_lock(blocking: Plan, other: Plan) -> bool:
+    """A lock lasts until the commit, so a later point of its transaction gives the same overlap."""
+    transactions = transactions_of(blocking.sent[0].request.calls)
+    held, order = blocking.aims[0].call, [*transactions]
+    later = order[order.index(held) :] if held in transactions else []
+    return other.aims[0].call in later and transactions[other.aims[0].call] == transactions[held]
+
+
+def _with_head_starts(plan: Plan) -> list[Plan]:
+    write = plan.sent[0].request.calls.get(plan.aims[0].call)
+    if write is None:
+        return []
+    length = write.end - write.begin
+    return [plan._replace(head_start=length + share * write.begin) for share in _HEAD_STARTS]
+
+
+def _note(notes: Notes, pair: Pair, seen: Observation) -> Steps[None]:
+    if seen.hit:
+        yield Note(Raced(pair, seen))
+    if seen.aims[0].call in pair.first.calls:
+        yield CheckInvariants(race_premise(pair, seen.aims[0].call, notes.scope.repeat))
+
+
+def _judge(notes: Notes, pair: Pair, plan: Plan, orders: Sequence[Usual], seen: Observation) -> Steps[bool]:
+    """Returns whether the search ends here."""
+    is_rewound, found = pair.first.usual.is_rewound, judge_race(orders, (), seen)
+    if not seen.is_valid:
+        # In the state before an earlier request, it may rightly make other calls.
+        is_early = is_rewound and pair.first is not pair.in_order[0] and not pair.holds_worker
+        if seen.gap or not (is_early or seen.caveat):
+            yield Doubt(undecided(notes, pair, seen.gap or "a call could not be found again"))
+        return False
+    if found.outcome != "serial" and not is_rewound and not (yield from _still_works(pair.first)):
+        yield from _abandon(notes, pair, orders, seen)
+        return True
+    samples_before = max(len(order.samples) for order in orders)
+    if found.outcome == "race" and is_rewound:
+        found = judge_race(orders, (yield from alone(pair, seen, 1)), seen)
+    if found.outcome == "serial" and seen.is_double_click and errors_in(seen) and _had_a_race(notes, pair):
+        found = found._replace(outcome="race", errors=errors_in(seen))
+    if found.outcome == "race" and _is_known(notes, pair, race_damage(seen, found)):
+        return False
+    if found.outcome != "serial" and not found.errors:
+        samples = _REWOUND if is_rewound else _CONFIRMED
+        if not (orders := (yield from serial_orders(pair, samples))):
+            return False
+        found = judge_race(orders, (yield from alone(pair, seen, samples)), seen)
+    if found.outcome != "race":
+        if why := _doubt(pair, found):
+            yield Doubt(
+                undecided(notes, pair, why, [item.ignore for item in found.wrong if item.state != "queued"])
+            )
+        return False
+    if _is_known(notes, pair, race_damage(seen, found)):
+        return False
+    if found.errors and is_caught(notes, pair) and (not is_rewound or _is_only_refused(orders, seen)):
+        return False
+    is_confirmed = yield from _confirm(notes, pair, plan, orders, (seen, found), samples_before)
+    return is_confirmed and not found.errors and not is_rewound
+
+
+def _had_a_race(notes: Notes, pair: Pair) -> bool:
+    """A constraint whose error nobody handles is only half of a repair."""
+    if not pair.first.usual.is_rewound:
+        return False
+    known = (notes.scope.baseline.findings or ()) if notes.scope.baseline else ()
+    clicks = (old for old in known if old.kind == RACE and old.other == old.request)
+    return len(notes.scope.pair) == 1 or any(is_called(pair.first.name, old.request) for old in clicks)
+
+
+def _is_only_refused(orders: Sequence[Usual], seen: Observation) -> bool:
+    """Whether any failure is the second half of a double click, or of a request that some order refuses."""
+    if not accepted_in(seen) or not all(answer.status.isdigit() for answer in seen.answers):
+        return False
+    return seen.is_double_click or any(accepted_in(order.samples[0]) <= accepted_in(seen) for order in orders)
+
+
+def _works_when_retried(pair: Pair, plan: Plan) -> Steps[bool]:
+    """Whether a person has only got in their own way, and succeeds at the second attempt."""
+    steps = [sent.request for sent in pair.sent if isinstance(sent.request, Shown)]
+    is_known = all({"cookie", "authorization"} & {*step.headers} for step in steps)
+    if len(steps) != 2 or steps[0].person != steps[1].person or not is_known:
+        return False
+
+    def failed(seen: Observation) -> list[Shown]:
+        return [step for step, answer in zip(steps, seen.answers) if answer.status.startswith("5")]
+
+    seen = yield from Observe(plan, sequel=failed)
+    is_half_done = seen.is_valid and accepted_in(seen).total() == 1
+    return is_half_done and [page.is_accepted for page in seen.pages] == [True]
+
+
+def _may_be_harmless(pair: Pair, orders: Sequence[Usual], seen: Observation, found: Overlap) -> bool:
+    if found.reads or not found.wrong or BYPASSED in race_damage(seen, found):
+        return False
+    requests, wrong = [sent.request for sent in pair.sent], [item.kind for item in found.wrong]
+    return _is_only_refused(orders, seen) and is_mere_surplus(requests, found.nearest, seen, wrong)
+
+
+def _doubt(pair: Pair, found: Overlap) -> str:
+    if found.outcome == "missed":
+        return "they are too slow to tell a hang"
+    if found.outcome == "unclear":
+        return f"{' and '.join(item.clause for item in found.wrong[:2])}, which may be intended"
+    unsteady = unsteady_work([sent.request.usual for sent in pair.sent], found.nearest)
+    return f"even one after the other, they do not always change {unsteady[0]} alike" if unsteady else ""
+
+
+def _confirm(
+    notes: Notes,
+    pair: Pair,
+    plan: Plan,
+    orders: Sequence[Usual],
+    suspicion: tuple[Observation, Overlap],
+    samples_before: int,
+) -> Steps[bool]:
+    records, scope, first = [], notes.scope, suspicion[1]
+    is_mild = _may_be_harmless(pair, orders, *suspicion)
+    later = steps_after(scope, plan, first.wrong, may_be_harmless=is_mild)
+
+    def judge(seen: Observation) -> Steps[Finding | None]:
+        yield from _note(notes, pair, seen)
+        samples = len(orders[0].samples)
+        again = judge_race(orders, (yield from alone(pair, seen, samples)), seen)
+        # Unless a sample lies between two equal results, a value may have changed with the clock.
+        is_explained = samples > samples_before and (again.wrong, again.reads) == (first.wrong, first.reads)
+        if seen.rewound and not is_explained:
+            newer = yield from serial_orders(pair, samples + 1)
+            again = judge_race(newer or orders, (yield from alone(pair, seen, samples + 1)), seen)
+        if first.errors and again.outcome == "serial" and errors_in(seen) and _had_a_race(notes, pair):
+            again = again._replace(outcome="race", errors=errors_in(seen))
+        common = {item.kind for item in again.wrong} & {item.kind for item in first.wrong}
+        if again.outcome != "race" or (again.wrong and not common):
+            return None
+        records.append(race_record(pair, seen, again))
+        is_still_mild = is_mild and _may_be_harmless(pair, orders, seen, again)
+        after = yield from aftermath(
+            scope, plan, pair.orders, later, seen, again.wrong, may_be_harmless=is_still_mild
+        )
+        has_recovered = seen.rewound and not (seen.recovery.ended or seen.recovery.cure)
+        if again.errors and has_recovered and not after.sentence:  # the data is that of a serial order
+            is_harmless = _is_only_refused(orders, seen) or (yield from _works_when_retried(pair, plan))
+            after = after._replace(severity="warning" if is_harmless else "error")
+        return after.applied(race_finding(pair, seen, again, scope.repeat))
+
+    gaps = undecided(notes, pair, "a wrong result did not repeat", [item.ignore for item in first.wrong])
+    patience = _patience(plan, orders, QUIET if notes.is_prompt else _PATIENT)
+    if finding := (yield from Confirm(plan, judge, gaps, patience, later=later)):
+        yield Note(Caught(pair, finding, records[0]))
+    return finding is not None
+
+
+def _patience(plan: Plan, orders: Sequence[Usual], seconds: float) -> Patience:
+    def patience(seen: Observation) -> float:
+        if plan.awaits_a_worker(seen):
+            return IDLE + seconds
+        if judge_race(orders, (), seen).outcome not in ("race", "unclear"):
+            return 0.0
+        return seconds + _PATIENT if any(sent.request.usual.later for sent in plan.sent) else seconds
+
+    return patience
+
+
+def _still_works(request: Request) -> Steps[bool]:
+    for _ in range(_CONTROLS):
+        control = yield from Observe(plan_of(request))
+        if any(answer.accepted for answer in control.answers):
+            return True
+    return False
+
+
+def _abandon(notes: Notes, pair: Pair, orders: Sequence[Usual], seen: Observation) -> Steps[None]:
+    """Judge an overlap after which the request keeps failing."""
+    found, finding = judge_race(orders, [sent.request.usual for sent in pair.sent], seen), None
+    if found.outcome == "race":
+        finding = race_finding(pair, seen, found, notes.scope.repeat)
+        once = f"Afterwards {pair.first.name} keeps failing, so this was seen only once."
+        finding = replace(finding, evidence=f"{finding.evidence} {once}")
+        yield Note(Caught(pair, finding, race_record(pair, seen, found)))
+    else:
+        yield Doubt(undecided(notes, pair, "afterwards its visit no longer works"))
+    yield Abandon(pair.first, finding)

@@ -1,0 +1,221 @@
+"""Holds a request before a call while another runs.  They must end as in one of their two serial orders."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from polyarch.diagnosis.checks.writes.calls.overlaps import (
+    Caught,
+    Raced,
+    is_caught,
+    overlap,
+    serial_orders,
+    undecided,
+)
+from polyarch.diagnosis.checks.writes.calls.pairs import (
+    FARTHEST,
+    OF_ANOTHER_USER,
+    Pair,
+    contested_calls,
+    pairs_of,
+    pairs_of_readers,
+    points_of,
+    stock_of,
+    twice,
+)
+from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.damage import damage_of
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.plans import Sent, plan_of
+from polyarch.diagnosis.lab.steps import Doubt, Note, Reference, Steps
+from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Call
+from polyarch.diagnosis.oracle.call_records import Calls, Gap, Unguarded
+from polyarch.diagnosis.oracle.checkers.races import repeated_work
+from polyarch.diagnosis.oracle.checkers.repeats import work_done_again
+from polyarch.diagnosis.oracle.checkers.timers import doubled_calls, unheld_timers
+from polyarch.diagnosis.oracle.usual.requests import Usual
+
+_QUICK_PAIRS, _CANDIDATES = 4, 10
+"""The pairs in which ``--quick`` holds a request, and those that it looks at to find them."""
+_READERS = 6
+"""Pairs of reads in a quick run.  What requests share is mostly in code that all of them pass."""
+_SOON = 6
+"""The repetitions within which any limit is sought."""
+_BULK = 20_000
+"""Changed rows of a double click, beyond which those repetitions would take minutes."""
+
+
+class _WithoutEdge(NamedTuple):
+    request: str
+
+
+def inquiries(notes: Notes) -> Iterator[Inquiry]:
+    """One for each pair."""
+    scope = notes.scope
+    groups = [(pairs_of(write, notes.writes), _CANDIDATES) for write in notes.writes]
+    groups.append((pairs_of_readers([read for read in notes.readers if read not in notes.writes]), _READERS))
+    for candidates, most in groups:
+        pairs = [pair for pair in candidates if _points(scope, pair)]
+        for pair in pairs[:most] if scope.quick else pairs:
+            yield Inquiry(pair.first, partial(_race, notes, pair))
+
+
+def _points(scope: Scope, pair: Pair) -> list[Call]:
+    points = points_of(pair, quick=scope.quick and not scope.call)
+    if pair.holds_worker:  # a hold at the last such call lets the job's earlier reads go stale
+        points += [call for call in contested_calls(pair)[-1:] if call not in points]
+    if scope.pair:
+        if not scope.is_the_pair([sent.request.name for sent in pair.sent]):
+            return []
+        # A repair may have removed the read that made a point likely.
+        return points or points_of(Pair(pair.first, Sent(pair.first)), quick=True)
+    if scope.call:
+        return [call for call in points if scope.is_the_call(str(call))]
+    return [call for call in points if not scope.parts or {call.caller, call.callee} & {*scope.parts}]
+
+
+def _race(notes: Notes, pair: Pair) -> Steps[Ending]:
+    request, scope, (earlier, later) = pair.first, notes.scope, pair.in_order
+    tried = sum(other.first is request for other in notes.of(Pair))
+    was_caught = is_caught(notes, pair)
+    if (was_caught and not request.usual.is_rewound) or (scope.quick and tried >= _QUICK_PAIRS):
+        return Ending.NEEDLESS
+    if not request.works:
+        yield Doubt(undecided(notes, pair, "its visit no longer works"))
+        return Ending.JUDGED
+    sooner = None
+    if request.usual.is_rewound and earlier is not later and not (sooner := (yield from _sooner(pair))):
+        return Ending.NEEDLESS
+    if not was_caught:  # a second look must not displace another pair
+        yield Note(pair)
+    if (yield from overlap(notes, pair, _points(scope, pair))):
+        return Ending.JUDGED
+    further = None
+    if pair.second == Sent(request) and (repeats := (yield from _edge(request))):
+        further = pair._replace(repeats=repeats)
+    elif sooner and not later.samples[0].answers[0].accepted and later.name != earlier.name:
+        accepted = copy.copy(later)
+        accepted.learn([*sooner.samples])  # only now are the calls known at which it can be held
+        further = Pair(accepted, Sent(earlier))
+    if further:
+        yield from overlap(notes, further, _points(scope, further))
+    elif pair.second and request.usual.is_rewound:
+        yield from _note_if_unguarded(pair)
+    return Ending.JUDGED
+
+
+def _note_if_unguarded(pair: Pair) -> Steps[None]:
+    """A race also ends when its check is deleted."""
+    runs = [order.samples[0] for order in (yield from serial_orders(pair, 1))]
+    if runs and all(answer.accepted for seen in runs for answer in seen.answers):
+        again = work_done_again(pair.first.usual, runs[0]) if runs[0].is_double_click else []
+        yield Note(Unguarded(pair.first.name, pair.sent[-1].request.name, damage_of(again)))
+
+
+def _sooner(pair: Pair) -> Steps[Usual | None]:
+    """What the later request of a journey does before the earlier; None if it needs what came between."""
+    later = pair.in_order[1]
+    usual = (yield from Reference(pair.plan([Sent(later)]), 1)) if later.works else None
+    works = usual and usual.samples[0].answers[0].accepted and (usual.effect.patterns or usual.is_read)
+    return usual if works else None
+
+
+def _edge(request: Request) -> Steps[int]:
+    """The repetitions after which exactly one more succeeds; 0 if there are none."""
+    usual, stock = request.usual, stock_of(request)
+    repeated = yield from Reference(twice(request), 1)
+    if repeated is None or request.is_login or usual.is_read:
+        return 0
+    both = repeated.samples[0]
+    if not all(answer.accepted for answer in both.answers):
+        return 0
+    if not repeated_work(usual, Usual(usual.context, [both])):
+        return 0
+    falling = (work for work in usual.effect.patterns if work.kind.verb == "fall")
+    has_its_own_stock = both.marks and all(work.is_marked or not work.cells for work in falling)
+    if (usual.is_rewound or has_its_own_stock) and (stock or 0) < FARTHEST and len(both.changes) <= _BULK:
+        many = yield from Reference(plan_of(request, times=(stock or _SOON) + 1), 1)
+        accepted = [answer.accepted for answer in many.samples[0].answers] if many else []
+        if False in accepted[2:] and all(accepted[:2]):
+            return accepted.index(False) - 1
+    if stock is None:
+        yield Note(_WithoutEdge(request.name))
+    else:
+        why = f"No edge was reached: {request.name} lowers a number, but was not raced for the last item."
+        yield Doubt([Gap(request.name, (RACE,), f"{why} Let its visit create a small stock of its own.")])
+    return 0
+
+
+# -- results ----------------------------------------------------------------------------------------------
+
+
+def findings(notes: Notes, confirmed: Sequence[Finding]) -> list[Finding]:
+    """In the order of the record's ``races``."""
+    return [caught.finding for caught in _distinct(notes)]
+
+
+def _distinct(notes: Notes) -> list[Caught]:
+    """One for each call, partner and damage.  Two people tell more than a double click, whose cure may be
+    too narrow."""
+    first: dict[object, Caught] = {}
+    for caught in sorted(notes.of(Caught), key=lambda c: not c.race.second.endswith(OF_ANOTHER_USER)):
+        finding = caught.finding
+        first.setdefault((finding.call, finding.other, finding.damage, finding.severity), caught)
+    return [*first.values()]
+
+
+def coverage(notes: Notes, calls: Calls) -> Calls:
+    """Counts the races, and names the work that none could reach."""
+    raced = notes.of(Raced)
+    if names := ", ".join(note.request for note in notes.of(_WithoutEdge)):
+        calls = calls.with_limit(f"No edge, such as the last item, was reached for {names}.")
+    if blocked := sum(not seen.overlapped for _, seen in raced if seen.aims[0].call.callee != SQLITE):
+        races = counted(len(raced), "race")
+        calls = calls.with_limit(f"In {blocked} of {races}, the held request blocked the other.")
+    with_workers = (pair for pair, _ in raced if pair.holds_worker or not pair.second)
+    workers = {name for pair in with_workers for name in pair.first.usual.workers}
+    found = tuple(caught.race for caught in _distinct(notes))
+    calls = replace(calls, races=found, raced=len(raced), raced_workers=tuple(sorted(workers)))
+    calls = replace(calls, unguarded=tuple(notes.of(Unguarded)))
+    return calls.with_gaps(_out_of_reach(notes))
+
+
+def _out_of_reach(notes: Notes) -> Iterator[Gap]:
+    dormant = _dormant(notes)
+    for request in notes.requests:
+        name, usual = request.name, request.usual
+        places = (work.kind.place for work in usual.stored.patterns if not usual.is_doubtful(work))
+        if inside := next((place for place in places if not usual.has_calls_to(place)), None):
+            yield Gap(name, (RACE,), f"{name} cannot be held while it writes {inside}.")
+        yield from unheld_timers(usual, dormant)
+        yield from doubled_calls(usual)
+
+
+def _dormant(notes: Notes) -> set[str]:
+    """The services that made no call in the whole journey; none if these are visits."""
+    if not notes.requests or not notes.requests[0].usual.is_rewound:
+        return set()
+    samples = (seen for request in notes.requests[0].route.requests for seen in request.samples[:1])
+    return {*notes.services.values()} - {timed.call.caller for seen in samples for timed in seen.calls}
+
+
+KIND = ExperimentKind(
+    name="races",
+    decides=(RACE,),
+    is_wanted=lambda scope: scope.races,
+    inquiries=inquiries,
+    way=RACE,
+    rank=4,
+    is_essential=True,
+    findings=findings,
+    coverage=coverage,
+)

@@ -1,0 +1,143 @@
+"""Sends a write twice, without any fault.
+
+Rows cannot tell a second post from a second charge.  So work that is done again shows as ``again``.  It is an
+error only if a page then fails, if the request is meant once, or if a part of the repeat is recognised.
+Otherwise it is a warning if it moves an amount or calls a partner."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from polyarch.diagnosis.checks.writes.calls.findings import repeat_finding, repeat_warning
+from polyarch.diagnosis.checks.writes.calls.pairs import twice
+from polyarch.diagnosis.checks.writes.calls.stories import afterwards
+from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.ledger import not_fully_tested
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.baseline import recognised_a_repeat
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.findings.request_names import is_listed
+from polyarch.diagnosis.lab.journeys.sequels import nearby_pages
+from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.plans import plan_of
+from polyarch.diagnosis.lab.steps import Confirm, Doubt, Note, Observe, Reference, Steps
+from polyarch.diagnosis.oracle import hints
+from polyarch.diagnosis.oracle.aims import LOST_REPLY
+from polyarch.diagnosis.oracle.call_records import Calls, Gap
+from polyarch.diagnosis.oracle.checkers.promises import judge_own_id, judge_promise
+from polyarch.diagnosis.oracle.checkers.repeats import (
+    HalfRepeat,
+    amounts_moved_again,
+    doubled_work,
+    judge_repeat,
+    work_done_again,
+)
+from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.requests import Usual
+
+_TWICE = ("twice",)
+
+
+class _DoneAgain(NamedTuple):
+    request: str
+
+
+def is_wanted(scope: Scope) -> bool:
+    """A repeat may spoil a visit for good, so visits get one only beside lost replies, which cause them."""
+    ways = scope.ways_at_calls
+    return (bool(ways) if scope.rewinds else LOST_REPLY in ways) and not scope.call and not scope.is_a_share
+
+
+def inquiries(notes: Notes) -> Iterator[Inquiry]:
+    """One for each write."""
+    return (Inquiry(write, partial(_send_twice, notes, write)) for write in notes.writes)
+
+
+def _send_twice(notes: Notes, write: Request) -> Steps[Ending]:
+    def pages_if_doubled(seen: Observation) -> Sequence[Request]:
+        return nearby_pages(write) if doubled_work(write.usual, seen) and not write.is_login else ()
+
+    if not write.works:
+        yield Doubt([not_fully_tested(write.name, _TWICE, "it stopped working before it was repeated")])
+        return Ending.JUDGED
+    repeated = yield from Reference(twice(write), 1, pages_if_doubled)
+    if repeated is None:
+        return Ending.NEEDLESS
+    first = repeated.samples[0]
+    if work_done_again(write.usual, first):
+        yield Note(_DoneAgain(write.name))
+    moved = amounts_moved_again(write.usual, first)
+
+    def judge(seen: Observation) -> Steps[Finding | None]:
+        if not seen.is_valid:
+            return None
+        found, harm = _judged(notes, write, Usual(repeated.context, [first, seen])), ""
+        if seen.failing and (work := doubled_work(write.usual, seen)):
+            single = yield from Observe(plan_of(write), sequel=lambda _: nearby_pages(write))
+            broken = tuple(page for page in seen.failing if page not in single.failing)
+            if broken and single.is_valid:
+                found = HalfRepeat([], work, True, "A page cannot cope with that.")
+                harm = afterwards(replace(seen, failing=broken))
+        if found is None:
+            again = amounts_moved_again(write.usual, seen) if moved else []
+            return repeat_warning(write, again, notes.scope.repeat) if again else None
+        if found.why and not found.is_certain:
+            yield Doubt([_may_be_a_history(write, found)])
+        return replace(repeat_finding(write, found, notes.scope.repeat), afterwards=harm)
+
+    suspicion = _judged(notes, write, repeated)
+    if suspicion or moved or first.failing:
+        unrepeated = not_fully_tested(write.name, _TWICE, "its work was done twice, but not each time")
+        is_serious = moved or (suspicion and suspicion.is_certain)
+        yield Confirm(twice(write), judge, [unrepeated] if is_serious else [])
+    return Ending.JUDGED
+
+
+def _judged(notes: Notes, write: Request, repeated: Usual) -> HalfRepeat | None:
+    """The strongest reason why the repeat is wrong."""
+    usual, samples = write.usual, repeated.samples
+    again = [work_done_again(usual, seen) for seen in samples]
+    if all(again) and is_listed(write.name, usual.context.once):
+        return HalfRepeat([], again[0], True, "polyarch.yaml lists it under once.")
+    if usual.is_read:
+        return None
+    has_key = any(hints.IDEMPOTENCY in name for name in write.headers)
+    reasons = [judge_repeat(usual, repeated, write.text, has_key=has_key)]
+    doubled = [doubled_work(usual, seen) for seen in samples]
+    if all(doubled) and not write.is_login:
+        reasons.append(judge_own_id(write.own_ids(samples[0]), samples[0], doubled[0]))
+        if write.form:
+            reasons.append(judge_promise(write.form, write.samples[0], doubled[0]))
+        if not any(reasons) and recognised_a_repeat(notes.scope.baseline, write.name):
+            reasons.append(HalfRepeat([], doubled[0], True, "In the baseline, a repeat did nothing."))
+    found = [*filter(None, reasons)]
+    certain = [reason for reason in found if reason.is_certain]
+    return next(iter(certain or found[::-1]), None)
+
+
+def _may_be_a_history(write: Request, found: HalfRepeat) -> Gap:
+    clause = found.repeated[0].clause
+    reason = f"If {write.name} is sent again, {clause}. That may be a mere history."
+    return Gap(write.name, _TWICE, reason, tuple(dict.fromkeys(item.ignore for item in found.repeated)))
+
+
+def coverage(notes: Notes, calls: Calls) -> Calls:
+    """Names the requests that do their work again."""
+    return replace(calls, done_again=tuple(note.request for note in notes.of(_DoneAgain)))
+
+
+KIND = ExperimentKind(
+    name="repeats",
+    decides=_TWICE,
+    is_wanted=is_wanted,
+    inquiries=inquiries,
+    way="retry",
+    rank=3,
+    is_essential=True,
+    coverage=coverage,
+)

@@ -1,0 +1,175 @@
+"""Lets a write of a journey overtake the one before it, where an event or an open form allows that."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from polyarch.diagnosis.checks.writes.calls.findings import Cause, lost_edit, order_finding
+from polyarch.diagnosis.checks.writes.calls.overlaps import undecided
+from polyarch.diagnosis.checks.writes.calls.pairs import Pair, standing_for
+from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
+from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.findings.request_names import route_of
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.lab.steps import Confirm, Doubt, Observe, Steps
+from polyarch.diagnosis.oracle.aims import RACE, Call
+from polyarch.diagnosis.oracle.checkers.promises import is_event
+from polyarch.diagnosis.oracle.checkers.sequences import (
+    Edit,
+    Row,
+    edits_of,
+    is_applied,
+    is_dropped,
+    row_of,
+    shows,
+)
+from polyarch.diagnosis.oracle.observation import Observation
+
+_SWAPS = 4
+"""Pairs for each kind of write.  A test suite repeats the same few many times."""
+_CATCHING_UP = 6.0
+"""Seconds in which a worker may still apply an event that came too early.  Many poll every five."""
+
+_FORM = Cause(
+    "stale-form",
+    "An old form undoes a newer change",
+    "Send a version with the form and refuse an old one, or save only the fields that the user has changed.",
+)
+_LATE = Cause(
+    "late-event",
+    "A late event undoes a newer change",
+    "Apply an event only to the states that it may follow, or compare its time or number first.",
+)
+_EARLY = Cause(
+    "early-event",
+    "An early event is confirmed and lost",
+    "Keep the event until it can be applied, or answer with an error so that its sender tries again.",
+)
+
+
+class _Succession(NamedTuple):
+    """Two writes of one row that follow each other, and a cell that the second changes."""
+
+    first: Shown
+    second: Shown
+    edit: Edit
+
+
+class _Occasion(NamedTuple):
+    """How the second can come first."""
+
+    cause: Cause
+    premise: str
+    held: Call | None = None
+
+
+def inquiries(notes: Notes) -> Iterator[Inquiry]:
+    """One for each succession that can be swapped."""
+    writes = _writes(notes)
+    own: dict[Shown, dict[object, _Succession]] = {}
+    for succession in _successions(writes[0].journey.shown) if writes else ():
+        first, second, edit = succession
+        if isinstance(write := standing_for(first, writes), Shown):
+            own.setdefault(write, {})[route_of(second.name), edit.kind, str(edit.new)] = succession
+    for write, successions in own.items():
+        possible = [(pair, occasion) for pair in successions.values() if (occasion := _occasion(*pair))]
+        for succession, occasion in possible[:_SWAPS]:
+            yield Inquiry(write, partial(_swap, notes, succession, occasion))
+
+
+def _writes(notes: Notes) -> list[Shown]:
+    return [write for write in notes.writes if isinstance(write, Shown) and not write.is_read]
+
+
+def _successions(journey: Sequence[Shown]) -> Iterator[_Succession]:
+    latest: dict[Row, Shown] = {}
+    for step in journey:
+        if step.seen.changes and not step.is_read and step.seen.answers[0].accepted:
+            for edit in edits_of(step.usual, step.seen):
+                if edit.row in latest:
+                    yield _Succession(latest[edit.row], step, edit)
+            latest |= {row_of(change): step for change in step.seen.changes}
+
+
+def _occasion(first: Shown, second: Shown, edit: Edit) -> _Occasion | None:
+    if not (first.works and second.works):
+        return None
+    own = [other.kind for other in edits_of(first.usual, first.seen) if other.row == edit.row]
+    later = "the next one" if route_of(first.name) == route_of(second.name) else second.name
+    if is_event(second.form) and (call := _after_its_partner(first, edit)):
+        return _Occasion(_EARLY, f"If {later} arrives while {first.name} waits for its partner", call)
+    if edit.kind in own and is_event(first.form):
+        return _Occasion(_LATE, f"If {first.name} is overtaken by {later}")
+    if own and is_event(first.form) and is_event(second.form):
+        return _Occasion(_EARLY, f"If {first.name} is overtaken by {later}")
+    if own and edit.kind not in own and (page := _source_of(first, str(edit.old))):
+        sends_back = f"{first.name} sends back what {page.name} has shown"
+        return _Occasion(_FORM, f"{sends_back}. If {later} comes between the two")
+    return None
+
+
+def _after_its_partner(write: Shown, edit: Edit) -> Call | None:
+    """Its write of a row after a call to an outside host, whose webhook may be faster than its answer."""
+    usual, has_called = write.usual, False
+    for call in filter(usual.is_awaited, usual.writes):
+        if has_called and usual.may_touch(call, edit.kind.place):
+            return call
+        if usual.calls[call].http and call.callee not in usual.context.products:
+            has_called = True
+    return None
+
+
+def _source_of(write: Shown, value: str) -> Shown | None:
+    if all(value != sent for _, sent in write.form.fields):
+        return None
+    return next((page for page in write.earlier_pages if shows(page.response.body, value)), None)
+
+
+def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[Ending]:
+    first, second, edit = succession
+    pair = Pair(first, Sent(second))
+    swapped = pair.plan(pair.sent, occasion.held) if occasion.held else pair.plan(pair.sent[::-1])
+
+    def patience(seen: Observation) -> float:
+        may_catch_up = first.usual.context.idle or not notes.is_prompt
+        return _CATCHING_UP if may_catch_up and not is_applied(edit, seen) else 0.0
+
+    def judge(seen: Observation) -> Steps[Finding | None]:
+        cause = occasion.cause
+        if not is_dropped(edit, seen):
+            return None  # a worker has caught up
+        if cause is not _EARLY and not is_applied(edit, (yield from Observe(pair.plan([Sent(second)])))):
+            if cause is _FORM or not is_event(second.form):
+                return None  # a user's request that needs the first has done nothing
+            cause = _EARLY
+        lost = lost_edit(edit)
+        evidence = f"{occasion.premise}, both succeed, but {lost.clause}."
+        order = [standing_for(step, _writes(notes)) for step in (second, first)]
+        finding = order_finding(cause, evidence, order, lost, notes.scope.repeat)
+        if any((known.request, known.cause) == (finding.request, cause.name) for known in notes.confirmed):
+            return None
+        return replace(finding, rows=changed_rows(seen.changes, [lost]))
+
+    seen = yield from Observe(swapped)
+    if occasion.held and not seen.hit:
+        yield Doubt(undecided(notes, pair, seen.gap or "a call could not be found again"))
+    if is_dropped(edit, seen) and is_applied(edit, (yield from Observe(pair.plan(pair.sent), patience))):
+        yield Confirm(swapped, judge, (), patience, [pair.plan(pair.sent)])
+    return Ending.JUDGED
+
+
+KIND = ExperimentKind(
+    name="swapped writes",
+    decides=(RACE,),
+    is_wanted=lambda scope: scope.races and not scope.call,
+    inquiries=inquiries,
+    way=RACE,
+    follows="races",
+)

@@ -1,0 +1,35 @@
+"""Recognises a request or a call by the name that a user or a stored file has for it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from polyarch.core.random_text import random_parts
+from polyarch.core.redaction import redacted
+
+_MASKED = r"(?:\*|[^/\s]*[\w-]{20}[^/\s]*)"
+"""The names of 0.4.0 have a star in place of a long word."""
+_PLACEHOLDER = re.compile(r"\*+|\{[^{}/]*\}|(?<=/):\w+|<[^<>/]*>")
+
+
+def is_called(name: str, stored: str) -> bool:
+    """Whether a baseline, a saved finding or ``--call`` means this name.  They hold no passwords."""
+    name, stored = redacted(name), redacted(stored)
+    starred = re.sub(r"(?<=/)[^/\s?:]+", lambda part: "*" if random_parts(part[0]) else part[0], stored)
+    if name in (stored, starred):  # the names of 0.5.0 keep random letters
+        return True
+    return bool(re.fullmatch(_MASKED.join(map(re.escape, stored.split("*"))), name))
+
+
+def is_listed(name: str, entries: Iterable[str]) -> bool:
+    """Whether an entry such as ``POST /orders/*/refund`` means a request, with whatever query."""
+    route = name.partition(" (")[0]
+    spellings = name, route, route.partition("?")[0].rstrip("/")
+    patterns = ("[^/]*".join(map(re.escape, _PLACEHOLDER.split(entry.rstrip("/")))) for entry in entries)
+    return any(re.fullmatch(pattern, spelling) for pattern in patterns for spelling in spellings)
+
+
+def route_of(name: str) -> str:
+    """The name of a request without its ids."""
+    return re.sub(r"(?<=[/=])\d+", "*", name.partition(" (")[0])

@@ -1,8 +1,0 @@
-"""Tests the writes of a journey, each in the state in which it was made.
-
-``watching`` marks the stores before each request that is ``shown``, whether people send it or ``playing``
-does.  ``selection`` takes one write of each kind, and ``safety`` keeps back those that reach beyond the run.
-``rewinding`` puts the stores back before each experiment, ``controls`` decides whether that can be trusted,
-and ``health`` keeps the requests working.  A ``second_copy``, in which a ``mirror`` repeats the journey, may
-take over the faults.  ``examination`` is the list of these steps, and ``saved`` keeps a finding for
-``replay``."""

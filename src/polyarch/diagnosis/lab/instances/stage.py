@@ -1,0 +1,114 @@
+"""Performs the steps of an architecture's experiments on the running system."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from polyarch.core import Failure, Request, Response, Task
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.lab.instances import steps
+from polyarch.diagnosis.lab.instances.instances import Instances
+from polyarch.diagnosis.lab.journeys.rewinding import Rewound
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.journeys.visible import embedded_words, page_of
+from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
+from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Answer, Observation
+from polyarch.own_systems.feeds.feed import net
+from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
+
+_AFTER_A_WRITE = 0.03
+"""Seconds of silence in which one instance can tell another of a change."""
+
+
+class MoveStage:
+    """The people of a journey, and the instances that serve them."""
+
+    def __init__(self, origin: Rewound) -> None:
+        self.origin, self.visitor, self.watcher = origin, origin.visitor, origin.watcher
+        self.instances = Instances(origin.subject)
+
+    async def restart(self, x: Experimenter, order: steps.Restart) -> None:
+        await awaited(self.instances.end(keeps_files=order.keeps_files))
+        await awaited(self.visitor.rest())
+        if self.visitor.hits:  # a call that was held arrives now
+            await x.sleep(QUIET)
+        await self.origin.rewind(x, order.state)
+        await awaited(self.instances.start(order.instances))
+        for instance in reversed(order.instances):
+            await awaited(self.instances.steer(instance))
+            await awaited(self.watcher.until_ready())
+        await awaited(self.visitor.changes.read())
+
+    async def send(self, x: Experimenter, order: steps.Send) -> steps.Outcome:
+        visitor, step = self.visitor, order.step
+        await awaited(self.instances.steer(order.instance))
+        before = (await awaited(self.watcher.state()))._replace(substitutes=dict(self.origin.substitutes))
+        sent = with_substitutes(step.sent, before.substitutes, step.renewed)
+        if order.edit:
+            sent = order.edit(sent)
+        if order.headers is not None:
+            sent = replace(sent, headers=dict(order.headers))
+        await visitor.watch(
+            x, step.mark, {order.held.point(reply=False): "hold"} if order.held else {}, usual=step.calls
+        )
+        exchange = x.spawn(self._exchange(x, step, sent))
+        is_kept_back = bool(order.held) and await self.hold(x, order, exchange)
+        response, answer = await exchange
+        if order.frozen:
+            await awaited(self.instances.freeze(order.frozen))
+        seen = Observation(answers=(answer,), marks=(step.mark,) if step.mark else (), rewound=True)
+        seen = await visitor.settled(x, seen, 0.0 if step.is_read else _AFTER_A_WRITE, order.patience)
+        if is_kept_back:
+            seen = replace(seen, calls=tuple(timed for timed in seen.calls if not timed.struck))
+        if not order.is_aside and (answer.accepted or response.status == step.response.status):
+            self.origin.substitutes |= self.substitutes(step.response, response)
+        page = replace(page_of(step.name, step.person, response), is_accepted=answer.accepted)
+        page = replace(page, words=page.words + embedded_words(response))
+        refusals = tuple(
+            (Call(step.name, point.caller, point.callee, point.name, point.occurrence), text)
+            for point, text in visitor.refusals
+        )
+        return steps.Outcome(step, before, sent, response, page, seen, refusals)
+
+    def substitutes(self, shown: Response, response: Response) -> dict[str, str]:
+        """For each token of the answer that was shown, that of a later one."""
+        return substitutes(shown, response)
+
+    async def _exchange(self, x: Experimenter, step: Shown, sent: Request) -> tuple[Response, Answer]:
+        assert not step.is_unsafe, f"{step.name} must not be sent again"
+        began = x.now
+        try:
+            response = await self.origin.exchange(step, sent)
+        except Failure:
+            response = Response(0)
+        return response, Answer(
+            step.name, "accepted" if step.accepts(response) else "error", str(response.status), x.now - began
+        )
+
+    async def hold(self, x: Experimenter, order: steps.Send, exchange: Task) -> bool:
+        """Returns whether the call stays held, because the answer has come first and its caller is frozen."""
+        visitor, since = self.visitor, x.now
+        while x.now < since + order.seconds:
+            if order.frozen and exchange.done:
+                return True
+            was_struck = bool(visitor.hits)
+            await x.sleep(LOOK / 5)
+            await visitor.look(x)
+            if not was_struck and (visitor.hits or not exchange.done):
+                since = x.now
+        await visitor.look(x, "release")
+        return False
+
+    async def watch_idle(self, x: Experimenter, order: steps.WatchIdle) -> Observation:
+        visitor = self.visitor
+        await awaited(self.instances.freeze(order.frozen))
+        await awaited(visitor.changes.read())
+        idle, visitor.idle = visitor.idle, frozenset()
+        await visitor.watch(x)
+        visitor.idle = idle
+        await x.sleep(order.seconds)
+        await visitor.look(x)
+        changes = tuple(net(await awaited(visitor.changes.read())))
+        return Observation(answers=(Answer("", "accepted"),), calls=visitor.calls(""), changes=changes)

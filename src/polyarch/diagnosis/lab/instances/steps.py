@@ -1,0 +1,188 @@
+"""What an architecture's experiments can ask for.  ``outcome = yield from Send(step)`` takes a step."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import Any, NamedTuple, TypeVar
+
+from polyarch.core import Request, Response
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.journeys.shown import Shown, State
+from polyarch.diagnosis.lab.runner.plans import Patience, no_patience
+from polyarch.diagnosis.lab.steps import Step
+from polyarch.diagnosis.lab.stores import Stores
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Observation, Page
+
+T = TypeVar("T")
+FIRST, SECOND = 0, 1
+BOTH = FIRST, SECOND
+
+
+class CannotTry(Exception):
+    """The architecture does not apply, or a program is missing.  The message is a clause for the table."""
+
+
+class NoStart(Exception):
+    """An instance has not started.  It is raised in the experiment, which may take it for a finding."""
+
+    def __init__(self, service: str, cause: str) -> None:
+        super().__init__(f"{service} does not start ({cause})")
+        self.service, self.cause = service, cause
+
+
+class Outcome(NamedTuple):
+    """What a step of the journey has shown and done."""
+
+    step: Shown
+    before: State
+    sent: Request
+    response: Response
+    page: Page
+    seen: Observation
+    refusals: tuple[tuple[Call, str], ...] = ()
+    """The calls that have got an error, with its text, if the visitor reads those."""
+
+
+Run = dict[Shown, Outcome]
+
+
+@dataclass(frozen=True)
+class Restart(Step[None]):
+    """End the user's programs, put the stores into a state, and start these instances anew."""
+
+    state: State
+    instances: tuple[int, ...] = (FIRST,)
+    keeps_files: bool = False
+    """Whether the first instance keeps the files that it has written outside its volumes."""
+
+
+@dataclass(frozen=True)
+class Restore(Step[None]):
+    """Put the stores and the people's tokens into a state, while the programs run."""
+
+    state: State
+
+
+@dataclass(frozen=True)
+class RestoreFolder(Step[None]):
+    """Put back only the plain files of a folder, as an instance would see it that did not write there."""
+
+    state: State
+    folder: str
+
+
+@dataclass(frozen=True)
+class Send(Step[Outcome]):
+    """Send a step of the journey in the present state."""
+
+    step: Shown
+    instance: int = FIRST
+    patience: Patience = no_patience
+    is_aside: bool = False
+    """Whether its person goes on without the tokens in this answer."""
+    headers: Mapping[str, str] | None = None
+    """In place of all its own."""
+    held: Call | None = None
+    seconds: float = 0.0
+    """For which that call is held."""
+    frozen: Sequence[str] = ()
+    """The services that stop at its answer, until the next ``Restart``.  A held call then stays undone."""
+    edit: Callable[[Request], Request] | None = None
+    """Changes the request just before it is sent."""
+
+
+@dataclass(frozen=True)
+class WatchIdle(Step[Observation]):
+    """Observe all that the system does without any request."""
+
+    seconds: float
+    frozen: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
+class OwnFiles(Step[list[str]]):
+    """List the files that the first instance has written for the journey, outside its volumes."""
+
+
+class Crossed(NamedTuple):
+    """The races between two instances."""
+
+    overlaps: int
+    findings: Sequence[Finding]
+    """Without those that one instance has too."""
+    undecided: Sequence[str]
+    """The requests whose races have no verdict."""
+
+
+@dataclass(frozen=True)
+class RaceAcross(Step[Crossed]):
+    """Make the races of ``break`` in the states of a run, with each second request on the second instance."""
+
+    run: Run
+    writes: Sequence[Shown]
+
+
+class Beginning(NamedTuple):
+    """What a new copy of the system holds after its start."""
+
+    rows: Mapping[tuple[str, str], int]
+    """By store and table."""
+
+
+@dataclass(frozen=True)
+class StartAnew(Step[Beginning]):
+    """Start another copy on empty stores, with both instances at once."""
+
+
+@dataclass(frozen=True)
+class Attach(Step[T]):
+    """Add a component, until the architecture's experiments end.  It may raise ``CannotTry``."""
+
+    component: Callable[[Stores], AbstractAsyncContextManager[T]]
+
+
+@dataclass(frozen=True)
+class Detach(Step[None]):
+    """Remove all components early."""
+
+
+@dataclass(frozen=True)
+class Operate(Step[T]):
+    """Call a method of a component."""
+
+    action: Callable[[], Coroutine[Any, Any, T]]
+
+
+@dataclass(frozen=True)
+class Report(Step[None]):
+    """Keep a finding that has been seen twice.  Its title, in lower case, stands in the table."""
+
+    finding: Finding
+
+
+@dataclass(frozen=True)
+class Withhold(Step[None]):
+    """Keep the verdict from being ``yes``."""
+
+    reason: str
+    """A clause."""
+
+
+@dataclass(frozen=True)
+class Remark(Step[None]):
+    """Tell the user of a limit."""
+
+    sentence: str
+
+
+@dataclass(frozen=True)
+class Require(Step[None]):
+    """Make the verdict ``if`` in place of ``yes``."""
+
+    condition: str
+    """A clause that follows the word "if"."""
+    shared: Sequence[str] = ()
+    """The volumes that instances must share, if it is about those."""

@@ -1,0 +1,138 @@
+"""Shows what is written down: the setup, a saved journey, and visits, which are short journeys."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from polyarch.core import Failure, Random
+from polyarch.core.redaction import redacted
+from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
+from polyarch.diagnosis.lab.journeys.selection import changes_the_schema, work_of
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.journeys.watching import Watcher
+from polyarch.diagnosis.lab.runner.learning import name_of
+from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
+from polyarch.own_systems.workload.secrets import SECRET, secrets_for
+from polyarch.own_systems.workload.sending.player import Player
+from polyarch.own_systems.workload.setup import ask_when_ready, perform
+from polyarch.own_systems.workload.visits import Script, Step, label
+from polyarch.runtimes.base import SessionError
+
+
+class Played(NamedTuple):
+    """A step of a journey, with its request and the hops of its redirects."""
+
+    step: Step
+    sent: list[Shown]
+    failure: str
+
+    @property
+    def shown(self) -> Shown:
+        return self.sent[0]
+
+    @property
+    def has_written(self) -> bool:
+        own = (one for one in self.sent if one.is_read == self.shown.is_read)
+        return any(one.seen.answers[0].accepted and work_of(one) for one in own)
+
+    @property
+    def problem(self) -> str:
+        """A form may refuse with a status that looks like a success.  A page that is shown has not refused:
+        another may have done its work, or that was the late work of an earlier request."""
+        for shown in self.sent:
+            if self.failure and reason_and_cure(shown.seen.gap)[1]:
+                return f"fails, and {shown.seen.gap}"
+        is_a_page = self.shown.is_read and not any("location" in one.response.headers for one in self.sent)
+        if self.step.writes and not (self.has_written or self.failure or is_a_page):
+            return f"gets {self.shown.response.status}, and changes no data"
+        return self.failure
+
+
+class Playing:
+    """Performs scripts in front of a watcher.  Its methods run in tasks of asyncio."""
+
+    def __init__(self, watcher: Watcher, seed: int, phase: Callable[[str], object]) -> None:
+        self.watcher, self.phase, self.subject = watcher, phase, watcher.visitor.subject
+        self.shown, self.random = watcher.journey.shown, Random(seed).fork("journey")
+        ports = {name: doors.by_port for name, doors in watcher.doors.items()}
+        self.player = Player(watcher.played, watcher.front, ports)
+        self.player.setup.values.update(self.subject.job.secrets)
+        self.steps: list[Played] = []
+        self.kept_back: dict[str, str] = {}
+        """By write of a journey that was not played: the reason."""
+
+    async def setup(self, script: Script) -> None:
+        """``SessionError`` names the step that fails."""
+        try:
+            await perform(script, self.player, self.subject.sandbox, self.phase, self.watcher.finish)
+        except Failure as failure:
+            raise SessionError(f"{self.subject.system.name} cannot be prepared: {failure.detail}") from None
+        _name_after(script, self.shown)
+
+    async def journey(self, script: Script) -> None:
+        """A step that fails does not end it, because most later ones do not depend on it."""
+        if why := why_kept_back(self.subject.sandbox):
+            writes = [step for step in script.steps if step.writes or step.request.method != "GET"]
+            self.kept_back = {
+                name_of(step.request): f"{why}. {SEND_AGAIN}" for step in writes or script.steps
+            }
+            return
+        await self.watcher.until_ready()
+        self.player.origins = {
+            name: f"http://{doors.main.host}" for name, doors in self.watcher.doors.items()
+        }
+        values = self.player.setup.values
+        wanted = [f"{{env:{name}}}" for name in SECRET.findall(repr(script)) if f"env:{name}" not in values]
+        values |= secrets_for(wanted, Path(self.subject.description.root))
+        for step, operation in zip(script.steps, script.visit(self.random, "journey", "person-1")):
+            self.phase(f"the journey, step {len(self.steps) + 1} of {len(script.steps)}")
+            await self.watcher.finish()
+            first, waits = len(self.shown), self._follows_an_installer
+            problem = await ask_when_ready(operation, self.player, is_first=False, waits=waits)
+            self.steps.append(Played(step, self.shown[first:], problem))
+        for one in self.shown:
+            one.label = one.name
+
+    def problems(self) -> dict[str, str]:
+        """By request: how a write of the journey has failed to do what it did when it was recorded."""
+        return self.kept_back | {
+            one.shown.name: redacted(f"step {number} of the journey {one.problem}")
+            for number, one in enumerate(self.steps, 1)
+            if one.problem and not one.has_written and (one.step.writes or not one.shown.is_read)
+        }
+
+    @property
+    def _follows_an_installer(self) -> bool:
+        """A system may start again after it."""
+        writes = [one for one in self.shown if not one.is_read]
+        return any(map(changes_the_schema, writes[-1:]))
+
+    async def visits(self, scripts: Sequence[Script]) -> None:
+        """Two people make each visit, so that they can meet."""
+        await self.watcher.until_ready()
+        for number, script in enumerate(scripts):
+            first = len(self.shown)
+            for person in "ab":
+                user = f"{person}{number}" if script.new_user else person
+                for operation in script.visit(self.random, "journey", user):
+                    if await ask_when_ready(operation, self.player, is_first=False, waits=False):
+                        break
+            _name_after(script, self.shown[first:])
+            for one in self.shown[first:]:
+                one.script = script
+
+
+def _name_after(script: Script, shown: Sequence[Shown]) -> None:
+    """Call requests what their steps are called.  The hops of redirects have no steps."""
+    steps = {label(step.request): step for step in script.steps}
+    for one in shown:
+        if step := steps.get(one.label):
+            one.name, one.step = name_of(step.request), step
+            answer = replace(
+                one.seen.answers[0], outcome="accepted" if one.accepts(one.response) else "error"
+            )
+            one.note(replace(one.seen, answers=(answer,)))

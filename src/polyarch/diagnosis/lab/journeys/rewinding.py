@@ -1,0 +1,310 @@
+"""Performs a plan on a journey: puts the stores back, sends the same bytes again, and observes."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from polyarch.core import Done, Failure, Operation, Response
+from polyarch.core import Request as HttpRequest
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.lab.journeys.health import Health
+from polyarch.diagnosis.lab.journeys.selection import changes_the_schema, is_lasting_write
+from polyarch.diagnosis.lab.journeys.shown import Reset, Shown, State
+from polyarch.diagnosis.lab.journeys.visible import page_of
+from polyarch.diagnosis.lab.journeys.watching import Watcher
+from polyarch.diagnosis.lab.runner.changes import Unreadable
+from polyarch.diagnosis.lab.runner.lasting_faults import RETRY
+from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.origins import Origin
+from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sent, Sequel
+from polyarch.diagnosis.lab.runner.recovery import KNOWN
+from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.observation import Answer, Observation
+from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
+from polyarch.own_systems.workload.statuses import PATIENCE
+from polyarch.own_systems.workload.templates import TIMEOUT
+
+_SLOWER = 4
+"""A slow request gets so many times its own duration in addition.  In a race, it is held for a while and
+shares the processor with the other, which must not look like a hang."""
+_SIDE_BY_SIDE = 4
+"""Pages that are read at once.  More might exhaust a small pool."""
+
+
+class Rewound(Origin):
+    """The people of a journey, on an otherwise idle system."""
+
+    def __init__(self, watcher: Watcher) -> None:
+        super().__init__(watcher.visitor)
+        self.health = Health(self, watcher.visitor, self.recoverer)
+        self.watcher, self.shown = watcher, watcher.journey.shown
+        self.substitutes: dict[str, str] = {}
+        self.may_restart = False
+        """Whether a restart may end a transaction that blocks a rewind."""
+        self.keeps_results = False
+        """Whether each experiment ends in the state that its faults have left, for the invariants."""
+        self._always_throttled: set[tuple[Sent, ...]] = set()
+        """The requests that get 429 even after a restart."""
+        self._answered: list[tuple[Shown, Response]] = []
+        """The successes of the latest attempt."""
+        self._notices: dict[Shown, Sequence[str]] = {}
+        """For the page after a redirect: the cookies that came with it, which may hold a message."""
+        self._prepared: dict[tuple[int, tuple[Sent, ...]], State] = {}
+        """The states after the requests that plans send first."""
+        self._has_left_a_job = False
+
+    async def _performed(
+        self, x: Experimenter, plan: Plan, patience: Patience, sequel: Sequel
+    ) -> Observation:
+        """If an earlier experiment or the clock has spoiled it, the system is repaired for another try."""
+        requests = [self._shown(sent.request) for sent in plan.sent]
+        for reset in Reset.REWIND, Reset.REWIND, Reset.REPLAY:
+            # The control of a repair may use up what that has restored, as a logout does.
+            requests[0].reset = max(requests[0].reset, reset)
+            crashes = len(self.visitor.ended)
+            self.visitor.left_down.clear()
+            seen = await self.attempt(x, plan, patience)
+            result = await self.state() if self.keeps_results else None
+            if seen.is_valid and (later := sequel(seen)):
+                seen = await self._go_on(x, seen, [*map(self._shown, later)])
+            if why := await self.health.spoiled(x, plan, requests, seen):
+                if all(request.works for request in requests):
+                    continue
+                break
+            seen = await self.health.recovered(x, plan, requests[0], seen, crashes)
+            if result is not None:
+                await self.rewind(x, result)
+            return seen
+        return Observation(aims=plan.aims, hit=False, gap=why)
+
+    async def suspects(self, x: Experimenter, request: Request) -> list[Plan]:
+        return await self.health.suspects(x, self._shown(request))
+
+    def _shown(self, request: Request) -> Shown:
+        return self.shown[request.at]
+
+    async def attempt(self, x: Experimenter, plan: Plan, patience: Patience) -> Observation:
+        """Observe a plan, and leave the system as it then is."""
+        seen = await self._attempted(x, plan, patience)
+        if self.may_restart and self._is_throttled(plan, seen) and plan.sent not in self._always_throttled:
+            await self.rewind(x, self._shown(plan.sent[0].request).before)
+            await self.restart(x)  # a rate limiter in memory has counted the earlier experiments
+            seen = await self._attempted(x, plan, patience)
+            if seen.answers[0].status != "429" and not plan.aims and not seen.answers[0].accepted:
+                await self.replay(x, self.shown[-1])  # the sessions were in memory too
+                seen = await self._attempted(x, plan, patience)
+            if self._is_throttled(plan, seen):
+                self._always_throttled.add(plan.sent)
+        return seen
+
+    async def _attempted(self, x: Experimenter, plan: Plan, patience: Patience) -> Observation:
+        self._notices.clear()
+        await self._prepare(x, plan)
+        if self._has_left_a_job:  # a worker that kept failing at it may succeed in this state
+            await self.visitor.watch(x)
+            await self.visitor.silence(x, RETRY)
+            await self._prepare(x, plan)
+        self._answered.clear()
+        requests = sorted((self._shown(sent.request) for sent in plan.sent), key=lambda shown: shown.at)
+        marks = tuple(dict.fromkeys(shown.mark for shown in requests if shown.mark))
+        steps, probes = ([*map(self._step, sent)] for sent in (plan.sent, plan.probes))
+        seen = Observation(aims=plan.aims, marks=marks, rewound=True)
+        seen = await self.stage.observe(x, plan, seen, steps, probes, patience)
+        self._has_left_a_job = bool(plan.aims) and any(
+            request.usual.workers and request.usual.has_queued(seen) for request in requests
+        )
+        return seen
+
+    def _step(self, sent: Sent) -> tuple[Request, Operation]:
+        shown = self._shown(sent.request)
+        how = {"unique": shown.mark, "status": shown.step.status}
+        return sent.request, Operation("ask", (shown.sent.method, shown.sent.target, {}, "", how), shown.name)
+
+    def _is_throttled(self, plan: Plan, seen: Observation) -> bool:
+        """Whether a request gets an unusual 429.  Longer plans look for such a limit."""
+        if len(plan.sent) > 2 or plan.sent[0] in plan.before:
+            return False
+        shown = (self._shown(sent.request).response.status for sent in plan.sent)
+        return any(answer.status == "429" and status != 429 for answer, status in zip(seen.answers, shown))
+
+    # -- the state before ---------------------------------------------------------------------------------
+
+    async def _prepare(self, x: Experimenter, plan: Plan) -> None:
+        start = self._shown(plan.start or plan.sent[0].request)
+        reset = max(self._shown(one.request).reset for one in plan.sent)
+        if reset == Reset.REWIND and (start.at, plan.before) in self._prepared:
+            await self.rewind(x, self._prepared[start.at, plan.before])
+            return
+        if reset == Reset.REPLAY:
+            await self.replay(x, start)
+        else:
+            await self.rewind(x, start.before)
+        if reset == Reset.RESTART:
+            await self.restart(x)
+        for one in plan.before:
+            await self._repeat(x, self._shown(one.request))
+        if plan.before:
+            self._prepared[start.at, plan.before] = await self.state()
+
+    async def state(self) -> State:
+        """The present one."""
+        await awaited(self.visitor.changes.read())
+        return (await awaited(self.watcher.state()))._replace(substitutes=dict(self.substitutes))
+
+    async def rewind(self, x: Experimenter, state: State) -> None:
+        """``Unreadable`` if a store is not put back.  Whether a broker or data outside the run can stay as
+        they are is for the control to show."""
+        obstacle = await self._obstacle(state)
+        if obstacle and self.may_restart:
+            await self.restart(x)
+            obstacle = await self._obstacle(state)
+        if obstacle:
+            raise Unreadable(obstacle)
+        assert self.subject.operations is not None
+        await awaited(self.subject.operations.rewind_stand_ins(state.stand_ins))
+        self.substitutes = dict(state.substitutes)
+
+    async def _obstacle(self, state: State) -> str:
+        changes = self.visitor.changes
+        for store, why in (await awaited(changes.rewind(state.stores))).items():
+            if store not in changes.shared and store not in changes.brokers:
+                return f"{store or 'the files'} could not be rewound: {why}"
+        return ""
+
+    async def restart(self, x: Experimenter) -> None:
+        """Let the user's programs forget everything, and nginx which of them it avoids."""
+        subject = self.subject
+        for what in "", "nginx":
+            await subject.restart(x, [name for name in subject.parts if subject.services[name].what == what])
+        await awaited(self.watcher.until_ready())
+        await awaited(self.visitor.changes.read())
+
+    async def replay(self, x: Experimenter, until: Shown) -> None:
+        """Begin anew, and repeat the journey up to a request.  Each step gets the state that it now has."""
+        steps = self._leading_to(until)
+        await self.rewind(x, steps[0].before)
+        await self.restart(x)
+        self._prepared.clear()
+        for step in steps[:-1]:
+            step.before = await self.state()
+            await self._repeat(x, step)
+        until.before = await self.state()
+
+    async def log_in(self, x: Experimenter, until: Shown) -> bool:
+        """Like ``replay`` without the restart.  It changes nothing unless every write succeeds again."""
+        steps = self._leading_to(until)
+        states = [steps[0].before]
+        await self.rewind(x, states[0])
+        for step in steps[:-1]:
+            response = await self._repeat(x, step)
+            is_needed = step.works and not step.is_read and step.seen.answers[0].accepted
+            if is_needed and not step.accepts(response):
+                return False
+            states.append(await self.state())
+        self._prepared.clear()
+        for step, state in zip(steps, states):
+            step.before = state
+        return True
+
+    def _leading_to(self, until: Shown) -> list[Shown]:
+        """The steps since the last installer, including this one."""
+        installers = [step.at for step in self.shown[: until.at] if changes_the_schema(step)]
+        return self.shown[max(installers, default=-1) + 1 : until.at + 1]
+
+    async def _repeat(self, x: Experimenter, shown: Shown) -> Response:
+        """Send a request that is not observed, and take the tokens from its answer."""
+        await self.visitor.watch(x)
+        response = await self._answer(shown)
+        if response.status == shown.response.status or shown.accepts(response):
+            self.substitutes |= substitutes(shown.response, response)
+        if shown.usual.later and not shown.is_read:
+            await self.visitor.silence(x, self.stage.quiet + min(shown.usual.gap, KNOWN))
+        return response
+
+    # -- sending ------------------------------------------------------------------------------------------
+
+    async def _answer(self, shown: Shown) -> Response:
+        """Its status is 0 if there is none."""
+        if shown.is_unsafe or not shown.response.status:
+            return Response(0)
+        try:
+            return await self._exchange(shown)
+        except Failure:
+            return Response(0)
+
+    async def _exchange(self, shown: Shown) -> Response:
+        request = with_substitutes(shown.sent, self.substitutes, shown.renewed)
+        if cookies := self._notices.pop(shown, ()):
+            request = replace(request, headers={**request.headers, "cookie": _jar(request.headers, cookies)})
+        return await self.exchange(shown, request)
+
+    async def exchange(self, shown: Shown, request: HttpRequest) -> Response:
+        """Send a version of a step, with as much patience as that deserves."""
+        seconds = PATIENCE + _SLOWER * shown.seen.answers[0].seconds
+        request = replace(request, headers={**request.headers, TIMEOUT: str(seconds)})
+        return await awaited(self.watcher.exchange(shown.service, request))
+
+    async def _send(self, x: Experimenter, request: Request, operation: Operation) -> Done:
+        shown, start = self._shown(request), x.now
+        assert not shown.is_unsafe, f"{shown.name} must not be sent again"
+        done = functools.partial(Done, 0, shown.name, operation.arguments, start, start)
+        try:
+            response = await self._exchange(shown)
+        except Failure as failure:
+            return done(x.now, "info", None, failure.code, failure.detail)
+        if not shown.accepts(response):
+            return done(x.now, "info", None, f"http-{response.status}", "")
+        self._answered.append((shown, response))
+        body = f"{response.headers.get('location', '')} {response.body.decode(errors='replace')}"
+        return done(x.now, "ok", {"status": response.status, "body": body}, "", "")
+
+    # -- afterwards ---------------------------------------------------------------------------------------
+
+    async def _go_on(self, x: Experimenter, seen: Observation, later: Sequence[Shown]) -> Observation:
+        """Let the people go on with these steps, and with the tokens that the experiment has given them."""
+        valid = dict(self.substitutes)
+        for shown, response in reversed(self._answered):
+            self.substitutes |= substitutes(shown.response, response)
+            if (page := shown.redirected_to) and page in later:
+                self._notices[page] = response.cookies
+        await self.visitor.watch(x)
+        are_independent = len(later) <= _SIDE_BY_SIDE and all(
+            step.is_read and not is_lasting_write(step) for step in later
+        )
+        reads = [x.spawn(self._answer(step)) for step in later] if are_independent else []
+        answers = [await read for read in reads]
+        pages, failing = [], []
+        needs_tokens = not all(step.is_read for step in later)
+        for step in later:
+            if answers:
+                response = answers.pop(0)
+            else:
+                response = await (self._repeat(x, step) if needs_tokens else self._answer(step))
+            if step.is_read and response.status >= 500:  # it may have got the connection that a fault broke
+                response = await self._repeat(x, step)
+            elif 400 <= response.status < 500 and response.status != step.response.status:
+                response = await self._with_tokens(valid, step) or response
+            if await self.visitor.stopped_gap():  # the seal has changed this page, and not the experiment
+                return seen
+            pages.append(
+                replace(page_of(step.name, step.person, response), is_accepted=step.accepts(response))
+            )
+            if step.is_a_page and response.status >= 500:
+                failing.append(Answer(step.name, "error", str(response.status)))
+        return replace(seen, pages=tuple(pages), failing=tuple(failing))
+
+    async def _with_tokens(self, tokens: dict[str, str], refused: Shown) -> Response | None:
+        """A page that has changed may have given a wrong substitute.  None if older tokens are no better."""
+        latest, self.substitutes = self.substitutes, tokens
+        response = await self._answer(refused)
+        self.substitutes = latest
+        return response if refused.accepts(response) else None
+
+
+def _jar(headers: Mapping[str, str], received: Sequence[str]) -> str:
+    """The cookies of a request, after an answer has set these."""
+    pairs = [*headers.get("cookie", "").split(";"), *(line.partition(";")[0] for line in received)]
+    return "; ".join({pair.strip().partition("=")[0]: pair.strip() for pair in pairs if pair}.values())

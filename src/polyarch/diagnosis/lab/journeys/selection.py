@@ -1,0 +1,83 @@
+"""Chooses one write of each kind.  Rows decide what a write is, not methods or names."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from polyarch.diagnosis.findings.request_names import route_of
+from polyarch.diagnosis.lab.journeys.operations import label_of, operation_of
+from polyarch.diagnosis.lab.journeys.shown import Journey, Shown
+from polyarch.diagnosis.oracle.usual.effects import Pattern
+from polyarch.diagnosis.oracle.usual.sent import verb_of
+from polyarch.own_systems.workload.messages.redis import only_stores
+
+MOST_KINDS = 200
+"""At a few seconds for each, more would not fit the time limit."""
+
+
+def work_of(shown: Shown) -> list[Pattern]:
+    """What it has changed.  The caches and logs of a read do not count."""
+    usual = shown.usual
+    work = [one for one in usual.effect.patterns if not usual.is_optional(one)]
+    return [one for one in work if not (shown.is_read and usual.is_doubtful(one))]
+
+
+def is_lasting_write(shown: Shown) -> bool:
+    """Whether it has changed more than caches and logs."""
+    is_done = shown.seen.answers[0].accepted
+    return is_done and any(not shown.usual.is_doubtful(one) for one in work_of(shown))
+
+
+def changes_the_schema(shown: Shown) -> bool:
+    """Whether it is an installer, or a migration."""
+    return any(verb_of(one.call) in ("CREATE", "ALTER", "DROP") for one in shown.seen.calls)
+
+
+def writes_of(journey: Journey) -> list[Shown]:
+    """The first request of each kind of write.  Each gets a name of its own."""
+    kinds: dict[object, Shown] = {}
+    for one in filter(_is_write, journey.shown):
+        kinds.setdefault((_kind_of(one), operation_of(one)), one)
+    _name_apart([*kinds.values()])
+    for number, one in enumerate(kinds.values()):
+        if number >= MOST_KINDS:
+            one.untested = f"only {MOST_KINDS} kinds of write are tested in one run"
+            one.cure = "Show the others in another run."
+        one.untested = one.untested or one.seen.gap
+    return [*kinds.values()]
+
+
+def _name_apart(writes: Sequence[Shown]) -> None:
+    """Those that change other data are numbered first, as they are in stored baselines.  A further operation
+    on the same data gets its own name, if it has one."""
+    first = {_kind_of(write): write for write in reversed(writes)}.values()
+    numbers, taken = Counter[str](), set[str]()
+    for write in sorted(writes, key=lambda write: write not in first):
+        route, label = write.name, label_of(write)
+        if route in taken and label and write not in first and f"{route} ({label})" not in taken:
+            write.name = f"{route} ({label})"
+        elif route in taken:
+            numbers[route] += 1
+            write.name = f"{route} ({numbers[route] + 1})"
+        taken.add(write.name)
+        if write.name != route:
+            write.note(write.seen)
+
+
+def _is_write(shown: Shown) -> bool:
+    usual = shown.usual
+    if shown.name in usual.context.ignored or not shown.seen.answers[0].accepted or only_stores(shown.sent):
+        return False
+    if shown.is_read:
+        return bool(work_of(shown))
+    is_hidden = usual.context.hidden or usual.effect.drowned or shown.seen.gap
+    return bool(work_of(shown) or usual.writes or is_hidden)
+
+
+def _kind_of(shown: Shown) -> tuple[object, ...]:
+    """Pages that all do the same, such as counting a view, are of one kind."""
+    work = frozenset(one.kind for one in work_of(shown))
+    if shown.is_read:
+        return (work,)
+    return shown.service, route_of(shown.name), work

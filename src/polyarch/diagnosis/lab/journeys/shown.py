@@ -1,0 +1,284 @@
+"""A journey: the requests of one or several people in their order, each with the state before it."""
+
+from __future__ import annotations
+
+import enum
+import functools
+import itertools
+import re
+import time
+from collections.abc import Mapping
+from typing import NamedTuple
+from urllib.parse import parse_qsl, quote_plus, unquote, urljoin, urlsplit
+
+from msgspec.structs import replace
+
+from polyarch.core import Request as HttpRequest
+from polyarch.core import Response
+from polyarch.core.random_text import random_parts
+from polyarch.core.redaction import redacted, redacted_setting
+from polyarch.diagnosis.lab.runner.learning import Request, Route
+from polyarch.diagnosis.lab.runner.visits import Visitor
+from polyarch.diagnosis.oracle import hints
+from polyarch.diagnosis.oracle.checkers.promises import Form
+from polyarch.diagnosis.oracle.checkers.sequences import stored_values
+from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.facts import Place
+from polyarch.diagnosis.oracle.usual.sent import is_write
+from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.recording.slots import Slot, slots_of
+from polyarch.own_systems.workload.shapes import shape_of
+from polyarch.own_systems.workload.statuses import place_of
+from polyarch.own_systems.workload.templates import Template
+from polyarch.own_systems.workload.visits import Script, Step
+from polyarch.runtimes.links.protocols.names import without_values
+
+_SMALL_ID = re.compile(r"\d{1,4}")
+"""Counters hand out the same in every run, so a name may keep it."""
+_RANDOM_LETTERS = re.compile(r"[a-z][A-Z]{2}|[A-Z][a-z]?[A-Z][a-z]?[A-Z]|^[a-f]{8,}$")
+_MIXED_LETTERS = re.compile(r"(?=.+[A-Z])[A-Za-z]{8,}")
+"""Of random ids with ten letters and digits, one in fifty has no digit and looks too much like words."""
+_GENERATED = re.compile(r"(?!\d{4}-\d\d-\d\d)(?=.*\d)(?:[\w:-]{12,}|[a-z]+_\w+|[A-Za-z]+-?\d{3,})")
+"""An id such as a UUID, ``evt_7`` or ``RF-1041``, but neither a date nor a small number."""
+_MOST_IDS = 20
+"""Each is sought in all changed rows, and an import may send thousands."""
+_SHORTEST = 3
+"""Characters of a text that is not in a row by chance."""
+_NEAR = 20
+"""Requests before a write among which its page is sought.  A browser fetches much beside each page."""
+
+
+class State(NamedTuple):
+    """What the stores and the stand-ins held at some moment."""
+
+    stores: int
+    stand_ins: int
+    substitutes: Mapping[str, str] = {}
+    """The tokens that are valid in it, in place of those that were shown."""
+
+
+class Reset(enum.IntEnum):
+    """What it takes for a request to do its work again, the cheapest first."""
+
+    REWIND = enum.auto()
+    RESTART = enum.auto()
+    """The programs remember it."""
+    REPLAY = enum.auto()
+    """They remember it, and must also remember what came before, such as a login."""
+
+
+class Journey(Route):
+    """All that was shown to one copy of a system."""
+
+    is_rewound = True
+
+    def __init__(self, visitor: Visitor) -> None:
+        super().__init__(visitor, Script(steps=()))
+        self.shown: list[Shown] = []
+
+    def add(self, shown: Shown) -> None:
+        """Append a request."""
+        self.shown.append(shown)
+        self.requests.append(shown)
+
+    def has_made(self, text: str) -> bool:
+        """Whether these letters are the key of a row that an earlier request has created."""
+        if not _MIXED_LETTERS.fullmatch(text):
+            return False
+        new = (change for one in reversed(self.shown) for change in one.seen.changes if change.before is None)
+        return any(change.key == text for change in new)
+
+    @functools.cached_property
+    def first_stored(self) -> dict[str, int]:
+        """For each value, the first request that has written it.  The journey must have ended."""
+        return {value: one.at for one in reversed(self.shown) for value in stored_values(one.seen)}
+
+
+class Shown(Request):
+    """A request as it was sent in this copy."""
+
+    def __init__(self, journey: Journey, service: str, sent: HttpRequest, before: State) -> None:
+        line = Template(method=sent.method, target=_without_ids(sent.target, journey), is_literal=True)
+        super().__init__(journey, len(journey.shown), Step(request=line))
+        self.service, self.sent, self.before = service, sent, before
+        self.journey = journey
+        self.began = time.monotonic()
+        self.response = Response(0)
+        self.renewed: Mapping[str, str] = {}
+        """The values of its cookies that assets have set; see ``Exchange``."""
+        self.seen = Observation()
+        """What it did then, until the next request."""
+        self.mark = ""
+        """The value of ``{unique}``, if it is a step of a visit."""
+        self.script: Script | None = None
+        """That visit."""
+        self.reset = Reset.REWIND
+        self.untested = ""
+        """Why it is not sent again."""
+        self.remembered: set[Place] = set()
+        """Where a page has written only when it was shown, as with a thumbnail that its program now knows."""
+        self.is_unsafe = False
+        """Whether it may have written outside the run."""
+        self.cure = ""
+        """What the user can do about that, as a sentence."""
+
+    @property
+    def works(self) -> bool:
+        return not self.untested
+
+    @property
+    def text(self) -> str:
+        return unquote(f"{self.sent.target} {self.sent.body.decode(errors='replace')}")
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        return self.sent.headers
+
+    @functools.cached_property
+    def slots(self) -> list[Slot]:
+        """All values that it sends."""
+        sent = self.sent
+        return slots_of(Exchange(sent.method, sent.target, dict(sent.headers), sent.body, self.response))
+
+    def own_ids(self, seen: Observation) -> Mapping[str, str]:
+        new = (slot for slot in self.slots if self.journey.first_stored.get(slot.value, self.at) >= self.at)
+        ids = itertools.islice(filter(_may_be_an_id, new), _MOST_IDS)
+        return {slot.value: "id" if slot.part == "path" else slot.name for slot in ids}
+
+    @property
+    def is_a_page(self) -> bool:
+        """Whether it is a read that has succeeded, and can be sent again."""
+        return self.is_read and self.works and self.response.status == 200
+
+    @property
+    def earlier_pages(self) -> list[Shown]:
+        """Those that were read shortly before it, the latest first."""
+        earlier = self.journey.shown[max(0, self.at - _NEAR) : self.at]
+        return [step for step in reversed(earlier) if step.is_a_page]
+
+    @property
+    def redirected_to(self) -> Shown | None:
+        """The page to which its answer has led."""
+        if not 300 <= self.response.status < 400:
+            return None
+        path = urlsplit(urljoin(self.sent.target, self.response.headers.get("location", ""))).path
+        later = self.journey.shown[self.at + 1 : self.at + _NEAR]
+        return next(
+            (step for step in later if step.is_a_page and urlsplit(step.sent.target).path == path), None
+        )
+
+    @functools.cached_property
+    def form(self) -> Form:
+        """Its parts.  The journey must have ended."""
+        sent, first_stored = self.sent, self.journey.first_stored
+        values = [one for one in self.slots if one.part in ("path", "query", "field")]
+        return Form(
+            method=sent.method,
+            path=unquote(sent.target.partition("?")[0]),
+            headers=tuple(sent.headers),
+            fields=tuple((one.name, one.value) for one in values if one.part != "path"),
+            known=frozenset(one.value for one in values if first_stored.get(one.value, self.at) < self.at),
+        )
+
+    @property
+    def entered(self) -> set[str]:
+        """The texts that its user has sent to be stored."""
+        texts = {value for _, value in self.form.fields if len(value) >= _SHORTEST}
+        return set() if self.is_read else texts - {"true", "false"}
+
+    @functools.cached_property
+    def is_login(self) -> bool:
+        """It sends one password, and changes no number.  Unlike a sign-up, it stores none of its values."""
+        fields = self.form.fields
+        passwords = [name for name, _ in fields if hints.PASSWORD.fullmatch(name)]
+        new = replace(self.seen, changes=tuple(one for one in self.seen.changes if one.before is None))
+        texts = {value for _, value in fields if not value.isdecimal()}
+        counts = any(one.kind.verb in ("rise", "fall") for one in self.usual.effect.patterns)
+        return len(passwords) == 1 and not counts and not texts & stored_values(new)
+
+    @property
+    def is_read(self) -> bool:
+        """Whether its method says so.  Its rows may say otherwise."""
+        return self.sent.method in ("GET", "HEAD", "OPTIONS")
+
+    def note(self, seen: Observation) -> None:
+        """Keep what it did when it was shown.  Until its controls, that is all that is known of it."""
+        self.seen = replace(
+            seen,
+            answers=tuple(replace(one, request=self.name) for one in seen.answers),
+            calls=tuple(replace(one, call=replace(one.call, request=self.name)) for one in seen.calls),
+        )
+        self.learn([self.seen])
+
+    @property
+    def has_late_work(self) -> bool:
+        """Whether anything was written between its answer and the next request."""
+        return any(is_write(one) and one.begin > self.seen.answers[0].seconds for one in self.seen.calls)
+
+    def accepts(self, response: Response) -> bool:
+        """Whether an answer tells of a success.  A form refuses with a page or with another redirect."""
+        shown = self.response
+        if response.status in self.step.status:
+            return True
+        if not 0 < response.status < 400 or shape_of(response).is_error:
+            return False
+        if shown.status >= 400:
+            return True
+        if (shown.status < 300) != (response.status < 300):
+            return False
+        if response.status < 300:  # a handler that gives up may answer 200 without any content
+            return response.status != shown.status or bool(response.body) or not shown.body
+        was, now = (place_of(one.headers.get("location", "")).rstrip("/") for one in (shown, response))
+        return _is_same_page(was, now)
+
+
+def _may_be_an_id(slot: Slot) -> bool:
+    if slot.part in ("login", "referer") or slot.name in (
+        "cookie",
+        "authorization",
+        "host",
+        "content-length",
+    ):
+        return False
+    is_called_so = slot.part == "header" or bool(hints.ID_FIELD.search(slot.name))
+    is_a_code = bool(re.fullmatch(r"(?=.*\d)[\w-]{3,}|[\w-]{8,}", slot.value))
+    return bool(_GENERATED.fullmatch(slot.value)) or (is_called_so and is_a_code)
+
+
+def _is_same_page(one: str, other: str) -> bool:
+    parts, others = one.split("/"), other.split("/")
+    return len(parts) == len(others) and all(
+        a == b or "N" in (a, b) or _RANDOM_LETTERS.search(a + b) for a, b in zip(parts, others)
+    )
+
+
+def _without_ids(target: str, journey: Journey | None = None) -> str:
+    """A path that is the same in each run and holds no token, with the first field of its query."""
+
+    def is_id(text: str) -> bool:
+        return _is_id(text) or bool(journey and journey.has_made(text))
+
+    def masked(path: str) -> str:
+        return "/".join("*" if is_id(unquote(part)) else part for part in path.split("/"))
+
+    # Ids go first: a replay knows more secrets than a recording does at this point, and needs the same name.
+    path, _, query = target.partition("?")
+    path = "/".join("*" if random_parts(part) else part for part in path.split("/"))
+    label = redacted_setting(masked(path))
+    for name, value in parse_qsl(query)[:1]:
+        field = redacted(f"?{name}={quote_plus(masked(value), '/*')}")
+        label += f"?{masked(name)}={unquote(field.rpartition('=')[2])}"
+    return label.replace(" ", "+")
+
+
+def _is_a_long_word(text: str) -> bool:
+    """Such as ``internationalization``.  Random letters have fewer vowels, and more rare consonants."""
+    if not re.fullmatch("[a-z]{20,40}", text) or re.search("[^aeiouy]{5}|q[^u]|[jxz].*[jxz]|^[a-f]+$", text):
+        return False
+    return 3 * len(re.findall("[aeiou]", text)) >= len(text)
+
+
+def _is_id(text: str) -> bool:
+    if _SMALL_ID.fullmatch(text) or _is_a_long_word(text):
+        return False
+    return without_values(text) != text or bool(_RANDOM_LETTERS.search(text))

@@ -1,0 +1,217 @@
+"""Finds the front of a system and requests that work, and waits until it is ready for them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from polyarch.core import Done
+from polyarch.core.control import Experimenter
+from polyarch.core.printable import printable
+from polyarch.core.redaction import redacted
+from polyarch.diagnosis.findings.record import Diagnosis
+from polyarch.diagnosis.lab.journeys.safety import why_kept_back
+from polyarch.diagnosis.lab.load.first_aid import MIGRATE, SHOW
+from polyarch.diagnosis.lab.load.from_a_journey import adopt_the_journey
+from polyarch.diagnosis.lab.load.guessing import Guesser, way_out
+from polyarch.diagnosis.lab.load.users import Scripted, Users
+from polyarch.diagnosis.lab.subject import Subject, awaited
+from polyarch.diagnosis.oracle.usual.costs import service_of
+from polyarch.diagnosis.oracle.usual.system import UsualSystem
+from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.description import chosen_front, members_with, possible_fronts
+from polyarch.own_systems.workload.guessing.routes import guessed
+from polyarch.own_systems.workload.job import is_confirmed
+from polyarch.own_systems.workload.shapes import ERROR_ANSWER
+from polyarch.own_systems.workload.statuses import NOT_HTTP
+from polyarch.own_systems.workload.templates import TCP
+from polyarch.own_systems.workload.visits import USERS, Script
+from polyarch.runtimes.hints import say
+
+_WARM_UP, _WRONG = 30.0, 2.0
+"""Seconds for which a system may return only errors at first; the second value: if they show that it is
+broken."""
+_LASTING = ("http-500", "no-capture", "unexpected-value", ERROR_ANSWER, NOT_HTTP)
+"""The failures that show it."""
+_HOPS, _PATH = 3, re.compile(r"/[\w./-]+")
+"""Number of redirections that are followed, and the paths that are."""
+
+
+class FirstRequests:
+    """The requests before anything is observed, and the services that end in that time."""
+
+    def __init__(self, trial: Trial, users: Users) -> None:
+        self.trial, self.subject = trial, Subject(trial)
+        system = self.subject.system
+        self.members = members_with(self.subject.description, system.front_service)
+        front, why = chosen_front(self.subject.description)
+        self.fronts = {system.front_service: why if front == system.front_service else "it was named"}
+        self.remarks: list[str] = []
+        self.first = 0
+        """The beginning of the history after the warm-up."""
+        self.ended: dict[str, str] = {}
+        """The services that have failed by themselves, for good or again and again, with the causes."""
+        self.was_loaded = False
+        self.given = list(users.scripts) if isinstance(users, Scripted) else []
+        self.may_write = False
+        """Whether guessed writes are sent, where that is safe."""
+        self.logged = ""
+        """The error that a service has logged for a guessed write."""
+        self._ends: dict[str, str] = {}
+        """All that have ended, with the latest causes."""
+
+    def allow_writes(self, baseline: Diagnosis | None) -> None:
+        """Guess writes too, unless a baseline was made without any: all that they show would be new."""
+        asked = baseline.proof.asked if baseline and baseline.proof else ()
+        self.may_write = baseline is None or any(not one.request.startswith("GET ") for one in asked)
+
+    async def _look_for_ends(self, _: Experimenter) -> None:
+        """Note the services that have ended, so that no fault is blamed for that."""
+        ends = await awaited(self.subject.sandbox.ended())
+        for name, one in {service_of(one.process): one for one in ends}.items():
+            cause, returns = one.cause.rstrip("."), self.subject.services[name].returns_after(one.status)
+            has_failed = one.status or self.subject.programs[one.process].started.ports
+            # One that is restarted may only have waited for another, unless it still ends under the load.
+            if has_failed and (not returns or (self.was_loaded and name in self._ends)):
+                self.ended[name] = cause
+            self._ends[name] = cause
+
+    def explain_failures(self, history: Sequence[Done]) -> None:
+        """Name the services that have ended, or else a front that never speaks HTTP."""
+        self.trial.perform(self._look_for_ends)
+        if not any(done.outcome == "ok" for done in history):
+            self.ended = self._ends
+        self.remarks += [
+            f"{name} ended without any fault: {cause}"
+            for name, cause in self._ends.items()
+            if name not in self.ended
+        ]
+        unanswered = [d for d in history if d.code in ("broken", "timeout") and not d.name.startswith(TCP)]
+        if history and not self.ended and len(unanswered) == len(history):
+            self.remarks.append(
+                f"{self.members[0]} gave no answer in HTTP; if it speaks another protocol, send it a line "
+                "with --ask 'tcp: …'"
+            )
+
+    def find(self, users: Scripted) -> None:
+        """Warm the system up, and guess further requests or another front where that is needed."""
+        trial, subject = self.trial, self.subject
+        trial.phase("first requests")
+        is_accepted = trial.perform(lambda x: self._warm_up(x, users))
+        journey = subject.job.for_a_load
+        if journey and subject.job.is_guessed and not why_kept_back(subject.sandbox) and not self.ended:
+            trial.phase("repeating the journey")
+            self.remarks += trial.perform(lambda x: adopt_the_journey(x, subject, users, journey))
+            if subject.job.follows_the_journey:
+                is_accepted = trial.perform(lambda x: self._warm_up(x, users))
+        speaks_http = any(done.outcome == "ok" or done.code.startswith("http-") for done in users.history)
+        if subject.job.is_guessed and speaks_http and not self.ended:
+            trial.phase("finding requests")
+            trial.perform(lambda x: self._guess(Guesser(subject, users, x)))
+        if not is_accepted and users.scripts == self.given:
+            self._try_other_fronts(users)
+            self._follow_redirections(users)
+        self.first = len(users.history)
+
+    def warn_without_writes(self, usual: UsualSystem) -> None:
+        """Say at once if no write works."""
+        subject, quoted = self.subject, [self.logged, *usual.seen.logged.values()][-1]
+        writes = [kind for kind in usual.seen.kinds if not kind.startswith(("GET ", "HEAD ", TCP))]
+        was_tried = writes or (subject.job.is_guessed and self.may_write and not way_out(subject.sandbox))
+        if was_tried and not self.ended and not any(kind in usual.durations for kind in writes):
+            said = quoted or next(filter(None, map({**usual.never, **usual.refused}.get, writes)), "")
+            what = "no write works" if writes or said else "no write that works was found"
+            self.remarks.append(f"{what}{f' ({said})' if said else ''}: {SHOW}; {MIGRATE}")
+            say(printable(redacted(self.remarks[-1])))
+
+    async def _guess(self, guesser: Guesser) -> None:
+        self.remarks += await guesser.run(self.members[0], may_write=self.may_write)
+        self.logged = guesser.error
+
+    async def begin_again(self, x: Experimenter, users: Scripted) -> None:
+        """Undo what too much load has done to the user's own programs."""
+        subject, kept = self.subject, len(users.history)
+        await self._look_for_ends(x)
+        own = [name for name in subject.parts if not subject.services[name].what]
+        self.ended = {name: cause for name, cause in self.ended.items() if name not in own}
+        await subject.restart(x, own)
+        await subject.set_up_again(x)
+        await self._warm_up(x, users)
+        del users.history[kept:]
+
+    async def _warm_up(self, x: Experimenter, users: Scripted) -> bool:
+        """Wait until requests succeed, since some services listen long before they are ready, and let every
+        user log in.  Returns whether any request is accepted."""
+        await x.client.learn(True)
+        begin = x.now
+        while True:
+            made = [done for script in users.scripts for done in await users.visit(x, script, "0")]
+            codes = {done.code or (ERROR_ANSWER if done.value["error"] else "") for done in made} - {""}
+            starting = {code for code in codes if code[:6] != "http-4" and code not in _LASTING}
+            await self._look_for_ends(x)
+            if not codes or self.ended or x.now > begin + (_WARM_UP if starting else _WRONG):
+                break
+            await x.sleep(0.2)
+        if len(users.scripts) > 1:
+            for user in map(str, range(1, USERS)):
+                for script in (one for one in users.scripts if not one.new_user):
+                    made += await users.visit(x, script, user)
+        return any(map(is_confirmed, made))
+
+    def _try_other_fronts(self, users: Scripted) -> None:
+        """If the front accepts none of the given requests and nobody named it, they may be for another."""
+        subject, first = self.subject, self.members
+        if subject.job.is_guessed or subject.system.front or subject.description.front:
+            return
+
+        async def accepts(x: Experimenter, members: list[str]) -> bool:
+            await x.client.turn_to(tuple(members))
+            made = [done for script in users.scripts for done in await users.visit(x, script, "0")]
+            return any(map(is_confirmed, made))
+
+        for name in (name for name in possible_fronts(subject.description) if name not in first):
+            members = members_with(subject.description, name)
+            if self.trial.perform(lambda x, members=members: accepts(x, members)):  # type: ignore[misc]
+                self.members, self.fronts = (
+                    members,
+                    {name: f"it accepts the requests, and {first[0]} does not"},
+                )
+                self.trial.perform(lambda x: self._warm_up(x, users))
+                return
+        self.trial.perform(lambda x: x.client.turn_to(tuple(first)))
+
+    def _follow_redirections(self, users: Scripted) -> None:
+        """If no guessed request is accepted, guess the places to which they lead."""
+        asked = set[str]()
+        for _ in range(_HOPS if self.subject.job.is_guessed else 0):
+            places = [done.value["place"] for done in users.history if done.outcome == "ok"]
+            if not (place := next((p for p in places if _PATH.fullmatch(p) and p not in asked), "")):
+                return
+            asked.add(place)
+            if scripts := self._accepted(users, [f"GET {place}"], forget=False):
+                users.scripts += scripts
+                return
+
+    def _accepted(self, users: Scripted, lines: Sequence[str], *, forget: bool) -> list[Script]:
+        """Those of these requests that succeed.  ``forget``: they leave no trace in the history."""
+
+        async def ask(x: Experimenter) -> list[Script]:
+            kept, found = len(users.history), []
+            for script in self.subject.job.scripts_for(lines):
+                found += [script] if all(map(is_confirmed, await users.visit(x, script))) else []
+            if forget:
+                del users.history[kept:]
+            return found
+
+        return list(self.trial.perform(ask))
+
+    def ask_too(self, users: Scripted, name: str) -> list[Script]:
+        """Add the guessed requests that another published service accepts."""
+        lines = [
+            line.replace(" /", f" http://{name}/", 1) for line in guessed(self.subject.description, name)
+        ]
+        if not (scripts := self._accepted(users, lines, forget=True)):
+            return []
+        self.fronts[name] = "it has a published port, and no other request reaches it"
+        users.scripts += scripts
+        return scripts

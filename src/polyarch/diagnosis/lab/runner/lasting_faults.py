@@ -1,0 +1,111 @@
+"""What happens while a fault at a call lasts: a hold, a refusal, or the kill of the caller."""
+
+from __future__ import annotations
+
+import contextlib
+
+from msgspec.structs import replace
+
+from polyarch.core import Task
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.recovery import KNOWN
+from polyarch.diagnosis.lab.runner.visits import LOOK, Visitor
+from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.own_systems.workload.job import is_expected
+from polyarch.runtimes.component import ComponentError
+from polyarch.runtimes.links.call_faults import Hit
+from polyarch.runtimes.links.call_names import may_write
+
+RETRY = 1.2
+"""Seconds of silence in which a worker may try a call again."""
+HOLD, HOLD_WRITE = 10.5, 31.0
+"""Seconds for which a message is held at most; the second value: for a write between the user's programs."""
+REFUSING = 8.0
+"""Seconds.  That outlasts three retries with a backoff from one second, but not the users' patience."""
+_BACKOFF = 2.2
+"""Seconds of silence after a first refusal in which a worker is expected to try again."""
+_PERSISTENT = 12
+"""Attempts after which a worker is taken never to give up.  Limits of up to ten are common."""
+
+
+class LastingFaults:
+    """Each method begins when its fault has struck, and ends it."""
+
+    def __init__(self, visitor: Visitor) -> None:
+        self.visitor = visitor
+        self.longest_delay = HOLD_WRITE
+        """Seconds for which a late call is held at most."""
+        self._patient: set[str] = set()
+        """The calls and links whose caller has not given up on a held message."""
+
+    async def kill(self, x: Experimenter, hit: Hit) -> None:
+        """Kill the caller, and start it again."""
+        await x.control.crash(hit.process)
+        await self.visitor.look(x, "release")
+        await awaited(self.visitor.changes.hasten())  # workers look for abandoned jobs when they start
+        with contextlib.suppress(ComponentError):  # the next visit shows it
+            await x.control.restart(hit.process)
+        self.visitor.active = x.now
+
+    async def hold(self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task) -> str:
+        """Keep a reply back until its caller gives up.  Returns a note if it does not."""
+        services = self.visitor.subject.services
+        is_own = not any(name in services and services[name].what for name in (call.caller, call.callee))
+        # Clients of stores have one timeout for all commands, but programs set one for each call.
+        if is_own and may_write(call.name):
+            limit, key = HOLD_WRITE, str(call)
+        else:
+            limit, key = HOLD, call.caller + call.callee
+        note = await self._until_given_up(x, request, call, hit, answer, limit, key)
+        await self.visitor.look(x, "release")
+        return note
+
+    async def delay(self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task) -> str:
+        """Keep a request back until its caller has given up and cleaned up.  Returns a note otherwise."""
+        visitor, key = self.visitor, f"{call.caller} {call.callee} {call.name}"
+        note = await self._until_given_up(x, request, call, hit, answer, self.longest_delay, key)
+        visitor.active, until = x.now, x.now + HOLD
+        while not note and x.now < until:
+            if answer.done and x.now > visitor.active + (RETRY if request.usual.later else 2 * LOOK):
+                break
+            await x.sleep(2 * LOOK)
+            await visitor.look(x)
+        await visitor.look(x, "release")
+        return note
+
+    async def _until_given_up(
+        self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task, limit: float, key: str
+    ) -> str:
+        """A caller gives up by hanging up, by asking again, or by answering the user."""
+        visitor, begin = self.visitor, x.now
+        again = replace(call, occurrence=call.occurrence + 1)
+        while visitor.hits[hit].waiting:
+            made = (timed.call for timed in visitor.calls(call.request))
+            if again not in request.calls and again in made:
+                break
+            if answer.done and request.usual.is_awaited(call) and x.now < begin + HOLD - KNOWN:
+                break
+            if x.now > begin + (RETRY if key in self._patient else limit):
+                self._patient.add(key)
+                return f"{call.caller} did not give up on {call.callee} within {int(limit)} s"
+            await x.sleep(2 * LOOK)
+            await visitor.look(x)
+        return ""
+
+    async def refuse(self, x: Experimenter, request: Request, call: Call, answer: Task) -> None:
+        """Refuse each attempt, until the caller has given up or seems never to do so."""
+        visitor, begin, usual = self.visitor, x.now, request.usual
+        while x.now < begin + REFUSING:
+            await x.sleep(2 * LOOK)
+            await visitor.look(x)
+            if not answer.done:
+                continue
+            if usual.is_awaited(call) and not (usual.later and is_expected(await answer)):
+                break
+            attempts = [timed.begin for timed in visitor.calls(call.request) if timed.struck]
+            latest_pause = attempts[-1] - attempts[-2] if attempts[1:] else 0.0
+            if len(attempts) >= _PERSISTENT or x.now > visitor.active + _BACKOFF + 2 * latest_pause:
+                break
+        await visitor.look(x, "release")

@@ -1,0 +1,85 @@
+"""Compares what people are shown after an experiment with what they are shown after undisturbed runs.
+
+Words are counted, and not compared by position: a database may list rows in any order, and one more line
+would shift all others.  A word that the undisturbed runs do not have in common varies by itself.  It excuses
+one unknown word, so that a token cannot hide a further row."""
+
+from __future__ import annotations
+
+import functools
+import operator
+from collections import Counter
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from polyarch.diagnosis.oracle.observation import Observation, Page
+
+
+class PageDifference(NamedTuple):
+    """A page beside an undisturbed one."""
+
+    page: Page
+    usual: Page
+    missing: tuple[str, ...] = ()
+    surplus: tuple[str, ...] = ()
+
+    @property
+    def is_a_failure(self) -> bool:
+        """Whether it is a new server error."""
+        return self.page.status >= 500 > self.usual.status
+
+    @property
+    def sentence(self) -> str:
+        """``Afterwards POST /login answers 500.``"""
+        page = self.page
+        if not page.status:
+            what = "gets no answer"
+        elif page.status != self.usual.status:
+            what = f"answers {page.status}"
+        elif self.missing or self.surplus:
+            what = "shows something else than usual"
+        else:
+            what = "redirects elsewhere"
+        return f"Afterwards {page.request} {what}."
+
+
+def page_differences(references: Sequence[Observation], seen: Observation) -> list[PageDifference] | None:
+    """In the journey's order.  None unless all runs are valid, and have gone through the same steps."""
+    steps = [page.request for page in seen.pages]
+    for run in *references, seen:
+        if not run.is_valid or not run.pages or [page.request for page in run.pages] != steps:
+            return None
+    compared = map(page_difference, zip(*(run.pages for run in references)), seen.pages)
+    return [*filter(None, compared)]
+
+
+def consequence(differences: Sequence[PageDifference], seen: Observation) -> str:
+    """The sentence about the first server error, or else about the first difference, from which the others
+    may merely follow.  A request that has failed would change the pages even if it had left nothing."""
+    errors = [difference for difference in differences if difference.is_a_failure]
+    has_failed = any(not answer.accepted for answer in seen.answers)
+    telling = errors or ([] if has_failed else differences)
+    return telling[0].sentence if telling else ""
+
+
+def page_difference(samples: Sequence[Page], page: Page) -> PageDifference | None:
+    """How one page differs from its undisturbed samples."""
+    alike = [sample for sample in samples if sample.status == page.status]
+    if not alike:
+        return PageDifference(page, samples[0])
+    if any(_unusual([sample.location for sample in alike], page.location)):
+        return PageDifference(page, alike[0])
+    missing, surplus = _unusual([sample.words for sample in alike], page.words)
+    return PageDifference(page, alike[0], missing, surplus) if missing or surplus else None
+
+
+def _unusual(
+    samples: Sequence[Sequence[str]], words: Sequence[str]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """The words that are missing, and those that are too many."""
+    counts = [Counter(sample) for sample in samples]
+    steady = functools.reduce(operator.and_, counts)
+    varying = max((count - steady).total() for count in counts)
+    missing, others = steady - Counter(words), Counter(words) - steady
+    is_excused = not missing and others.total() <= varying
+    return tuple(missing), () if is_excused else tuple(others)

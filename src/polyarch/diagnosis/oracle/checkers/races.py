@@ -1,0 +1,209 @@
+"""Judges two requests that overlap: they must end as they do in one of their two orders."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Literal, NamedTuple
+
+from polyarch.diagnosis.oracle.checkers.wording import described, name_of, told
+from polyarch.diagnosis.oracle.checkers.work import Item, about_all_rows, guesses
+from polyarch.diagnosis.oracle.observation import Answer, Observation
+from polyarch.diagnosis.oracle.usual.effects import Comparison, Pattern
+from polyarch.diagnosis.oracle.usual.facts import KEY, Fact, Kind, Place, Value
+from polyarch.diagnosis.oracle.usual.requests import Usual
+
+_HANG = 3
+"""A request hangs only if it takes so many times as long as both do in a row, since it was also held."""
+
+
+class Overlap(NamedTuple):
+    """The outcome of a race, and its differences from the nearest order."""
+
+    outcome: Literal["serial", "race", "unclear", "missed"]
+    nearest: Usual
+    wrong: Sequence[Item] = ()
+    reads: Sequence[str] = ()
+    """The reads that get another answer afterwards."""
+    errors: Sequence[Answer] = ()
+    """If the data is right: the failures that neither order gives."""
+    is_mixed_up: bool = False
+    """Whether a user who reads gets something that belongs to the other."""
+
+
+def judge_race(orders: Sequence[Usual], alone: Sequence[Usual], seen: Observation) -> Overlap:
+    """A refused request may have done all of its work, or none.  ``alone``: each request by itself."""
+    if seen.gap or not seen.hit:
+        return Overlap("missed", orders[0])
+    found = _of_the_data(orders, alone, seen)
+    if found.outcome == "race":
+        return found
+    serial = [sample for usual in orders for sample in usual.samples]
+    if (errors := errors_in(seen)) and not any(map(errors_in, serial)):
+        longest = max(usual.seconds for usual in orders)
+        if all(one.outcome == "none" and one.seconds < _HANG * longest for one in errors):
+            return Overlap("missed", found.nearest)
+        return Overlap("race", found.nearest, errors=errors)
+    if _is_mixed_up(orders[0].samples, seen):
+        return Overlap("race", found.nearest, is_mixed_up=True)
+    return found
+
+
+def errors_in(seen: Observation) -> list[Answer]:
+    """Those of a server that has failed, hangs or has crashed.  A deliberate refusal is none."""
+    failed = (one for one in seen.answers if not one.accepted)
+    return [one for one in failed if not one.status.startswith(("2", "3", "4", "no-", "unexpected", "error"))]
+
+
+def _is_mixed_up(serial: Sequence[Observation], seen: Observation) -> bool:
+    """Whether a page lacks words that it always has, and has some that otherwise only the other has."""
+    if len(seen.answers) != 2 or seen.is_double_click or seen.changes:
+        return False
+    if not all(one.accepted and one.request.startswith("GET ") for one in seen.answers):
+        return False
+    runs = [[sample.answers[at].words for sample in serial] for at in range(2)]
+    always = [frozenset.intersection(*words) for words in runs]
+    return any(
+        always[at] - answer.words and answer.words & always[1 - at].difference(*runs[at])
+        for at, answer in enumerate(seen.answers)
+    )
+
+
+def _of_the_data(orders: Sequence[Usual], alone: Sequence[Usual], seen: Observation) -> Overlap:
+    if not accepted_in(seen) and not orders[0].facts(seen):
+        return Overlap("serial", orders[0])
+    every = [_beside(usual, seen) for usual in orders]
+    every += [_beside(usual, seen) for usual in alone if accepted_in(seen) <= accepted_in(usual.samples[0])]
+    return min(every, key=lambda one: (("serial", "unclear", "race").index(one.outcome), len(one.wrong)))
+
+
+def accepted_in(seen: Observation) -> Counter[str]:
+    """The requests that have succeeded."""
+    return Counter(answer.request for answer in seen.answers if answer.accepted)
+
+
+def _beside(usual: Usual, seen: Observation) -> Overlap:
+    compared, wrong, varied = usual.compare(seen), list[Item](), set()
+    for fact in (one for one in compared.strays if not usual.is_optional(one) and one.kind.unit != "line"):
+        kind, work = fact.kind, usual.effect.nearest(fact, compared.times)
+        clause, doubtful = told(kind, fact.cells, 0, fact.amount), usual.is_doubtful(fact)
+        if work and compared.times[work] < 1:
+            column, old = min(work.cells - fact.cells, key=lambda cell: (cell[0] in (KEY, "id"), str(cell)))
+            new = dict(sorted(fact.cells, key=str)).get(column)
+            clause = f"{name_of(kind, column)} is {described(column, new)}"
+            if described(column, old) != described(column, new):  # both may be private
+                clause += f" instead of {described(column, old)}"
+            doubtful = doubtful and not isinstance(old, float)
+            varied.add(work)
+        elif kind.verb in ("insert", "delete"):
+            clause = told(kind, fact.cells, *compared.rows(kind))
+        is_foreign = kind.place not in usual.effect.places and not any(
+            map(kind.place.is_named_by, usual.writes)
+        )
+        is_queued = usual.is_queued(fact)
+        wrong.append(
+            Item("queued" if is_queued else "left", kind, clause, doubtful or is_queued or is_foreign)
+        )
+    wrong += guesses(compared)
+    swaps: dict[Kind, str] = {}
+    for work, times in compared.times.items():
+        if times != 1 and work not in varied and not usual.is_optional(work):
+            clause = told(work.kind, work.cells, work.least, compared.amounts[work])
+            if work.kind not in swaps:
+                swaps[work.kind] = _swapped(work, compared, usual.facts(seen))
+            clause = swaps[work.kind] or clause
+            doubtful = usual.is_doubtful(work) and work.kind.verb not in ("rise", "fall")
+            wrong.append(Item("repeated" if times > 1 else "missing", work.kind, clause, doubtful))
+    wrong = [about_all_rows(one, compared) for one in wrong if not _is_logged_refusal(usual, seen, one)]
+    touched = {fact.kind.place for fact in usual.facts(seen)}
+    kept = {place for place in {item.kind.place for item in wrong} - touched if _only_renumbers(usual, place)}
+    wrong = [item for item in wrong if item.kind.place not in kept]
+    if not usual.is_rewound:  # then only the clock and chance keep a value from repeating
+        wrong += _duplicates(usual, compared.matched)
+    steady = [same[0] for same in zip(*(one.probes for one in usual.samples)) if len({*same}) == 1]
+    reads = [probe.request for probe in steady if probe not in seen.probes]
+    if any(one.state == "queued" for one in wrong):
+        return Overlap("unclear", usual, wrong)
+    is_generous = not any(accepted_in(seen) <= accepted_in(one) for one in usual.samples)
+    is_generous = is_generous and (bool(wrong) or not seen.is_double_click)  # both deletions may say so
+    if (firm := [one for one in wrong if not one.doubtful]) or reads or is_generous:
+        return Overlap("race", usual, sorted(firm, key=lambda one: one.state != "repeated"), reads)
+    return Overlap("unclear" if wrong else "serial", usual, wrong)
+
+
+def _only_renumbers(usual: Usual, place: Place) -> bool:
+    """Whether an order deletes a row and makes the same again with the next id.  Keeping it is as good."""
+    facts = [fact for fact in usual.facts(usual.samples[0]) if fact.kind.place == place]
+    if sorted(fact.kind.verb for fact in facts) != ["delete", "insert"]:
+        return False
+    differing = facts[0].cells ^ facts[1].cells
+    return bool(differing) and all(column == "id" and isinstance(value, float) for column, value in differing)
+
+
+def _is_logged_refusal(usual: Usual, seen: Observation, item: Item) -> bool:
+    """A line that only an order writes, in which a request gets a refusal that the overlap lacks."""
+    refusals = {answer.status for answer in usual.samples[0].answers if not answer.accepted}
+    refusals -= {answer.status for answer in seen.answers}
+    return item.kind.unit == "line" and item.state == "missing" and bool(refusals)
+
+
+def _duplicates(usual: Usual, facts: Sequence[Fact]) -> Iterator[Item]:
+    """New rows with the same value in a column that never repeats in serial runs."""
+
+    def values(those: Iterable[Fact]) -> Counter[tuple[Kind, str, Value]]:
+        return Counter((one.kind, *cell) for one in those if one.kind.verb == "insert" for cell in one.cells)
+
+    serial = values(fact for one in usual.samples for fact in usual.facts(one))
+    rows = Counter(cell[:2] for cell in serial)
+    unique = {column for column, n in rows.items() if n >= 2 * len(usual.samples)}
+    unique -= {cell[:2] for cell, n in serial.items() if n > 1}
+    for kind, column in sorted({cell[:2] for cell, n in values(facts).items() if n > 1} & unique):
+        name = name_of(kind, column)
+        yield Item("repeated", kind, f"two new {kind.unit}s have the same {name}", entry=name)
+
+
+def _swapped(work: Pattern, compared: Comparison, facts: Sequence[Fact]) -> str:
+    """A clause, if rows that usually differ in some column are alike."""
+    same = [one for one, times in compared.times.items() if one.kind == work.kind and times != 1]
+    more, fewer = ([one for one in same if (compared.times[one] > 1) == is_more] for is_more in (True, False))
+    if not more or not fewer or work.kind.verb != "insert":
+        return ""
+    cells = Counter(cell for one in facts if one.kind == work.kind for cell in one.cells)
+    column = min((cell[0] for cell in more[0].cells - fewer[0].cells if cells[cell] > 1), default=None)
+    if column is None:
+        return ""
+    return f"two new {work.kind.unit}s have the same {name_of(work.kind, column)}"
+
+
+def repeated_work(once: Usual, twice: Usual) -> set[Kind]:
+    """What the same request does anew when it is sent again without any fault."""
+    more: list[Pattern | Fact] = []
+    for compared in map(once.compare, twice.samples):
+        more += [work for work, times in compared.times.items() if times != 1]
+        more += compared.strays
+    return {one.kind for one in more if not once.is_optional(one)}
+
+
+def unsteady_work(each: Sequence[Usual], order: Usual) -> list[str]:
+    """What each request alone changes by a fixed amount, but the runs of an order do not.
+    Any overlap would pass for that order there."""
+
+    def varying(usual: Usual) -> set[Kind]:
+        return usual.effect.irregular | {one.kind for one in usual.effect.patterns if one.least != one.most}
+
+    firm = {
+        work.kind
+        for usual in each
+        for work in usual.effect.patterns
+        if work.kind.verb != "set" and not (usual.is_doubtful(work) or usual.is_optional(work))
+    }
+    steady = firm.difference(order.effect.noisy, *map(varying, each))
+    unsteady = steady & varying(order)
+    if any(usual.workers for usual in each):  # they may have raced by themselves in a sample
+        uneven = {
+            one.kind
+            for one in order.effect.patterns
+            if one.least != one.most and (one.kind.verb == "insert" or one.most == 2 * one.least)
+        }
+        unsteady |= firm & uneven
+    return [name_of(kind) for kind in sorted(unsteady)]

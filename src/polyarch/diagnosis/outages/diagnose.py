@@ -1,0 +1,293 @@
+"""Diagnoses a user's own system: what its requests exercise and cost, and what each failure does.
+
+First the experiment is proved.  Then the system gets a steady load while one part after another is killed,
+paused, slowed down, disconnected and muted.  After each fault the diagnosis looks for lost work, and repairs
+what is still broken, so that no failure is attributed to the next part.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import functools
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from typing import cast
+
+import msgspec
+
+from polyarch.diagnosis.engine.agenda import Agenda
+from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.engine.scope import Scope as Scope
+from polyarch.diagnosis.engine.series import Experiment, Series, in_turns
+from polyarch.diagnosis.engine.shares import Contribution, Share, Start, affordable, shared
+from polyarch.diagnosis.findings.of_outages import Findings
+from polyarch.diagnosis.findings.outside import Outside
+from polyarch.diagnosis.findings.record import Costs as Costs
+from polyarch.diagnosis.findings.record import Diagnosis as Diagnosis
+from polyarch.diagnosis.findings.record import Part as Part
+from polyarch.diagnosis.lab.invariants import Invariants
+from polyarch.diagnosis.lab.journeys.locating import with_lines
+from polyarch.diagnosis.lab.load.guessing import way_out
+from polyarch.diagnosis.lab.load.users import Scripted, Users
+from polyarch.diagnosis.lab.runner.perform import Runner
+from polyarch.diagnosis.oracle.aims import AT_A_CALL
+from polyarch.diagnosis.oracle.usual.costs import service_of
+from polyarch.diagnosis.oracle.usual.system import UsualSystem
+from polyarch.diagnosis.oracle.ways import EVENTS, POWER, USUAL
+from polyarch.diagnosis.outages.caveats import Caveats
+from polyarch.diagnosis.outages.judging import Judge
+from polyarch.diagnosis.outages.runner.audits import Auditor
+from polyarch.diagnosis.outages.runner.control import ControlRun
+from polyarch.diagnosis.outages.runner.events import can_happen
+from polyarch.diagnosis.outages.runner.steady import SteadyLoad
+from polyarch.diagnosis.outages.summary import Calm, Summary
+from polyarch.diagnosis.outages.traffic import Traffic
+from polyarch.diagnosis.outages.whole_parts import WholeParts, planned_outages
+from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.trial.trial import Trial
+from polyarch.experiment.workers.pool import can_fork
+from polyarch.own_systems.stand_ins.records import attempts_in
+from polyarch.own_systems.system import OwnSystem
+from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
+from polyarch.runtimes.base import SessionError as SessionError
+
+_AT_A_CALL, _BRIEF, _LONG = 1.0, 7.0, 25.0
+"""Seconds that an experiment is expected to take; the last value: if it waits for timeouts."""
+
+
+def diagnose(
+    question: Question,
+    *,
+    quick: bool = False,
+    early: Callable[[Costs], None] | None = None,
+    scope: Scope = Scope(longest_timeout=30.0),
+) -> Diagnosis:
+    """Determine what happens to a user's own system when each of its parts fails.  ``quick``: parts are only
+    killed.  ``early`` is called with the first results.  ``Interrupted``: Ctrl-C ended it early."""
+    if POWER in scope.ways and question.runtime == "cluster":
+        raise ValueError("--fault-kinds power requires --on local or --on docker")
+    scope = dataclasses.replace(scope, ways=("crash",), quick=True) if quick else scope
+    is_alone = scope.traffic or scope.call or question.runtime == "cluster" or not can_fork()
+    further = functools.partial(_further_copy, question, scope, time.monotonic())
+    with (
+        shared(1 if is_alone else scope.copies, further) as share,
+        _examiner(question, scope, share) as first,
+    ):
+        return first.run(early)
+
+
+@contextlib.contextmanager
+def _examiner(question: Question, scope: Scope, share: Share) -> Iterator[Examiner]:
+    trial, users = Trial(question), None
+    try:
+        users = Traffic(trial, scope.traffic) if scope.traffic else Scripted(trial)
+        yield Examiner(trial, users, scope, share)
+    finally:
+        trial.close()
+        if users is not None:
+            users.close()
+
+
+def _further_copy(
+    question: Question, scope: Scope, began: float, share: Share, start: Start
+) -> Contribution | None:
+    """A copy takes part only if the same requests work in it as in the first."""
+    system = cast("OwnSystem", question.architecture).with_values(
+        logs=f"{start.logs}/copy-{share.number + 1}"
+    )
+    question = dataclasses.replace(question, architecture=system, rate=start.rate, progress=lambda *_: None)
+    scope = dataclasses.replace(
+        scope, seconds=scope.seconds - (time.monotonic() - began), races=False, is_a_share=True
+    )
+    with _examiner(question, scope, share) as examiner:
+        examiner.control.requests.allow_writes(scope.baseline)
+        examiner.prove(None)
+        if sorted(examiner.usual.durations) != start.requests or examiner.usual.failing(0.0):
+            return None
+        try:
+            record = examiner.examine()
+        except Interrupted as interrupted:
+            record = interrupted.record
+    done = examiner.agenda.done
+    return Contribution(record, [one.key for one in done]) if done else None
+
+
+class Examiner(Auditor):
+    """The steps of a diagnosis, in their order."""
+
+    def __init__(self, trial: Trial, users: Users, scope: Scope, share: Share | None = None) -> None:
+        super().__init__(trial, users)
+        self.scope, self.share = scope, share or Share()
+        self.control = ControlRun(trial, users)
+        self.loop: Loop | None = None
+        self.final: tuple[dict[int, Counter[str]], int | None] | None = None
+        """The result of ``final_work``, if power cuts follow."""
+        self.remarks: list[str] = []
+
+    def run(self, early: Callable[[Costs], None] | None) -> Diagnosis:
+        self.control.requests.allow_writes(self.scope.baseline)
+        self.prove(early)
+        found = self.examine()
+        if self.loop is None or not self.load.usual:
+            return found
+        return with_lines(found, [self.loop])
+
+    def examine(self) -> Diagnosis:
+        """All experiments, after the proof."""
+        try:
+            if self.prepare():
+                self.start_copies()
+                self.break_all()
+                self.parts.look_without_workers()
+                self.cut_power()
+        except KeyboardInterrupt:
+            self.share.interrupt()
+            raise Interrupted(msgspec.structs.replace(self.stop(), interrupted=True)) from None
+        return self.record()
+
+    def prove(self, early: Callable[[Costs], None] | None) -> None:
+        """Learn what the system does without faults."""
+        sandbox = self.subject.sandbox
+        before = attempts_in(self.subject.wait(sandbox.outside_hosts))
+        usual = self.control.run()
+        self.subject.wait(lambda: refuse_a_hindered_load(sandbox, before))
+        self.caveats = Caveats(self.control)
+        proof = usual.proof(self.subject.services, self.subject.parts)
+        if early is not None:
+            early(Costs(system=self.trial.question.called, requests=tuple(usual.costs), proof=proof))
+        self.check_machines()
+        self.calm = Calm(self.control, proof, self.trial.footprint(), self.used_memory())
+        self._note_failures(usual)
+        self._equip(usual)
+
+    def prepare(self) -> bool:
+        """Get ready to look for lost work.  Returns whether faults could have a visible effect."""
+        if not self.usual.durations or self.usual.unsteady:
+            return False
+        self.subject.wait(self.stores.watch)
+        self.trial.perform(self.prove_the_audit)
+        self.runner.learner.audited = self.audit is not None
+        self.subject.wait(self.stores.watch)
+        return True
+
+    def start_copies(self) -> None:
+        """Copies must not meet, so a system that reaches anything outside its run gets none."""
+        copies, sandbox = len(self.share.forks) + 1, self.subject.sandbox
+        if copies > 1 and (why := way_out(sandbox)):
+            if self.share.fixed:
+                self.remarks.append(f"only one copy runs, because {why}")
+            copies = 1
+        elif copies > 1 and not self.share.fixed:
+            work = sum(_LONG if way in ("pause", "partition") else _BRIEF for _, way in self.experiments())
+            work += _AT_A_CALL * len(self.usual.reach.caused) * len({*self.scope.ways} & {*AT_A_CALL})
+            start, busy = time.monotonic() - self.trial.began, self.control.utilisation
+            copies = min(copies, affordable(work, start, busy, sum(self.calm.memory.values())))
+        self.share.start(
+            Start(copies, self.users.rate, sorted(self.usual.durations), sandbox.description.logs)
+        )
+
+    def break_all(self) -> None:
+        """Disturb single calls, and then whole parts."""
+        self.agenda.series = self.further_series()
+        planned = in_turns([one for series in self.agenda.series for one in series.planned()])
+        self.parts.caller_was_killed = any(one.way == "crash" for one in planned)
+        planned += [self.parts.experiment(part, way) for part, way in self.experiments()]
+        self._note_omissions(planned)
+        self.agenda.perform_all(planned, cuts_power=self.cuts_power)
+
+    def cut_power(self) -> None:
+        """End the usual diagnosis with a power cut of each store."""
+        if self.cuts_power:
+            self.final = self.final_work()
+            self.parts.cut_power(self.final[0])
+
+    def record(self) -> Diagnosis:
+        """The results so far."""
+        work, checked = self.final or self.final_work()
+        if not self.trial.stopped:
+            self.outside = self._look_outside()
+        return self.summary.record(work, checked, self.loop)
+
+    def stop(self) -> Diagnosis:
+        """The results so far, without another look at the system."""
+        self.trial.stopped = True
+        self.users.close()
+        return self.record()
+
+    # -- what the steps use ---------------------------------------------------------------------------------
+
+    @property
+    def usual(self) -> UsualSystem:
+        """What the system does without faults."""
+        return self.control.usual
+
+    @property
+    def cuts_power(self) -> bool:
+        """Whether power cuts follow the experiments."""
+        return (
+            tuple(self.scope.ways) == USUAL
+            and not self.scope.only
+            and self.trial.question.runtime != "cluster"
+        )
+
+    @property
+    def summary(self) -> Summary:
+        """What assembles the record."""
+        return Summary(self.calm, self.agenda, self.parts, self.outside, self.caveats)
+
+    def experiments(self) -> list[tuple[str, str]]:
+        """The parts to break as a whole, each with a way."""
+        return planned_outages(self.load, self.outside, self.scope)
+
+    def further_series(self) -> list[Series]:
+        """The experiments and checks other than those that break a whole part.  They come first, because a
+        killed store may lose what requests need."""
+        scope = self.scope
+        invariants = Invariants(self.trial, self.stores, scope.repeat)
+        self.loop = Loop(
+            self.runner, invariants, dataclasses.replace(scope, races=scope.races and not scope.only)
+        )
+        self.loop.deadline = self.trial.began + scope.seconds
+        return [invariants, self.loop, self.caveats]
+
+    def used_memory(self) -> dict[str, float]:
+        """The memory of each service in MB."""
+        used: dict[str, float] = defaultdict(float)
+        for name, usage in self.subject.wait(self.subject.sandbox.used).items():
+            used[service_of(name)] += usage.memory_mb
+        return {name: round(mb, 1) for name, mb in used.items()}
+
+    def _equip(self, usual: UsualSystem) -> None:
+        self.load = SteadyLoad(self.trial, self.users, usual, self.stores)
+        self.runner = Runner(self.load)
+        self.outside = self._look_outside()
+        self.findings = Findings(self.subject, self.scope.repeat, list(usual.fronts), usual.links)
+        self.judge = Judge(self.findings, self.runner.loads, self.scope)
+        self.parts = WholeParts(self.runner, self, self.judge, self.scope, self.remarks)
+        self.agenda = Agenda(self.load, self.scope, self.share, self.remarks, self.undecided)
+
+    def _look_outside(self) -> Outside:
+        return Outside(self.subject.wait(self.subject.sandbox.outside_hosts), self.usual.reach)
+
+    def _note_failures(self, usual: UsualSystem) -> None:
+        self.remarks += [f"{kind} always fails: {how}" for kind, how in usual.never.items()]
+        self.remarks += self.control.remarks
+        if usual.unsteady:
+            self.undecided.append(f"{usual.unsteady}, so no part was broken")
+        elif failing := usual.failing(0.0):
+            self.remarks.append(f"{failing}, so a fault may be blamed for others")
+        if self.trial.question.runtime == "cluster":
+            self.remarks.append(
+                "each new connection between machines needs a TLS handshake, which counts as time in the "
+                "service that is called"
+            )
+
+    def _note_omissions(self, planned: Sequence[Experiment]) -> None:
+        if impossible := [way for way in self.scope.ways if way in EVENTS and not can_happen(self.load, way)]:
+            where = "with --traffic" if self.subject.operations else "on a cluster"
+            self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
+        if all(one.way == "retry" for one in planned) and not self.scope.call and not self.scope.has_journey:
+            self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")

@@ -1,0 +1,103 @@
+"""Observes the stores around a load, and the writes to services whose data cannot be read."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Awaitable, Callable, Sequence
+
+from msgspec.structs import replace
+
+from polyarch.core import Done
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.lab.runner.changes import Unreadable
+from polyarch.diagnosis.lab.runner.learning import Learner, Request
+from polyarch.diagnosis.lab.runner.visits import answer_of, mark_of
+from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.checkers.loads import LoadChecker, why_incomparable
+from polyarch.diagnosis.oracle.checkers.totals import Rates, Step
+from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.outages import Observed
+from polyarch.diagnosis.oracle.usual.requests import Usual
+from polyarch.diagnosis.outages.runner.late_work import IN_VAIN, LateWork
+from polyarch.own_systems.feeds.feed import net
+
+
+class Loads:
+    """The observations of successive loads."""
+
+    def __init__(
+        self, learner: Learner, control: Callable[[Experimenter], Awaitable[Sequence[Done]]]
+    ) -> None:
+        """``control`` sends a load without any fault."""
+        self.learner, self.visitor, self.control = learner, learner.visitor, control
+        self.observed: list[Observation] = []
+        self.undisturbed: Observation | None = None
+        """The control, once a total has been suspected."""
+
+    @functools.cached_property
+    def rates(self) -> Rates | None:
+        """None if no total can be compared."""
+        alike: dict[str, list[Request]] = {}
+        for request in self.learner.requests:
+            alike.setdefault(request.label, []).append(request)
+        steps = {
+            name: Step(
+                Usual(self.visitor.context, [seen for one in those for seen in one.samples]),
+                any(one.route.varies for one in those),
+                [r.label for one in those for r in one.route.requests[: one.at] if r.writes and one.writes],
+            )
+            for name, those in alike.items()
+        }
+        rates = Rates(steps) if steps else None
+        return rates if rates and rates.compared else None
+
+    @property
+    def totals(self) -> LoadChecker:
+        """The judge of the loads so far."""
+        return LoadChecker(self.rates, self.observed, self.undisturbed)
+
+    async def begin(self, x: Experimenter) -> None:
+        """Look at the stores before a load."""
+        if self.rates:
+            await awaited(self.visitor.find_stores())
+            await self._watch(x, self.rates)
+        await awaited(self.visitor.changes.close())
+
+    async def end(
+        self, x: Experimenter, history: Sequence[Done], outage: Observed | None = None
+    ) -> Observation:
+        """Add the observation of a load.  The first suspicion leads to a control."""
+        seen = Observation(gap=why_incomparable(outage) if outage else "")
+        if self.rates and not seen.gap:
+            seen = await self._observe(x, self.rates, history)
+            if self.undisturbed is None and self.rates.breaches(seen):
+                await self._watch(x, self.rates)
+                self.undisturbed = await self._observe(x, self.rates, await self.control(x))
+        if self.rates and self.rates.sent:
+            await awaited(self.visitor.rest())
+        await awaited(self.visitor.changes.close())
+        self.observed.append(replace(seen, outage=outage))
+        return self.observed[-1]
+
+    async def _watch(self, x: Experimenter, rates: Rates) -> None:
+        if rates.sent:
+            await self.visitor.watch(x, only=rates.sent)
+
+    async def _observe(self, x: Experimenter, rates: Rates, history: Sequence[Done]) -> Observation:
+        seen = Observation(answers=tuple(replace(answer_of(d.name, d), mark=mark_of(d)) for d in history))
+        unreliable, wait = self.totals.unreliable, LateWork(x)
+        while await wait.goes_on():
+            try:
+                changes = tuple(net([*seen.changes, *await awaited(self.visitor.changes.read())]))
+            except Unreadable as error:
+                return Observation(gap=str(error))
+            if rates.sent:
+                await self.visitor.fetch()
+            seen = replace(seen, changes=changes, calls=self.visitor.calls("") if rates.sent else ())
+            is_short = any(one.kind != "twice" for one in rates.breaches(seen, unreliable))
+            if not (rates.is_pending(seen) or is_short):
+                return seen
+            totals = [*map(rates.totals(seen).get, rates.compared)]
+            if wait.has_stalled(totals, IN_VAIN if rates.works_later else 0.5):
+                break
+        return Observation(gap="work still waited in a queue") if rates.is_pending(seen) else seen
