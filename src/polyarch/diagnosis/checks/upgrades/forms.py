@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 from collections.abc import Collection
-from html.parser import HTMLParser
 from typing import NamedTuple
 from urllib.parse import unquote_plus
 
@@ -15,6 +13,7 @@ from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.own_systems.versions.merging import OLD
+from polyarch.own_systems.workload.markup import tags_of
 
 _PART = re.compile(rb'(?i)content-disposition:[^\r\n]*?\bname="([^"]*)"')
 
@@ -59,21 +58,10 @@ def without_fields(names: Collection[str], request: Request) -> Request:
 
 
 def _forms_in(response: Response) -> list[frozenset[str]]:
-    reader = _Fields()
-    if "html" in response.content_type:
-        with contextlib.suppress(AssertionError):  # how the parser refuses an unknown declaration
-            reader.feed(response.body.decode(errors="replace"))
-    return [frozenset(names) for names in reader.forms]
-
-
-class _Fields(HTMLParser):
-    def __init__(self) -> None:
-        super().__init__()
-        self.forms: list[set[str]] = []
-
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        name = dict(attrs).get("name")
-        if tag == "form":
-            self.forms.append(set())
-        elif tag in ("input", "select", "textarea", "button") and name and self.forms:
-            self.forms[-1].add(name)
+    forms: list[set[str]] = []
+    for tag in tags_of(response.body) if "html" in response.content_type else ():
+        if tag.name == "form":
+            forms.append(set())
+        elif tag.name in ("input", "select", "textarea", "button") and tag.get("name") and forms:
+            forms[-1].add(tag.get("name"))
+    return [frozenset(names) for names in forms]

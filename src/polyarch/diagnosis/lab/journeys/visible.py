@@ -5,13 +5,14 @@ from __future__ import annotations
 import contextlib
 import json
 import re
-from collections.abc import Iterator
-from html.parser import HTMLParser
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from polyarch.core import Response
 from polyarch.diagnosis.lab.runner.wire_log import digest
-from polyarch.diagnosis.oracle.checkers.sequences import offers
+from polyarch.diagnosis.oracle.checkers.sequences import offers, offers_in
 from polyarch.diagnosis.oracle.observation import Page
+from polyarch.own_systems.workload.markup import Tag, tags_of
 
 _CLOCK = re.compile(r"(?<!\d)\d{1,2}:\d\d(?::\d\d(?:\.\d+)?)?(?!\d)|\b\d+(?:\.\d+)?[mµ]s\b")
 """Two undisturbed runs mostly fall into one minute, so they cannot show that a time of day varies.  They may
@@ -20,31 +21,56 @@ _AGE = re.compile(
     r"(?i)\b(?:(?:(?:about|less than)\s+)?(?:\d+|an?|a few)\s+(?:sec|second|min|minute)s?\s+ago|just now)\b"
 )
 """An experiment may take longer to reach a page than the undisturbed runs, in which this was "now"."""
-_EMBEDDED = re.compile(rb"(?is)<script\b[^<>]*application/json[^<>]*>(.*?)(?:</script|\Z)")
 _UNSEEN = ("script", "style", "template")
+
+
+class _Content(NamedTuple):
+    words: tuple[str, ...]
+    offers: frozenset[str] = frozenset()
+    embedded: tuple[str, ...] = ()
 
 
 def page_of(request: str, person: str, response: Response) -> Page:
     """Its status, its redirect and its content."""
     location = tuple(re.split("[/?&#]", response.headers.get("location", "")))
-    choices = frozenset(offers(response.body))
-    return Page(request, person, response.status, location, _words(response), choices)
+    content = _content(response.body, "html" in response.content_type)
+    return Page(request, person, response.status, location, content.words, content.offers)
 
 
-def _words(response: Response) -> tuple[str, ...]:
-    if b"\0" in response.body:
-        return (digest(response.body),)
-    text = response.body.decode(errors="replace")
-    text = _AGE.sub("now", text.replace("&nbsp;", " "))
+def embedded_words(response: Response) -> tuple[str, ...]:
+    """The words of the JSON in a page's scripts, from which a browser may build all that it shows."""
+    return _content(response.body, "html" in response.content_type).embedded
+
+
+def _content(body: bytes, is_html: bool) -> _Content:
+    if b"\0" in body:
+        return _Content((digest(body),))
+    text = body.decode(errors="replace")
     with contextlib.suppress(ValueError, RecursionError):
-        return tuple(_CLOCK.sub("00:00", field) for field in _fields("", json.loads(text)))
-    if "html" in response.content_type:
-        reader = _Text()
-        with contextlib.suppress(AssertionError):  # how the parser refuses an unknown declaration
-            reader.feed(text)
-            reader.close()
-            text = " ".join(reader.pieces)
-    return tuple(_CLOCK.sub("00:00", text).split())
+        return _Content(_words_of_json(text), frozenset(offers(body)))
+    if not is_html:
+        return _Content(_words(text), frozenset(offers(body)))
+    tags, embedded = tags_of(body), list[str]()
+    for tag in tags:
+        if tag.name == "script" and "application/json" in tag.get("type").lower():
+            embedded += _content(tag.text.encode(), False).words
+    return _Content(_words(" ".join(_shown(tags))), frozenset(offers_in(tags)), tuple(embedded))
+
+
+def _words(text: str) -> tuple[str, ...]:
+    return _without_clocks(_without_ages(text).split())
+
+
+def _words_of_json(text: str) -> tuple[str, ...]:
+    return _without_clocks(list(_fields("", json.loads(_without_ages(text)))))
+
+
+def _without_ages(text: str) -> str:
+    return _AGE.sub("now", text.replace("&nbsp;", " "))
+
+
+def _without_clocks(words: list[str]) -> tuple[str, ...]:
+    return tuple(_CLOCK.sub("00:00", word) for word in words)
 
 
 def _fields(name: str, value: object) -> Iterator[str]:
@@ -60,37 +86,19 @@ def _fields(name: str, value: object) -> Iterator[str]:
         yield from (f"{name}={word}" for word in text.split() or [""])
 
 
-class _Text(HTMLParser):
-    """Collects the text, and what the controls of forms hold."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.pieces: list[str] = []
-        self._hidden_by = ""
-
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        given = dict(attrs)
-        if self._hidden_by:
-            return
-        if tag in _UNSEEN:
-            self._hidden_by = tag
-        elif "checked" in given or "selected" in given:
-            self.pieces.append(f"[{given.get('name') or ''}={given.get('value') or ''}]")
-        elif tag == "input" and given.get("type") not in ("hidden", "password"):
-            self.pieces.append(given.get("value") or "")
-        elif tag == "img":
-            self.pieces.append(given.get("alt") or "[image]")
-
-    def handle_endtag(self, tag: str) -> None:
-        if tag == self._hidden_by:
-            self._hidden_by = ""
-
-    def handle_data(self, data: str) -> None:
-        if not self._hidden_by:
-            self.pieces.append(data)
-
-
-def embedded_words(response: Response) -> tuple[str, ...]:
-    """Those of the JSON in a page's scripts, from which a browser may build all that it shows."""
-    scripts = _EMBEDDED.findall(response.body) if "html" in response.content_type else []
-    return tuple(word for text in scripts for word in _words(Response(200, text)))
+def _shown(tags: Iterable[Tag]) -> Iterator[str]:
+    """The text, and what the controls of forms hold."""
+    hidden_until = ""
+    for tag in tags:
+        if hidden_until and tag.name != hidden_until:
+            continue
+        hidden_until = f"/{tag.name}" if tag.name in _UNSEEN else ""
+        if hidden_until:
+            continue
+        if "checked" in tag.attributes or "selected" in tag.attributes:
+            yield f"[{tag.get('name')}={tag.get('value')}]"
+        elif tag.name == "input" and tag.get("type") not in ("hidden", "password"):
+            yield tag.get("value")
+        elif tag.name == "img":
+            yield tag.get("alt") or "[image]"
+        yield tag.text

@@ -8,17 +8,17 @@ from __future__ import annotations
 import html
 import json
 import re
-from collections.abc import Iterator, Set
+from collections.abc import Iterable, Iterator, Set
 from typing import Any, NamedTuple
 
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Kind, Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.workload.markup import Tag, tags_of
 
 Row = tuple[str, str, str]
 """A store, a table and a key."""
-_CHOICE = re.compile(r"""<(?:option|button|input)\b(?![^>]*\bdisabled)[^>]*?\svalue=["']([^"']+)""")
 
 
 class Edit(NamedTuple):
@@ -83,10 +83,20 @@ def shows(page: bytes, value: str) -> bool:
 
 def offers(page: bytes) -> set[str]:
     """The values among which a page lets its reader choose: those in lists, or in the controls of a form."""
-    text = page.decode(errors="replace")
-    if (data := _parsed(text)) is not None:
+    if (data := _parsed(page.decode(errors="replace"))) is not None:
         return {str(value) for is_listed, value in _leaves(data) if is_listed}
-    return {html.unescape(one[1]) for one in _CHOICE.finditer(text) if "hidden" not in one[0]}
+    return offers_in(tags_of(page))
+
+
+def offers_in(tags: Iterable[Tag]) -> set[str]:
+    """The values of the controls that a reader can see and use."""
+    found = set()
+    for tag in tags:
+        if tag.name in ("option", "button", "input") and tag.get("value"):
+            is_hidden = tag.get("type").lower() == "hidden" or "hidden" in tag.attributes
+            if not is_hidden and "disabled" not in tag.attributes:
+                found.add(tag.get("value"))
+    return found
 
 
 def withdrawn(before: Set[str], after: Set[str]) -> set[str]:

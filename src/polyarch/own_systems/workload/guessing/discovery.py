@@ -180,9 +180,11 @@ class Discovery:
             seen.add(path)
             response = await self._try([self._get(host, path)])
             if location := response.headers.get("location"):
-                waiting[:0] = Page(path, f'<a href="{location.partition("?")[0]}">').links
+                waiting[:0] = Page(
+                    path, f'<a href="{location.partition("?")[0]}">'.encode(errors="replace")
+                ).links
             elif response.status == 200 and "html" in response.content_type:
-                page = Page(path, response.body.decode(errors="replace"))
+                page = Page(path, response.body)
                 found += [form._replace(host=host) for form in page.forms]
                 waiting += [link for link in page.links if not re.search(r"\d", link)][:_PAGES]
         return found

@@ -4,29 +4,30 @@ from __future__ import annotations
 
 import contextlib
 import re
-from html.parser import HTMLParser
+from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urljoin
 
 from polyarch.own_systems.workload.guessing.bodies import FILE, PASSWORD, Body, value_for
 from polyarch.own_systems.workload.guessing.writes import Write
+from polyarch.own_systems.workload.markup import Tag, tags_of
 
 _PATH = re.compile(r"/(?!/)[\w./%=&?-]*")
 _BY_TYPE = {"password": PASSWORD, "file": FILE, "time": "12:00", "datetime-local": "2030-01-02T12:00"}
 
 
-class Page(HTMLParser):
+class Page:
     """What a page offers within its own site."""
 
-    def __init__(self, path: str, text: str) -> None:
-        super().__init__()
+    def __init__(self, path: str, body: bytes) -> None:
         self.path = path
         self.links: list[str] = []
         self.forms: list[Write] = []
         self._form: Write | None = None
         self._select, self._has_button = "", False
-        with contextlib.suppress(AssertionError, ValueError):  # what was read up to there stands
-            self.feed(text)
+        for tag in tags_of(body):
+            with contextlib.suppress(ValueError):  # a malformed URL
+                self._read(tag)
 
     def _own(self, url: str) -> str:
         path = re.sub(r"^https?://(127\.0\.0\.1|localhost)(:\d+)?", "", urljoin(self.path, url)).partition(
@@ -34,22 +35,20 @@ class Page(HTMLParser):
         )[0]
         return path if _PATH.fullmatch(path) else ""
 
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        said = {name: value or "" for name, value in attrs}
-        if tag == "a" and (path := self._own(said.get("href", ""))):
+    def _read(self, tag: Tag) -> None:
+        if tag.name == "a" and (path := self._own(tag.get("href"))):
             self.links.append(path)
-        elif tag == "form" and said.get("method", "").lower() == "post":
-            if path := self._own(said.get("action", "")):
-                body = Body({}, "multipart" if "multipart" in said.get("enctype", "") else "form")
+        elif tag.name == "form" and tag.get("method").lower() == "post":
+            if path := self._own(tag.get("action")):
+                body = Body({}, "multipart" if "multipart" in tag.get("enctype") else "form")
                 self._form, self._has_button = Write("POST", path, body, page=self.path, hidden={}), False
                 self.forms.append(self._form)
-        elif self._form is not None and "disabled" not in said:
-            self._control(self._form, tag, said)
+        elif tag.name == "/form":
+            self._form = None
+        elif self._form is not None and "disabled" not in tag.attributes:
+            self._control(self._form, tag.name, tag.attributes)
 
-    def handle_endtag(self, tag: str) -> None:
-        self._form = None if tag == "form" else self._form
-
-    def _control(self, form: Write, tag: str, said: dict[str, str]) -> None:
+    def _control(self, form: Write, tag: str, said: Mapping[str, str]) -> None:
         name, given = said.get("name", ""), said.get("value", "")
         kind = said.get("type", "submit" if tag == "button" else "text").lower()
         value: Any = None

@@ -78,7 +78,7 @@ class Exchange:
     @functools.cached_property
     def fields(self) -> dict[str, str]:
         """Those of the forms on its page."""
-        return {name: value for name, value in fields_of(self.page).items() if name and value}
+        return {name: value for name, value in fields_of(self.page).items() if value}
 
     @property
     def is_asset(self) -> bool:

@@ -12,13 +12,13 @@ import contextlib
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from html.parser import HTMLParser
 from typing import Any
 
 from polyarch.core.known_secrets import is_own_word, is_word_of, spellings
 from polyarch.core.personal_secrets import PASSWORD_WORDS, is_card_number
 from polyarch.core.random_text import is_random, random_parts
 from polyarch.core.redaction import MASK, is_named_secret, looks_random, remember_typed, secrets_in
+from polyarch.own_systems.workload.markup import Tag, tags_of
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.slots import Slot, is_opaque, slots_of
 
@@ -42,6 +42,7 @@ _SECRET_INPUT = re.compile(r"cc-(number|csc)|one-time-code")
 _TAGS = re.compile(
     rb"""<(?:input|textarea|label)\b(?:"[^"]*+"|'[^']*+'|[^<>])*+>[^<]{0,100}|</label>""", re.I
 )
+"""Unlike a parser, it also finds the fields in a script's templates."""
 _DISTINCT = 6
 """Length from which a secret does not turn up in another field by chance."""
 _SHORTEST_WORD = 3
@@ -239,36 +240,31 @@ def _in_json(value: Any, parent: str) -> Iterator[str]:
 # -- input fields -------------------------------------------------------------------------------------------
 
 
-class _Inputs(HTMLParser):
+class _Inputs:
     """What the recorded pages say about their input fields.  A script may send one under its id."""
 
     def __init__(self) -> None:
-        super().__init__()
         self.passwords: set[str] = set()
         self.secrets: set[str] = set()
         self.labels: dict[str, set[str]] = {}
-        self._label = ""
-        self._in_label = False
 
     def read(self, page: bytes) -> None:
-        self.reset()
-        self._label, self._in_label = "", False
-        self.feed(b"".join(_TAGS.findall(page)).replace(b"<textarea", b"<input").decode(errors="replace"))
+        label = ""
+        for tag in tags_of(b"".join(_TAGS.findall(page)).replace(b"<textarea", b"<input")):
+            if tag.name in ("input", "textarea"):
+                self._note(tag, label)
+                label = ""
+            elif tag.name == "label":
+                label = tag.text
 
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        self._in_label = tag == "label"
-        given = {name: value or "" for name, value in attrs}
-        kind, purpose = given.get("type", "").lower(), given.get("autocomplete", "").lower()
-        labels, self._label = (self._label, given.get("placeholder", ""), given.get("aria-label", "")), ""
-        if tag == "label" or kind in ("hidden", "checkbox", "radio", "submit"):
+    def _note(self, field: Tag, label: str) -> None:
+        kind, purpose = field.get("type").lower(), field.get("autocomplete").lower()
+        if kind in ("hidden", "checkbox", "radio", "submit"):
             return
-        for name in filter(None, (given.get("name"), given.get("id"))):
+        labels = label, field.get("placeholder"), field.get("aria-label")
+        for name in filter(None, (field.get("name"), field.get("id"))):
             if _SECRET_INPUT.search(purpose):
                 self.secrets.add(name)
             elif kind == "password" or purpose.endswith("-password"):
                 self.passwords.add(name)
             self.labels.setdefault(name, set()).update(filter(None, labels))
-
-    def handle_data(self, data: str) -> None:
-        if self._in_label:
-            self._label += data

@@ -9,13 +9,13 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from html.parser import HTMLParser
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, quote_plus, unquote
 
 from polyarch.core import Request, Response
 from polyarch.own_systems.workload.formats.curl import Field
+from polyarch.own_systems.workload.markup import tags_of
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.own_systems.workload.templates import ESCAPES
 
@@ -24,6 +24,7 @@ URL_ENCODED = "POLYARCH_URLENCODED_"
 _NAME = re.compile(r"\{((?:env:)?\w+|U\+00[0-9A-F]{2})\}")
 _FORM = re.compile(r"[\w.%\[\]-]+=[^&\s]*(&[\w.%\[\]-]+=[^&]*)*")
 _FIELD = re.compile(rb"""<!--.*?(?:-->|\Z)|(<(?:input|meta)\s(?:"[^"]*+"|'[^']*+'|[^<>])*+>)""", re.I | re.S)
+"""Picks the tags that are worth parsing, since users under load take a token from every page."""
 _FORM_TYPE = "application/x-www-form-urlencoded"
 
 
@@ -193,24 +194,13 @@ def _json(_: Session, response: Response, path: str) -> str | None:
     return value if value is None or isinstance(value, str) else json.dumps(value)
 
 
-class _Fields(HTMLParser):
+def fields_of(response: Response) -> dict[str, str | None]:
     """The values of a page's ``input`` and ``meta`` elements, by name."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.found: dict[str | None, str | None] = {}
-
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        if tag in ("input", "meta"):
-            named = dict(attrs)
-            self.found.setdefault(named.get("name"), named.get("value", named.get("content")))
-
-
-def fields_of(response: Response) -> dict[str | None, str | None]:
-    """The values of a page's ``input`` and ``meta`` elements, by name."""
-    fields = _Fields()
-    fields.feed(b"".join(_FIELD.findall(response.body)).decode(errors="replace"))
-    return fields.found
+    found: dict[str, str | None] = {}
+    for tag in tags_of(b"".join(_FIELD.findall(response.body))):
+        if name := tag.get("name"):
+            found.setdefault(name, tag.attributes.get("value", tag.attributes.get("content")))
+    return found
 
 
 def _in_location(_: Session, response: Response, pattern: str) -> str | None:
