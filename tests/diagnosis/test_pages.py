@@ -1,9 +1,12 @@
 """What people are shown, beside undisturbed runs."""
 
+import tracemalloc
+
 import pytest
 from msgspec.structs import replace
 
 from polyarch.core import Response
+from polyarch.diagnosis.lab.journeys import visible
 from polyarch.diagnosis.lab.journeys.visible import page_of
 from polyarch.diagnosis.oracle.checkers.pages import page_differences
 from polyarch.diagnosis.oracle.observation import Observation
@@ -46,3 +49,24 @@ def test_a_redirect_may_have_a_new_id_but_must_lead_to_the_same_page():
 @pytest.mark.parametrize("flaw", [{"pages": ()}, {"gap": "db could not be read"}])
 def test_an_incomplete_run_is_not_called_equal(flaw):
     assert page_differences([replace(run(), **flaw)], run()) is None
+
+
+@pytest.mark.parametrize(("token", "bytes_per_word"), [("<p>{}", 15), ("<input type=hidden value={}>", 3)])
+def test_the_runs_of_a_large_page_share_its_words(token, bytes_per_word):
+    rows = "<li>tea and three biscuits " * 2000
+    run("<p>loads the parser")
+    tracemalloc.start()
+    try:
+        runs = [run(token.format(number) + rows) for number in range(10)]
+        visible._content.cache_clear()
+        visible._words.cache_clear()
+        kept, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert kept < bytes_per_word * sum(len(one.pages[0].words) for one in runs)
+
+
+@pytest.mark.parametrize("body", ["<b>{}</b>", '{{"seen": "{}"}}'])
+def test_recent_ages_are_alike(body):
+    ages = "Just now", "3&nbsp;seconds&nbsp;ago", "about a minute AGO"
+    assert len({run(body.format(age)).pages[0].words for age in ages}) == 1

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import re
+import sys
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -21,7 +23,11 @@ _AGE = re.compile(
     r"(?i)\b(?:(?:(?:about|less than)\s+)?(?:\d+|an?|a few)\s+(?:sec|second|min|minute)s?\s+ago|just now)\b"
 )
 """An experiment may take longer to reach a page than the undisturbed runs, in which this was "now"."""
+_END_OF_AN_AGE = re.compile(r"ago(?<=\sago)|just now")
+"""It is much quicker to look for."""
 _UNSEEN = ("script", "style", "template")
+_REMEMBERED = 32
+"""Answers.  Each run of a journey gets mostly the same ones, which then share their words."""
 
 
 class _Content(NamedTuple):
@@ -42,12 +48,13 @@ def embedded_words(response: Response) -> tuple[str, ...]:
     return _content(response.body, "html" in response.content_type).embedded
 
 
+@functools.lru_cache(_REMEMBERED)
 def _content(body: bytes, is_html: bool) -> _Content:
     if b"\0" in body:
         return _Content((digest(body),))
     text = body.decode(errors="replace")
     with contextlib.suppress(ValueError, RecursionError):
-        return _Content(_words_of_json(text), frozenset(offers(body)))
+        return _Content(_without_clocks(list(_fields("", json.loads(text)))), frozenset(offers(body)))
     if not is_html:
         return _Content(_words(text), frozenset(offers(body)))
     tags, embedded = tags_of(body), list[str]()
@@ -57,20 +64,20 @@ def _content(body: bytes, is_html: bool) -> _Content:
     return _Content(_words(" ".join(_shown(tags))), frozenset(offers_in(tags)), tuple(embedded))
 
 
+@functools.lru_cache(_REMEMBERED)  # pages that differ only in a hidden token
 def _words(text: str) -> tuple[str, ...]:
     return _without_clocks(_without_ages(text).split())
 
 
-def _words_of_json(text: str) -> tuple[str, ...]:
-    return _without_clocks(list(_fields("", json.loads(_without_ages(text)))))
-
-
 def _without_ages(text: str) -> str:
-    return _AGE.sub("now", text.replace("&nbsp;", " "))
+    text = text.replace("&nbsp;", " ")
+    return _AGE.sub("now", text) if _END_OF_AN_AGE.search(text.lower()) else text
 
 
 def _without_clocks(words: list[str]) -> tuple[str, ...]:
-    return tuple(_CLOCK.sub("00:00", word) for word in words)
+    """Equal words become one object, because every page of every run is kept."""
+    shared = {word: sys.intern(_CLOCK.sub("00:00", word)) for word in set(words)}
+    return tuple(map(shared.__getitem__, words))
 
 
 def _fields(name: str, value: object) -> Iterator[str]:
@@ -82,7 +89,7 @@ def _fields(name: str, value: object) -> Iterator[str]:
         for inner in value:
             yield from _fields(name, inner)
     else:
-        text = value if isinstance(value, str) else json.dumps(value)
+        text = _without_ages(value) if isinstance(value, str) else json.dumps(value)
         yield from (f"{name}={word}" for word in text.split() or [""])
 
 

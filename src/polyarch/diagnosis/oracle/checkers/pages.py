@@ -77,9 +77,12 @@ def _unusual(
     samples: Sequence[Sequence[str]], words: Sequence[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """The words that are missing, and those that are too many."""
+    if words in samples:
+        return (), ()
     counts = [Counter(sample) for sample in samples]
     steady = functools.reduce(operator.and_, counts)
     varying = max((count - steady).total() for count in counts)
-    missing, others = steady - Counter(words), Counter(words) - steady
+    shown = Counter(words)
+    missing, others = steady - shown, shown - steady
     is_excused = not missing and others.total() <= varying
     return tuple(missing), () if is_excused else tuple(others)

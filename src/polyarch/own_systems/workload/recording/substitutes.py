@@ -5,9 +5,11 @@ after the same word.  A wrong substitute does no harm, because a control follows
 
 from __future__ import annotations
 
+import itertools
+import operator
 import re
-from collections import Counter, deque
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from urllib.parse import quote, unquote
 
 from msgspec.structs import replace
@@ -22,19 +24,14 @@ _SHORTEST = 8
 _CONTEXTS = 1, 8
 """The numbers of words before a value by which it is found.  The longer wins: a list may have another order,
 and a link names its object shortly before its token."""
+_GROWTH = 1 << 18
+"""Characters by which an answer may have grown.  A recording keeps only the beginning of a large answer, so
+the rest of the new one has no counterpart."""
 
 
 def substitutes(old: Response, new: Response) -> dict[str, str]:
     """The new value for each old one."""
-    found = {}
-    for pattern in _WORD, _QUOTED:
-        before, after = pattern.findall(_text(old)), pattern.findall(_text(new))
-        common = {*before} & {*after}
-        for context in _CONTEXTS:
-            arrived = _by_place(after, common, context)
-            for place, value in _by_place(before, common, context).items():
-                if place in arrived:
-                    found[value] = arrived[place]
+    found = _in_texts(_text(old), _text(new))
     cookies = dict(map(name_and_value, new.cookies))
     found |= {value: cookies[name] for name, value in map(name_and_value, old.cookies) if name in cookies}
     spellings = {}
@@ -79,13 +76,29 @@ def name_and_value(cookie: str) -> tuple[str, str]:
     return name, value
 
 
-def _by_place(words: list[str], common: set[str], context: int) -> dict[object, str]:
-    found, counts, recent = dict[object, str](), Counter[object](), deque[str](maxlen=context)
-    for word in words:
-        if word in common:
-            recent.append(word)
-        else:
-            anchor = tuple(recent)
-            counts[anchor] += 1
-            found[anchor, counts[anchor]] = word
+def _in_texts(old: str, new: str) -> dict[str, str]:
+    found: dict[str, str] = {}
+    if new.startswith(old):
+        return found
+    new = new[: len(old) + _GROWTH]
+    for pattern in _WORD, _QUOTED:
+        before, after = pattern.findall(old), pattern.findall(new)
+        common = {*before}.intersection(after)
+        for left, arrived in zip(_by_place(before, common), _by_place(after, common)):
+            found |= {value: arrived[place] for place, value in left.items() if place in arrived}
     return found
+
+
+def _by_place(words: list[str], common: set[str]) -> Iterator[dict[object, str]]:
+    """For each of the contexts, the words that are not common, by the common words before them."""
+    is_common = list(map(common.__contains__, words))
+    anchors = tuple(itertools.compress(words, is_common))
+    positions = list(itertools.compress(itertools.count(), map(operator.not_, is_common)))
+    for context in _CONTEXTS:
+        found, counts = dict[object, str](), Counter[object]()
+        for skipped, at in enumerate(positions):
+            end = at - skipped
+            anchor = anchors[max(0, end - context) : end]
+            counts[anchor] += 1
+            found[anchor, counts[anchor]] = words[at]
+        yield found
