@@ -80,7 +80,7 @@ def _with_effects(
     for at, one in enumerate(relayed):
         if one not in watched:
             found.insert(found.index(relayed[at - 1]) + 1 if at else 0, one)
-    return found[:MOST]
+    return found
 
 
 async def _open_ports(watcher: Watcher, ports: Ports) -> dict[str, str]:

@@ -6,12 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from polyarch.api.showing import _with_effects
 from polyarch.core import Response
 from polyarch.diagnosis.lab.journeys.playing import Played, Playing
 from polyarch.own_systems.workload.recording.exchanges import Exchange, meant
 from polyarch.own_systems.workload.recording.journey import WrittenJourney
 from polyarch.own_systems.workload.recording.links import Links
 from polyarch.own_systems.workload.recording.rehearsal import Rehearsal, Visit, displacing
+from polyarch.own_systems.workload.recording.relay import Relay
 from polyarch.own_systems.workload.secrets import secrets_for, store
 from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.visits import step_of
@@ -186,3 +188,17 @@ def test_no_visit_takes_a_new_row_from_a_list_that_all_share(page, is_shared):
     rehearsal = Rehearsal(exchanges, SimpleNamespace(links=Links(exchanges)), None, print)
     rehearsal._repeatable[add] = Visit([add], {"Summer"})
     assert rehearsal._takes_a_row_by_its_place(share) == is_shared
+
+
+def test_the_last_write_of_a_long_suite_is_saved():
+    relay = Relay({})
+    for number in range(2500):
+        relay.keep(asked(f"POST /notes/{number}/read", changes_data=True))
+    relay.keep(asked("POST /orders", '{"id": "f3a9c1d27b"}', changes_data=True))
+    relay.keep(asked("POST /orders/f3a9c1d27b/pay", changes_data=True))
+    steps = journey(*_with_effects(relay.exchanges, {})).steps
+    assert (len(steps), relay.is_full) == (2502, False)
+    assert (steps[-2]["capture"], steps[-1]["ask"]) == (
+        {"order_id": "json:id"},
+        "POST /orders/{order_id}/pay",
+    )

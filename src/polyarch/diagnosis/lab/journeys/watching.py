@@ -25,6 +25,7 @@ from polyarch.own_systems.feeds.feed import Change, net
 from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
 from polyarch.own_systems.workload.messages.protocol import TO_PORT
 from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.workload.recording.relay import MOST as MOST
 from polyarch.own_systems.workload.recording.relay import SOCKET
 from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.own_systems.workload.setup import STARTING
@@ -32,8 +33,6 @@ from polyarch.own_systems.workload.statuses import NOT_HTTP
 from polyarch.own_systems.workload.templates import TIMEOUT
 from polyarch.own_systems.workload.visits import Manner
 
-MOST = 10_000
-"""Requests that are watched.  Each keeps its answer and its changed rows in memory."""
 MOST_CHANGES = 120_000
 """Changed rows of one request.  With more, each experiment would overrun the time limit by too much."""
 _BEHIND_A_READ, _BEHIND_A_WRITE = 1.0, 10.0

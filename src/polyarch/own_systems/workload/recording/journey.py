@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -54,8 +55,12 @@ class WrittenJourney:
     def steps(self) -> list[dict[str, Any]]:
         """Afterwards the writer has their secrets and their uploads."""
         known, found = {*self.exchanges}, []
+        readers: dict[Exchange, dict[Exchange, None]] = defaultdict(dict)
         for one in self.exchanges:
-            step = {"user": one.person, **self.writer.step(one, (), known, self.exchanges)}
+            for link in self.writer.links.of[one].values():
+                readers[link.source][one] = None
+        for one in self.exchanges:
+            step = {"user": one.person, **self.writer.step(one, (), known, readers[one])}
             if not one.landing and (one.redirects or shape_of(one.response).is_error):
                 step["status"] = one.response.status
             if one in self._awaited:

@@ -177,11 +177,8 @@ class Links:
         for path in self._leaves(page.body).get(value, ())[:20]:
             yield Place(f"json:{path}", ".".join(re.findall(r"[^.\d][^.]*", path)[-2:]))
         location = unquote(one.response.headers.get("location", ""))
-        for found in re.finditer(rf"([A-Za-z_-]*)([/=]){re.escape(value)}(?=[/?&#]|$)", location):
-            for pattern in _patterns_in_address(location, found):
-                if one.jar.value_at(where := f"location:{pattern}", one.response) == value:
-                    yield Place(where, found[1])
-                    break
+        if value in location:
+            yield from _places_in_address(one, location, value)
         yield from (Place(f"field:{name}", name) for name, held in one.fields.items() if held == value)
         if _is_generated(slot):
             for name, held in one.response.headers.items():
@@ -273,6 +270,14 @@ def leaves_of(body: bytes) -> Iterator[tuple[str, Any]]:
                 ]
             else:
                 yield path[1:], value
+
+
+def _places_in_address(one: Exchange, location: str, value: str) -> Iterator[Place]:
+    for found in re.finditer(rf"([A-Za-z_-]*)([/=]){re.escape(value)}(?=[/?&#]|$)", location):
+        for pattern in _patterns_in_address(location, found):
+            if one.jar.value_at(where := f"location:{pattern}", one.response) == value:
+                yield Place(where, found[1])
+                break
 
 
 def _patterns_in_address(address: str, found: re.Match[str]) -> Iterator[str]:

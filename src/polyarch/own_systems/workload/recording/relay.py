@@ -25,8 +25,8 @@ from polyarch.own_systems.workload.statuses import EVENTS
 
 SOCKET = "WS"
 """The method under which a user's message on a WebSocket is watched."""
-MOST = 2000
-"""Number of requests that are recorded, apart from assets."""
+MOST = 10_000
+"""Number of requests that are recorded and watched.  Each keeps its answer and its changed rows in memory."""
 _LARGEST, _KEPT = 20 << 20, 2 << 20
 """Bytes of a request, and of an answer that are searched for values."""
 _OF_THE_HOP = re.compile(
