@@ -99,6 +99,15 @@ def test_a_message_that_is_sent_is_recorded_as_the_same_step(serve, message):
     assert recorded == [message]
 
 
+def test_a_grpc_server_that_is_stopping_gracefully_still_answers():
+    async def stopping(reader, writer):
+        writer.write(grpc._frame(7, 0, 0, struct.pack("!II", 2**31 - 1, 0)))  # GOAWAY, without an error
+        await grpc_server(reader, writer)
+
+    [answer], _ = asyncio.run(through_a_port(stopping, Request("GRPC", "/shop.Orders/Pay", b"\x08\x01")))
+    assert (answer.status, answer.body) == (200, b"ok")
+
+
 def test_reads_are_no_steps_and_stored_data_is_no_message():
     sent = [["GET", "a"]], [["BRPOP", "jobs", "0"]], [["SET", "a", "1"]], [["RPUSH", "jobs", "1"]]
     _, recorded = asyncio.run(through_a_port(redis_server, *(to_redis("/", *commands) for commands in sent)))

@@ -1,4 +1,6 @@
-"""Unary calls of gRPC without TLS.  The body is the encoded argument, and the headers are its metadata."""
+"""Unary calls of gRPC without TLS.  The body is the encoded argument, and the headers are its metadata.
+
+The library h2 would not do: it refuses the answer of a server that has announced a graceful stop."""
 
 from __future__ import annotations
 
