@@ -21,6 +21,7 @@ from polyarch.core.durations import parse_duration
 from polyarch.core.job import Visit
 from polyarch.core.limits import HAR
 from polyarch.own_systems.readers.located_yaml import Map, Place, Plain, place_of
+from polyarch.own_systems.workload.cookies import cookies_in, name_and_value
 from polyarch.own_systems.workload.formats.curl import Field
 from polyarch.own_systems.workload.formats.documents import parsed
 from polyarch.own_systems.workload.formats.har_and_logs import from_har, lines_of, own_entries
@@ -305,9 +306,7 @@ def _recorded(path: Path) -> Script:
 def _cookies(message: dict[str, Any], header: str) -> Iterator[tuple[str, str]]:
     yield from pairs_in(message, "cookies")
     for line in (value for name, value in pairs_in(message, "headers") if name.lower() == header):
-        for pair in line.split(";")[: None if header == "cookie" else 1]:
-            name, _, value = pair.strip().partition("=")
-            yield name, value
+        yield from cookies_in(line) if header == "cookie" else [name_and_value(line)]
 
 
 # -- polyarch.yaml ------------------------------------------------------------------------------------------

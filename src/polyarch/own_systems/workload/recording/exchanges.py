@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import unquote, urljoin, urlsplit
 
 from polyarch.core import Response
+from polyarch.own_systems.workload.cookies import cookies_in
 from polyarch.own_systems.workload.formats.har_and_logs import OF_THE_BROWSER
 from polyarch.own_systems.workload.sending.redirects import REDIRECTS
 from polyarch.own_systems.workload.sending.sessions import Session, fields_of
@@ -21,6 +22,8 @@ from polyarch.own_systems.workload.templates import Template
 _ASSET_TYPE = re.compile(r"css|script|wasm|manifest|event-stream|^(image|font|audio|video)/")
 _ASSET_PATH = re.compile(r"\.(css|m?js|map|ico|png|jpe?g|gif|svg|webp|woff2?|ttf|webmanifest)$")
 _QUERY = re.compile(rb'"query":\s*"(?:\s|\\n)*(query|\{)')
+_TOKEN = 16
+"""Length from which a cookie may be a token."""
 _POLLS = 3
 """Number of equal requests from which a script is taken to poll."""
 
@@ -138,8 +141,9 @@ def _own_headers(one: Exchange, earlier: Sequence[Exchange]) -> dict[str, str]:
         kept |= {name: one.headers[name] for name in ("origin", "referer") if name in one.headers}
     stored = [
         f"{name}={value}"
-        for name, value in re.findall(r"([^;\s=]+)=([^;]{16,})", one.headers.get("cookie", ""))
-        if all(other.jar.cookie(name) is None for other in earlier)
+        for name, value in cookies_in(one.headers.get("cookie", ""))
+        if len(value) >= _TOKEN
+        and all(other.jar.cookie(name) is None for other in earlier)
         and any(value.encode() in other.response.body for other in earlier if other.writes)
     ]
     return {**kept, "cookie": "; ".join(stored)} if stored else kept

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Mapping
 
 from polyarch.core import Response
+from polyarch.own_systems.workload.cookies import cookies_in, name_and_value
 from polyarch.own_systems.workload.sending.sessions import Session
 
 
@@ -15,7 +16,7 @@ class Person:
 
     name: str
     jar: Session = dataclasses.field(default_factory=Session)
-    credentials: set[str] = dataclasses.field(default_factory=set)
+    credentials: set[tuple[str, str] | str] = dataclasses.field(default_factory=set)
     """The cookies that the server has ever given to this person, and the tokens that they have sent."""
     has_token: bool = False
 
@@ -29,7 +30,7 @@ class People:
     def sender(self, target: str, headers: Mapping[str, str], response: Response) -> Person:
         """Who has sent a request.  That person keeps the cookies of its answer."""
         token = headers.get("authorization", "")
-        sent = {pair.strip() for pair in (*headers.get("cookie", "").split(";"), token)} - {""}
+        sent = {*cookies_in(headers.get("cookie", "")), token} - {""}
         person = max(self.known, key=lambda one: len(one.credentials & sent), default=None)
         if person is None or not person.credentials & sent:
             person = next((one for one in self.known if _is_anonymous(one, target)), None)
@@ -37,7 +38,7 @@ class People:
             person = Person(f"person-{len(self.known) + 1}")
         self.known = [person, *(one for one in self.known if one is not person)]
         person.jar.keep_cookies(response)
-        person.credentials |= {line.partition(";")[0].strip() for line in response.cookies}
+        person.credentials |= {*map(name_and_value, response.cookies)}
         if token:
             person.credentials.add(token)
             person.has_token = True

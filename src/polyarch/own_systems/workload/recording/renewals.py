@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from polyarch.own_systems.workload.recording.substitutes import name_and_value
+from polyarch.own_systems.workload.cookies import cookies_in, name_and_value
 
 
 class Renewals:
@@ -18,16 +18,12 @@ class Renewals:
 
     def note(self, headers: Mapping[str, str], cookies: Iterable[str]) -> None:
         """Take in the headers of an asset's request, and the ``Set-Cookie`` lines of its answer."""
-        sent = dict(_cookies_in(headers))
+        sent = dict(cookies_in(headers.get("cookie", "")))
         for name, value in map(name_and_value, cookies):
             if name in sent and sent[name] != value:
                 self._origins[name, value] = self._origins.get((name, sent[name]), sent[name])
 
     def in_request(self, headers: Mapping[str, str]) -> dict[str, str]:
         """For each value of its cookies that assets have set, the value that they have replaced."""
-        renewed = (cookie for cookie in _cookies_in(headers) if cookie in self._origins)
+        renewed = (cookie for cookie in cookies_in(headers.get("cookie", "")) if cookie in self._origins)
         return {value: self._origins[name, value] for name, value in renewed}
-
-
-def _cookies_in(headers: Mapping[str, str]) -> list[tuple[str, str]]:
-    return [name_and_value(text) for text in headers.get("cookie", "").split(";")]

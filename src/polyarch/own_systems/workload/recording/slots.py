@@ -12,6 +12,7 @@ from typing import Any, Literal, NamedTuple
 from urllib.parse import parse_qsl, quote, quote_plus, unquote
 
 from polyarch.core.random_text import random_parts, random_spans
+from polyarch.own_systems.workload.cookies import cookies_in
 from polyarch.own_systems.workload.formats.curl import FORM, basic
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 
@@ -223,10 +224,9 @@ def _header(name: str, value: str, change: Change) -> str:
     if _CONSTANT.fullmatch(name):
         return value if name in ("content-type", "user-agent") else _name(value, "header", change)
     if name == "cookie":
-        cookies = (pair.strip().partition("=") for pair in value.split(";"))
         return "; ".join(
             f"{_name(key, 'header', change)}={_value(Slot('header', key, one), change)}"
-            for key, _, one in cookies
+            for key, one in cookies_in(value)
         )
     scheme, _, rest = value.partition(" ")
     if name != "authorization" or not rest:

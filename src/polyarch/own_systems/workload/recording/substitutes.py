@@ -15,6 +15,7 @@ from urllib.parse import quote, unquote
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
+from polyarch.own_systems.workload.cookies import name_and_value
 
 _WORD = re.compile(r"[\w.%-]+")
 _QUOTED = re.compile(r"[\w.%+/:|-]+=*")
@@ -68,12 +69,6 @@ def with_substitutes(
 def _text(response: Response) -> str:
     headers = (f"{name} {value}" for name, value in sorted(response.headers.items()) if name != "date")
     return " ".join([*headers, response.body.decode(errors="replace")])
-
-
-def name_and_value(cookie: str) -> tuple[str, str]:
-    """Of a ``Set-Cookie`` line, or of one cookie of a request."""
-    name, _, value = cookie.partition(";")[0].strip().partition("=")
-    return name, value
 
 
 def _in_texts(old: str, new: str) -> dict[str, str]:

@@ -7,13 +7,12 @@ import dataclasses
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, quote_plus, unquote
 
 from polyarch.core import Request, Response
+from polyarch.own_systems.workload.cookies import attributes_of, cookies_in, has_expired, name_and_value
 from polyarch.own_systems.workload.formats.curl import Field
 from polyarch.own_systems.workload.markup import tags_of
 from polyarch.own_systems.workload.statuses import words_of
@@ -65,7 +64,7 @@ class Session:
             sent.setdefault("content-type", _FORM_TYPE)
         if cookies := self._cookies_for(self._filled(target, quote)):
             own = sent.get("cookie", "")
-            named = {pair.partition("=")[0].strip() for pair in own.split(";")}
+            named = dict(cookies_in(own))
             pairs = (f"{name}={value}" for name, value in cookies if name not in named)
             sent["cookie"] = "; ".join(filter(None, (own, *pairs)))
         if form:
@@ -123,12 +122,12 @@ class Session:
     def keep_cookies(self, response: Response) -> None:
         """Set and delete cookies.  Domains are ignored, and one without a path is for the whole site."""
         for line in response.cookies:
-            pair, *attributes = (part.strip() for part in line.split(";"))
-            name, _, value = pair.partition("=")
-            paths = [one[5:].rstrip("/") for one in attributes if one.lower().startswith("path=/")]
-            name += f";{paths[-1]}" if paths and paths[-1] else ""
+            name, value = name_and_value(line)
+            attributes = attributes_of(line)
+            path = attributes.get("path", "").rstrip("/")
+            name += f";{path}" if path.startswith("/") else ""
             self.cookies[name] = value
-            if _has_expired(attributes, response.headers.get("date", "")):
+            if has_expired(attributes, response.headers.get("date", "")):
                 del self.cookies[name]
 
     def capture(self, wanted: Mapping[str, str], response: Response) -> str:
@@ -163,25 +162,6 @@ def _in_form(value: str) -> str:
 
 def _in_json(value: str) -> str:
     return json.dumps(value)[1:-1]
-
-
-def _has_expired(attributes: Sequence[str], date: str) -> bool:
-    """Whether a cookie is dead on arrival (RFC 6265, 5.3).  ``date``: that of the answer, which may be an old
-    recording."""
-    pairs = (attribute.partition("=") for attribute in attributes)
-    values = {name.strip().lower(): value.strip() for name, _, value in pairs}
-    with contextlib.suppress(ValueError):
-        return int(values.get("max-age", "")) <= 0
-    end = _moment(values.get("expires", ""))
-    return end is not None and end <= (_moment(date) or datetime.now(UTC))
-
-
-def _moment(text: str) -> datetime | None:
-    try:
-        moment = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
-        return None
-    return moment.replace(tzinfo=moment.tzinfo or UTC)
 
 
 def _json(_: Session, response: Response, path: str) -> str | None:
