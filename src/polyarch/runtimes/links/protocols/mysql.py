@@ -25,5 +25,5 @@ class MySql(Decoder):
     def request(self, data: bytes, new_turn: bool) -> str | None:
         if data[3:5] == _QUERY:
             self.statement = data[5:]
-            return statement_name(self.statement)
+            return statement_name(self.statement, is_mysql=True)
         return "EXECUTE" if data[3:5] in (_EXECUTE, _BULK) else SESSION if new_turn else ""
