@@ -9,6 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.architectures import timers
+from polyarch.diagnosis.checks.architectures.banners import about_banners, is_a_banner
 from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.http_caching import lifetime
 from polyarch.diagnosis.checks.architectures.local_state import Suspect, explain, try_without_files
@@ -52,6 +53,7 @@ class _Shadowed(NamedTuple):
 
     first: Run
     second: Run
+    banners: dict[Shown, Difference]
 
 
 def experiments(known: Unchanged) -> Steps[str]:
@@ -64,7 +66,9 @@ def experiments(known: Unchanged) -> Steps[str]:
         if not step.is_read and (difference := (yield from probe(known, runs.first[step], SECOND))):
             suspects.append(Suspect(runs.first[step], difference))
     affected = yield from explain(known, suspects, partial(_repeat, known), _PLACE)
-    yield from try_without_files(known, runs.first, affected, _PLACE)
+    if runs.banners:
+        yield Report(about_banners([*runs.banners.values()]))
+    yield from try_without_files(known, runs.first, affected | runs.banners.keys(), _PLACE)
     affected |= yield from _jobs(known, runs.first)
     yield from _timers(known)
     yield from _first_start(known)
@@ -101,14 +105,24 @@ def _can_run_together(known: Unchanged) -> Steps[bool]:
 def _shadowed(known: Unchanged, steps: Sequence[Shown], last: Shown | None = None) -> Steps[_Shadowed]:
     """Taking turns would miss an outdated copy: both must have read before one writes.  ``last``: a write
     that the second instance gets too."""
-    runs = _Shadowed({}, {})
+    runs = _Shadowed({}, {}, {})
     for step in steps:
         if step.is_read or step is last:
             aside = runs.second[step] = yield from Send(step, SECOND, known.patience(step), is_aside=True)
             if aside.seen.changes or not step.is_read:
                 yield Restore(aside.before)
         runs.first[step] = yield from Send(step, FIRST, known.patience(step))
+        if step.is_read:
+            usual, other = runs.first[step], runs.second[step]
+            earlier = [runs.second[old].page for old in _earlier(runs, step)]
+            if (yield from is_a_banner(known, usual, other, earlier)):
+                runs.banners[step] = Difference(other, page_difference([usual.page], other.page))
     return runs
+
+
+def _earlier(runs: _Shadowed, step: Shown) -> list[Shown]:
+    """The reads of the same page before it."""
+    return [old for old in runs.second if old.at < step.at and old.sent.target == step.sent.target]
 
 
 def _repeat(known: Unchanged, step: Shown) -> Steps[Suspect | None]:
@@ -117,12 +131,14 @@ def _repeat(known: Unchanged, step: Shown) -> Steps[Suspect | None]:
 
 
 def _suspect(known: Unchanged, runs: _Shadowed, step: Shown) -> Suspect | None:
+    if step in runs.banners:
+        return None
     usual, outcome = runs.first[step], runs.second[step]
     difference = known.difference(outcome, usual)
     is_doubled = len(late_writes(outcome.seen)) > len(known.late_writes(step)) > 0
     if is_doubled and not (difference and difference.page):
         return None  # both have taken up its job, which has an experiment of its own
-    earlier = [old for old in runs.second if old.at < step.at and old.sent.target == step.sent.target]
+    earlier = _earlier(runs, step)
     if step.is_read and (lifetime(outcome.response) or 0) > 0:  # it may be as old as it says
         pages = ([sample.page for sample in (runs.first[old], *known.samples(old))] for old in earlier)
         if any(not page_difference(samples, outcome.page) for samples in pages):
