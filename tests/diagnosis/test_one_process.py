@@ -11,8 +11,7 @@ from polyarch.diagnosis.capacity import measuring
 
 def cost(name, seconds):
     step = SimpleNamespace(name=name, is_read=name.startswith("GET"))
-    outcome = SimpleNamespace(step=step, seen=SimpleNamespace(changes=()))
-    return measuring.Cost(outcome, [{"web": seconds}], 0)
+    return measuring.Cost(step, SimpleNamespace(changes=()), [measuring.Timing({"web": seconds}, seconds, 0)])
 
 
 @pytest.mark.parametrize(
@@ -24,8 +23,7 @@ def test_a_login_counts_by_the_cores_that_it_was_seen_to_use(monkeypatch, cores,
     costs = {"GET /": cost("GET /", 0.00625), "POST /login": cost("POST /login", 0.2)}
     bursts = {"GET /": measuring._Burst(1.0, True), "POST /login": cores and measuring._Burst(cores, True)}
     monkeypatch.setattr(measuring, "_burst", lambda rounds, step, program: bursts[step.name])
-    subject = SimpleNamespace(parts=["web"], services={"web": SimpleNamespace(what="")})
-    rounds = SimpleNamespace(examination=SimpleNamespace(subject=subject), late=lambda step: 0.0)
+    rounds = SimpleNamespace(programs=["web"], late=lambda step: 0.0)
     mix = Counter({"GET /": 4, "POST /login": 1})
     measured = measuring.Measurement(costs, mix, {}, on_one_core=measuring._on_one_core(rounds, costs))
     assert measured.in_one_process("web", mix) == pytest.approx(seconds)
@@ -37,7 +35,9 @@ def test_only_a_kind_that_works_once_costs_a_restart(monkeypatch, works_again):
     warm = {"GET /": page, **({"POST /login": login} if works_again else {})}
     cold = {"GET /": cost("GET /", 1.0), "POST /login": login}
     rounds = SimpleNamespace(kinds=cold, costs=dict, warm=warm, measured=cold)
-    monkeypatch.setattr(measuring, "_Rounds", lambda _: rounds)
+    rounds.is_late, rounds.falling, rounds.unmeasured = False, 0.0, []
+    monkeypatch.setattr(measuring, "_Rounds", lambda *_: rounds)
+    monkeypatch.setattr(measuring, "_lock", lambda *_: None)
     monkeypatch.setattr(measuring, "_on_one_core", lambda *_: {})
     examination = mock.Mock()
     examination.known.steps, examination.trial.perform = [], lambda samples: samples

@@ -59,14 +59,25 @@ def test_choose_finds_the_cost_of_each_request_and_the_one_core_of_python(tmp_pa
     (tmp_path / "polyarch.yaml").write_text(
         "visits: {use: [GET /a/long/path/to/the/api/of/slow, GET /quick, GET /quick, GET /quick, GET /quick]}"
     )
-    choice = pa.choose(tmp_path, "one_server", on="local", rate=60)
+    choice = pa.choose(tmp_path, "one_server", on="local", rate=40)
     described = yaml.safe_load((tmp_path / ".polyarch/application.yaml").read_text())["requests"]
     times = {name: float(re.search(r"([\d.]+)ms", kind["steps"][0])[1]) for name, kind in described.items()}
     assert 60 < times["get-path-to-the-api-of-slow"] < 70
     assert 3 < times["get-quick"] < 9
     assert 45 < choice.one_process_per_s["web"] < 70
-    assert any("Run a process of web for each core" in remark for remark in choice.remarks)
+    assert "web: {cores: 1}" in (tmp_path / ".polyarch/application.yaml").read_text()
     assert any("20 % of the journey's requests take" in remark for remark in choice.remarks)
+
+
+@pytest.mark.further
+def test_choose_says_what_its_time_limit_has_left_unmeasured(tmp_path):
+    (tmp_path / "app.py").write_text(BUSY)
+    (tmp_path / "Procfile").write_text("web: python3 app.py\n")
+    (tmp_path / "polyarch.yaml").write_text("visits: {use: [GET /slow]}")
+    choice = pa.choose(tmp_path, on="local", rate=1, time_limit="1ms")
+    assert choice.best
+    assert choice.exit_code == 3
+    assert "the processor time of GET /slow" in " ".join(choice.answer)
 
 
 @pytest.mark.further

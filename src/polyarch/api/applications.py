@@ -46,7 +46,7 @@ def needs_of(
     parameters: Mapping[str, Any],
     *,
     expect: str | Sequence[str],
-    survive: bool,
+    survive: bool | None,
     most_cores: int | None,
 ) -> Needs:
     """The question, from the description and the options that override it."""
@@ -59,6 +59,7 @@ def needs_of(
     machine = {name: value for name, value in parameters.items() if name in MACHINE_KEYS}
     texts = [expect] if isinstance(expect, str) else expect
     application = overridden(job.kind.application, conditions.rate, texts, machine)
+    survive = application.survive if survive is None else survive
     if application.rate * (conditions.duration or 0.0) > MOST_OPERATIONS:
         raise BadUse(f"a load has at most {MOST_OPERATIONS:,} requests; give a lower --duration")
     options = conditions.session("sim", job.kind)

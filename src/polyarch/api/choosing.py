@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -15,6 +16,7 @@ from polyarch.api.breaking import check_use
 from polyarch.api.wording import in_words
 from polyarch.choosing.studies.plans import contestants
 from polyarch.choosing.studies.sizing import Wanted, search
+from polyarch.core.durations import parse_duration
 from polyarch.core.job import Job
 from polyarch.core.suggestions import shell_line
 from polyarch.core.system import Architecture
@@ -35,6 +37,7 @@ from polyarch.report.choice.choosing import choice_answer
 
 if TYPE_CHECKING:
     from polyarch.api.showing import Browse
+    from polyarch.choosing.search.search import Needs
 
 
 class _Default(int):
@@ -43,6 +46,7 @@ class _Default(int):
 
 _MOST_CORES = _Default(64)
 _MOST_RATE = 100_000
+_TIME_LIMIT = 1800.0
 
 
 def choose(
@@ -51,7 +55,7 @@ def choose(
     *,
     rate: float | None = None,
     expect: str | Sequence[str] = (),
-    survive: Literal["none", "any"] = "none",
+    survive: Literal["none", "any"] | None = None,
     most_cores: int = _MOST_CORES,
     seed: int = 0,
     duration: float | None = None,
@@ -67,6 +71,7 @@ def choose(
     on: Literal["local", "docker"] | None = None,
     resend: bool = False,
     mix: str | Path | None = None,
+    time_limit: float | str | None = None,
     progress: Progress | None = None,
     **parameters: Any,
 ) -> Choice:
@@ -86,6 +91,7 @@ def choose(
     Given your own system, it measures one use of it, writes a description, chooses among the architectures
     that need no rewrite, and checks that the application works in the winner.  ``break_`` explains
     ``browse``, ``tests``, ``on`` and ``resend``.  ``mix``: an access log with the shares of the requests.
+    ``time_limit``: the answer comes by then (30 minutes), and names what is left ``unmeasured``.
     """
     with one_line():
         # A profile alone would put all processes on the machine that was measured.
@@ -94,9 +100,21 @@ def choose(
             handler_cost=handler_cost, disk_sync=disk_sync, profile=profile,
             place="each" if profile is not None else None,
         )  # fmt: skip
-        if survive not in ("none", "any"):
+        if survive not in (None, "none", "any"):
             raise BadUse(f"--survive takes any or none, not {survive!r}")
+        limit = None if most_cores is _MOST_CORES else integer("most-cores", most_cores)
+
+    def needs_for(work: Chosen[Any], styles: Any, values: Mapping[str, Any]) -> Needs:
+        from polyarch.api.applications import needs_of
+
+        with one_line():
+            survives = None if survive is None else survive == "any"
+            return needs_of(
+                work, styles, conditions, values, expect=expect, survive=survives, most_cores=limit
+            )
+
     if isinstance(job, str | Path) and _is_own_system(job):
+        from polyarch.api.applications import choose_for
         from polyarch.api.examining import system_in
         from polyarch.api.planning import Use, check_needs, plan
 
@@ -106,19 +124,25 @@ def choose(
         if not conditions.rate:
             raise BadUse("for your own system, give its peak in requests per second, such as --rate 500")
 
-        def chooser(file: Path, styles: Any, values: Mapping[str, Any]) -> Choice:
-            # A fork beside the threads of the running copy would be unsafe.
-            return choose(
-                file, styles, expect=expect, survive=survive, most_cores=most_cores,
-                seed=seed, duration=duration, latency=latency, bandwidth=bandwidth, handler_cost=handler_cost,
-                disk_sync=disk_sync, profile=profile, workers=1, **values,
-            )  # fmt: skip
+        def chooser(file: Path, styles: Any, values: Mapping[str, Any], deadline: float) -> Choice:
+            with one_line():
+                work = resolve.job(file)
+            needs = dataclasses.replace(needs_for(work, styles, values), deadline=deadline)
+            with spread_over(1):  # a fork beside the threads of the running copy would be unsafe
+                return choose_for(work, needs, None)
 
         check_needs(architectures, conditions, parameters, expect)
-        use = Use(browse, tests, on, resend, mix)
+        use = Use(browse, tests, on, resend, mix, _seconds(time_limit))
         return plan(system_in(job), architectures, use, conditions.rate, parameters, chooser, progress)
     # A job may have parameters of these names.
-    of_a_use = {"browse": browse, "tests": tests, "on": on, "resend": resend, "mix": mix}
+    of_a_use = {
+        "browse": browse,
+        "tests": tests,
+        "on": on,
+        "resend": resend,
+        "mix": mix,
+        "time_limit": time_limit,
+    }
     parameters |= {
         name: value for name, value in of_a_use.items() if value is not None and value is not False
     }
@@ -128,19 +152,9 @@ def choose(
         if view and not described_job(work.kind):
             raise BadUse("--view requires the description of an application, such as app.yaml")
     if described_job(work.kind):
-        from polyarch.api.applications import choose_for, needs_of
+        from polyarch.api.applications import choose_for
 
-        with one_line():
-            limit = None if most_cores is _MOST_CORES else integer("most-cores", most_cores)
-            needs = needs_of(
-                work,
-                architectures,
-                conditions,
-                parameters,
-                expect=expect,
-                survive=survive == "any",
-                most_cores=limit,
-            )
+        needs = needs_for(work, architectures, parameters)
         if view:
             from polyarch.api.what_if import explore
 
@@ -185,6 +199,16 @@ def choose(
 
     with spread_over(computing):
         return in_words(lambda: search(chosen, wanted, progress or (lambda *_: None)), told)
+
+
+def _seconds(time_limit: float | str | None) -> float:
+    try:
+        seconds = _TIME_LIMIT if time_limit is None else parse_duration(str(time_limit))
+    except ValueError:
+        seconds = 0.0
+    if not 0 < seconds < math.inf:
+        raise BadUse(f"--time-limit takes a duration such as 90s or 10min, not {time_limit!r}")
+    return seconds
 
 
 def _is_own_system(name: str | Path) -> bool:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import itertools
+import math
 import os
 import re
 import tempfile
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -21,9 +24,11 @@ from polyarch.choosing.applications.drafts import draft
 from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import remembering_options, suggested
-from polyarch.diagnosis.capacity.measuring import Measurement, measure, mix_of, observed
+from polyarch.diagnosis.capacity.costs import Measurement, mix_of, observed
+from polyarch.diagnosis.capacity.measuring import measure
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
+from polyarch.diagnosis.checks.architectures.timers import WINDOW
 from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES
 from polyarch.diagnosis.checks.writes.examination import Source
 from polyarch.diagnosis.engine.scope import Scope
@@ -42,12 +47,12 @@ from polyarch.own_systems.workload.job import Requests
 from polyarch.own_systems.workload.secrets import private_folder
 from polyarch.report.choice.demands import demands_of
 from polyarch.report.choice.obstacles import Effort, with_obstacles
-from polyarch.report.figures import percent
+from polyarch.report.figures import counted, percent, several
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.processors import BUSY
 
-Chooser = Callable[[Path, Any, Mapping[str, Any]], Choice]
-"""Answers for a description, among these architectures and with these parameters."""
+Chooser = Callable[[Path, Any, Mapping[str, Any], float], Choice]
+"""Answers for a description, among these architectures and with these parameters, by a deadline."""
 _REWRITES = {"shards": 1, "outbox": 0}
 """The values that keep parts out for which code would have to change."""
 _OF_THE_SYSTEM = *OwnSystem.parameters, *Requests.parameters
@@ -64,8 +69,12 @@ _COSTLY, _DOMINANT = 3, 1 / 3
 _ASSUMED = (
     "The data was tiny, so real queries may cost far more.",
     "Caches in the programs were warm, even for a person's first request.",
-    "Each program is assumed to use all cores. Static files, locks and waits for outside hosts are left out.",
+    "Static files and waits for outside hosts are left out. Clients are assumed to accept gzip.",
 )
+_LEARNING, _MEASURING, _SEARCHING = 0.3, 0.6, 0.75
+"""The shares of the time after the journey by which these phases end.  The checks get the rest."""
+_GRACE = 4.0
+"""Seconds by which a last step may pass the time limit."""
 
 
 class Use(NamedTuple):
@@ -76,6 +85,30 @@ class Use(NamedTuple):
     on: str | None
     resend: bool
     mix: str | Path | None
+    seconds: float
+    """The time limit."""
+
+
+class _Clock:
+    """Divides the time that is left after the journey.  A person's time in the browser does not count."""
+
+    def __init__(self, copy: MoveExamination, began: float, use: Use) -> None:
+        self._copy, self._shown = copy, time.monotonic()
+        self._start = min((step.began for step in copy.shown.journey.shown), default=began) - began
+        self._left = use.seconds - (self._start if use.browse else self._shown - began)
+
+    def deadline(self, share: float) -> float:
+        return self._shown + share * max(self._left, 1e-3)
+
+    def allow(self, share: float) -> None:
+        """Let the copy begin steps until then.  The longest is a new start, or the watch for timers."""
+        shown, until = self._copy.shown, self.deadline(share) + _GRACE - max(self._start, WINDOW)
+        shown.scope = dataclasses.replace(shown.scope, seconds=until - shown.results.began)
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the copy may begin no further step."""
+        return time.monotonic() > self._copy.shown.results.began + self._copy.shown.scope.seconds
 
 
 def check_needs(
@@ -112,6 +145,7 @@ def plan(
     progress: Progress | None,
 ) -> Choice:
     """The user shows the application once, so its copy keeps running during the search."""
+    began = time.monotonic()
     own = {k: v for k, v in parameters.items() if k in _OF_THE_SYSTEM}
     others = {name: value for name, value in parameters.items() if name not in own}
     if use.resend:
@@ -135,17 +169,28 @@ def plan(
 
         def planned(tell: Progress | None) -> Choice:
             with shown_copy(reporting([question], tell)[0], source, Scope(moves=[ALL], quick=True)) as copy:
-                file, doubts, effort = _describe(copy, rate, logged)
+                _refuse_a_stopped_step(copy)
+                clock = _Clock(copy, began, use)
+                clock.allow(_LEARNING)
+                is_learned = copy.learn()
+                measured = _measured(copy, clock, can_repeat=is_learned or clock.is_over)
+                file, doubts, effort = _describe(copy, measured, rate, logged)
                 styles, fixed = _without_a_rewrite(file, architectures)
-                choice = chooser(file, styles, {**fixed, **others})
+                choice = chooser(file, styles, {**fixed, **others}, clock.deadline(_SEARCHING))
                 wanted = demands_of(choice.best) if choice.best else {}
                 copy.verdicts = [verdict for verdict in copy.verdicts if verdict.move.name in wanted]
-                copy.try_each()
+                clock.allow(1.0)
+                if is_learned:
+                    copy.try_each()
                 found = _saved(copy.record(), question, showing, resend=use.resend)
                 found = gated(found, copy.known.context.ignored)
+                is_cut_short = clock.is_over or not is_learned
+            unmeasured = [*measured.unmeasured]
+            if is_cut_short and (untried := [row.name for row in found.moves if row.works == "unknown"]):
+                unmeasured.append(f"whether it works with {several(untried)}")
             again = suggested("choose", file, only=(*_OF_THE_CHOICE, *others))
             remarks = [f"{_ASSUMED[0]} Edit the description, and run: {again}", *doubts]
-            return with_obstacles(choice, found, remarks, effort)
+            return with_obstacles(choice, found, remarks, effort, unmeasured)
 
         with showing.kept_if_interrupted() if showing else contextlib.nullcontext():
             return performed(planned, question.runtime, progress)
@@ -161,19 +206,29 @@ def _saved(
     return WriteTests(showing).saved(found, question)
 
 
-def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple[Path, list[str], Effort]:
-    """The new file, the doubts for the answer, and the cost of an average request."""
+def _refuse_a_stopped_step(copy: MoveExamination) -> None:
     for step in copy.shown.journey.shown:
         reason, cure = reason_and_cure(step.seen.gap)
         if cure:
             raise SessionError(f"the journey cannot be measured: at {step.name}, {reason}. {cure}")
+
+
+def _measured(copy: MoveExamination, clock: _Clock, *, can_repeat: bool) -> Measurement:
     try:
-        measured = measure(copy) if copy.learn() else None
+        clock.allow(math.inf)  # the measurement keeps its own deadline
+        measured = measure(copy, clock.deadline(_MEASURING)) if can_repeat else None
     except OBSTACLES as why:
         raise SessionError(f"the journey cannot be measured: {why}") from None
     if not measured or not measured.costs:
         why_not = next(iter(copy.verdicts[0].gaps), "no request succeeds when it is sent again")
         raise SessionError(f"the journey cannot be measured: {why_not}")
+    return measured
+
+
+def _describe(
+    copy: MoveExamination, measured: Measurement, rate: float, logged: Counter[str]
+) -> tuple[Path, list[str], Effort]:
+    """The new file, the doubts for the answer, and the cost of an average request."""
     mix = (
         mix_of(logged, measured.costs) if logged else Counter({n: measured.counts[n] for n in measured.costs})
     )
@@ -189,27 +244,37 @@ def _describe(copy: MoveExamination, rate: float, logged: Counter[str]) -> tuple
         f"Measured by polyarch choose. The mix is that of the {'log' if logged else 'journey'}.",
         *_ASSUMED,
         *(
-            f"{name} computed its costliest read on only one core, so it needs a process for each."
+            f"{name} computed its costliest read on only one core. With more processes, raise its cores."
             for name in measured.on_one_core
         ),
         *doubts,
+        *(redacted(f"The time limit left unmeasured: {what}.") for what in measured.unmeasured),
         f"Add the memory of your code to each machine: {memory}.",
     ]
     description = copy.subject.description
     file = _unused(private_folder(Path(description.root)))
-    write_file(file, draft(description.name, requests, notes, wanted_rate=rate))
-    seconds = {
-        service: sum(weight * measured.costs[name].mean(service) for name, weight in mix.items())
-        / mix.total()
-        for service in measured.memory_mb
-    }
+    seconds = {service: measured.mean(service, mix) for service in measured.memory_mb}
     alone = {name: measured.in_one_process(name, mix) for name in measured.on_one_core}
+    modules = {name: {"cores": round(seconds[name] / held, 2)} for name, held in alone.items() if held}
+    keys = {lock.data: lock.rows for cost in measured.costs.values() if (lock := cost.lock) and lock.rows}
+    write_file(file, draft(description.name, requests, notes, wanted_rate=rate, modules=modules, keys=keys))
     return file, doubts, Effort(sum(seconds.values()), alone)
 
 
 def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy: float) -> Iterator[str]:
     if lacking := [name for name in measured.counts if name not in measured.costs]:
         yield redacted(f"These cannot be repeated, so their costs are left out: {some(lacking)}.")
+    if measured.falling:
+        yield (
+            f"The cost was still falling when it was measured (by {percent(measured.falling)} in the last "
+            "half of the warm-up), so fewer servers may do."
+        )
+    for name, cost in measured.costs.items():
+        if (lock := cost.lock) and lock.rows and name in mix:
+            yield redacted(
+                f"{name} keeps a row of {lock.table} locked for {1e3 * lock.seconds:,.0f} ms, and all users "
+                f"share its {counted(lock.rows, 'row')}. Commit sooner, or raise its keys if it has more."
+            )
     if measured.cold:
         yield redacted(
             f"These work once after each start, so their times may be too long: {some(measured.cold)}."

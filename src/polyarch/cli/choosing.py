@@ -36,9 +36,9 @@ class Needs:
         float | None, Option(converter=_rate, help="Operations per second.  [default: the job's]")
     ] = None
     survive: Annotated[
-        Literal["none", "any"],
+        Literal["none", "any"] | None,
         Option(help="any: the system must handle the load after losing any one process or machine."),
-    ] = "none"
+    ] = None
     most_cores: Annotated[
         int | None, Option(help="The largest system to consider.  [default: 64; none for a description]")
     ] = None
@@ -67,6 +67,9 @@ class Use:
     mix: Annotated[str | None, Option(help="An access log with the shares of the requests.")] = None
     on: Annotated[Literal["docker", "local"] | None, Option(help="Where the private copy runs.")] = None
     resend: options.Resend = False
+    time_limit: Annotated[
+        str | None, Option(help="Answer within this time, and say what is unmeasured.  [default: 30min]")
+    ] = None
 
 
 def choose_(

@@ -48,11 +48,18 @@ class Step(Record, frozen=True):
     """Of a pushed message."""
     receivers: float = 0.0
     """The open connections that get a pushed message."""
+    is_insert: bool = False
+    """Whether a write adds a row at the end of its table, where it meets no lock and reads no old page."""
 
     @property
     def locked(self) -> list[str]:
         """The data that a transaction writes.  It locks them in this order, which prevents deadlocks."""
         return sorted({step.subject for step in leaves([self]) if step.action == "write"})
+
+    @property
+    def updated(self) -> set[str]:
+        """The part of ``locked`` in which it changes existing rows, for which others may have to wait."""
+        return {step.subject for step in leaves([self]) if step.action == "write" and not step.is_insert}
 
 
 def repeated(times: float, *steps: Step) -> Step:
@@ -178,6 +185,8 @@ class Module(Record, frozen=True):
     pool: int = 0
     event_loop: bool = False
     """Whether each computation keeps its core until it is done."""
+    cores: float = 0.0
+    """The most cores that it can use, as with an interpreter's global lock; 0 if it can use all."""
 
 
 class Semaphore(Record, frozen=True):
@@ -345,6 +354,8 @@ class Application(Record, frozen=True, kw_only=True):
     objects: dict[str, Data] = {}
     """The data in an object store; ``data`` has only that of the database."""
     currency: str = "USD"
+    survive: bool = False
+    """Whether the targets must hold after the loss of any one machine."""
 
     @property
     def stored(self) -> float:
@@ -360,10 +371,16 @@ class Application(Record, frozen=True, kw_only=True):
         """Whether a module's computations take turns instead of sharing the cores."""
         return module in self.modules and self.modules[module].event_loop
 
+    def most_cores(self, module: str) -> float:
+        """The cores that a module can use on one machine; 0 if it can use all."""
+        return self.modules[module].cores if module in self.modules else 0.0
+
     @property
     def timeout(self) -> float:
         """The time after which a call has failed; chance alone practically never makes one that slow."""
-        queues = self.machine.workers or any(module.workers for module in self.modules.values())
+        queues = self.machine.workers or any(
+            module.workers or module.cores for module in self.modules.values()
+        )
 
         def longest(step: Step) -> float:
             alone = step.mean * (100 if step.distribution == "hyperexponential" else 20)

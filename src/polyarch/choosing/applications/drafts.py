@@ -7,13 +7,13 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
-from polyarch.choosing.applications.description import RequestKind, Step
+from polyarch.choosing.applications.description import SIZES, RequestKind, Step
 from polyarch.choosing.applications.fitting import Observed, kinds_of
 from polyarch.choosing.applications.reader import MOST
 
 LONGEST_NAME = 30
 _SHAPES = {"exponential": "", "deterministic": " constant"}
-_RESERVED = ("read", "write", "wait", "later", "true", "false", "null")
+_RESERVED = ("read", "write", "insert", "wait", "later", "true", "false", "null")
 
 
 class _Names(dict[str, str]):
@@ -35,9 +35,11 @@ def draft(
     *,
     rate: float | None = None,
     wanted_rate: float | None = None,
-    modules: Mapping[str, Mapping[str, int]] = {},
+    modules: Mapping[str, Mapping[str, float]] = {},
+    keys: Mapping[str, int] = {},
 ) -> str:
-    """The YAML text.  ``notes`` become comments; ``modules``: the workers and the pools of services."""
+    """The YAML text.  ``notes`` become comments; ``modules``: the limits of services; ``keys``: the
+    rows of tables."""
     notes = [
         *notes,
         "Check which steps read and which write, and add stale where a request may see old data.",
@@ -75,7 +77,12 @@ def draft(
     if limited := {names[service]: limits for service, limits in modules.items() if service in used}:
         lines.append("modules:")
         for module, limits in limited.items():
-            lines.append(f"  {module}: {{{', '.join(f'{key}: {count}' for key, count in limits.items())}}}")
+            lines.append(f"  {module}: {{{', '.join(f'{key}: {count:g}' for key, count in limits.items())}}}")
+    if any("cores" in limits for limits in limited.values()):
+        lines.append(f"machine: {{cores: {[1, *SIZES]}}}  # small servers suit a program that uses one core")
+    written = {step.subject for kind in kinds.values() for step in kind.all_steps if step.action == "write"}
+    if tables := [f"  {names[name]}: {{keys: {rows}}}" for name, rows in keys.items() if name in written]:
+        lines += ["data:", *tables]
     return "\n".join(lines) + "\n"
 
 
@@ -83,13 +90,18 @@ def _texts(steps: Iterable[Step], names: _Names) -> list[str]:
     texts = []
     for step in steps:
         if step.action == "repeat":
-            texts += [f"{step.times:.4g} x {text}" for text in _texts(step.branches[0], names)]
+            inner = _texts(step.branches[0], names)
+            texts += [re.sub(r"^\{?", rf"\g<0>{step.times:.4g} x ", text) for text in inner]
+            continue
+        if step.action == "transaction":
+            texts.append(f"{{transaction: [{', '.join(_texts(step.branches[0], names))}]}}")
             continue
         if step.branches:
             branches = (f"[{', '.join(_texts(branch, names))}]" for branch in step.branches)
             texts.append(f"{{parallel: [{', '.join(branches)}]}}")
             continue
-        what = "wait" if step.action == "wait" else f"{step.action} {names[step.subject]}"
+        action = "insert" if step.is_insert else step.action
+        what = "wait" if action == "wait" else f"{action} {names[step.subject]}"
         time = f"{1e3 * min(step.mean, 3600):.{2 if step.mean > 1e-4 else 3}f}".rstrip("0").rstrip(".")
         shape = _SHAPES.get(step.distribution, f" {step.distribution}") if float(time) else ""
         texts.append(f"{what.removeprefix('compute ')} {time}ms{shape}")

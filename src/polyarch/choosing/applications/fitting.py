@@ -111,16 +111,19 @@ def _averaged(samples: Sequence[Sequence[Step]], repeats: int, depth: int = 0) -
             branches.append(_averaged(lanes, repeats, depth + 1))
         times = [sum(step.mean for step in some) for some in found[key] if some]
         step = replace(
-            every[0], mean=sum(times) / runs[key], distribution=_shape(times), branches=tuple(branches)
+            every[0],
+            mean=sum(times) / runs[key],
+            distribution=_shape(times) or every[0].distribution,
+            branches=tuple(branches),
         )
         is_plain = branches or runs[key] == len(samples)
         averaged.append(step if is_plain else repeated(runs[key] / len(samples), step))
     return tuple(averaged)
 
 
-def _shape(times: Sequence[float]) -> Distribution:
+def _shape(times: Sequence[float]) -> Distribution | None:
     if len(times) < _FOR_A_SHAPE or not (mean := statistics.fmean(times)):
-        return "exponential"
+        return None
     variation = statistics.fmean((time / mean - 1) ** 2 for time in times) ** 0.5
     return next((shape for most, shape in _SHAPES if variation < most), "hyperexponential")
 
@@ -131,6 +134,10 @@ def _only(steps: Iterable[Step], allowed: Counter[Step]) -> tuple[Step, ...]:
         if step.action == "repeat":
             if _only(step.branches[0], allowed):
                 kept.append(step)
+        elif step.action == "transaction":
+            inner = _only(step.branches[0], allowed)
+            is_whole = any(one.action in ("read", "write") for one in leaves(inner))
+            kept += [replace(step, branches=(inner,))] if is_whole else inner
         elif step.branches:
             kept += in_parallel(_only(branch, allowed) for branch in step.branches)
         elif allowed[step]:

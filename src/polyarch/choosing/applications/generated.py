@@ -189,14 +189,15 @@ def _planned(
     if "cores" in fixed:
         machine = machine.with_sizes(fixed["cores"])
     rate = fixed.get("planned_rate", application.rate)
-    model = with_stores(Model(replace(application, rate=rate, machine=machine)), fixed.get("objects", ""))
+    model = Model(replace(application, rate=rate, machine=machine))
+    model = with_stores(model, fixed.get("objects", ""), survive=application.survive)
     if "servers" in fixed and any(name not in fixed for name in Sizes(model, style, {}).variable):
         # The other roles keep their sizes, so that runs with different numbers of servers can be compared.
         _, usual, others = _planned(description, style, tuple(one for one in given if one[0] != "servers"))
         servers = {tier: fixed["servers"] for tier in usual.counts if tier.kind == "server"}
         fixed = Sizes(model, style, others).parameters(usual.resized(servers)) | fixed
         model = model.changed(machine=machine.with_sizes(fixed.get("cores", machine.cores)))
-    planner = Planner(model, style, fixed)
+    planner = Planner(model, style, fixed, survive=application.survive)
     enough = planner.propose()
     layout = simplest(planner, unsharded(planner, enough)) if enough else planner.closest()
     common = {
@@ -244,10 +245,11 @@ def _job(description: str) -> type[DescribedJob]:
 
 def cheapest(job: type[DescribedJob]) -> type[Candidate]:
     """The architecture that arithmetic alone would choose."""
-    model = with_stores(Model(job().application))
+    survive = job().application.survive
+    model = with_stores(Model(job().application), survive=survive)
     ranks, least = {}, math.inf
     for style in job.candidates:
-        planner = Planner(model, style, {})
+        planner = Planner(model, style, {}, survive=survive)
         if layout := planner.propose(least):
             layout = unsharded(planner, layout)
             least = min(least, model.cost(layout))

@@ -77,6 +77,7 @@ _FRACTION = Quantity("a percentage from 0% to 100%", {"%": 0.01, "": 1.0}, 0, 1)
 SIZE = Quantity("a size with its unit, such as 40kB or 400GB", BYTES, 0, 1e18, thousands=True)
 ZONES = Quantity("an integer from 1 to 6", _PLAIN, 1, 6, whole=True)
 _SLOTS = Quantity("an integer from 1 to 100000", _PLAIN, 1, 100_000, whole=True)
+USABLE_CORES = Quantity("a number from 1 to 1024", _PLAIN, 1, 1024)
 _PER_GB = Quantity(
     "a price per GB, such as 0.08", {"": 1.0, "/GB": 1.0, "/GB/month": 1.0, "/TB": 1e-3}, 0, 1e6, money=True
 )

@@ -41,6 +41,7 @@ from polyarch.choosing.applications.quantities import (
     STEP,
     TIME,
     TIMES,
+    USABLE_CORES,
     ZONES,
     Quantity,
     currency_of,
@@ -58,7 +59,7 @@ MOST = 50
 """The limit for kinds of request, for modules, and for the steps of one request."""
 _KEYS = (
     "application", "rate", "requests", "users", "regions", "data", "machine", "overheads", "functions",
-    "expect", "average", "zones", "modules", "prices", "peak", "connections",
+    "expect", "average", "zones", "modules", "prices", "peak", "connections", "survive",
 )  # fmt: skip
 MOST_REGIONS = 10
 MACHINE_KEYS = tuple(name for name in Machine.__struct_fields__ if name in FIELDS)
@@ -112,6 +113,7 @@ def read(path: Path) -> Application:
         defaults=defaults,
         peak=_value(top, "peak", PERIOD) if "peak" in top else None,
         connections=_connections(top, defaults),
+        survive=_survives(top),
     )
     application = _with_receivers(application, top.map("requests"))
     prices = [top.map("machine").get("price"), *top.map("prices").values()]
@@ -149,6 +151,12 @@ def _currency(prices: Sequence[object], defaults: dict[str, str]) -> str:
     if others:
         defaults["currency"] = f"amounts in {' and '.join(others)} are read as {first}, without conversion"
     return first
+
+
+def _survives(top: Map) -> bool:
+    if (given := str(top.get("survive", "none")).lower()) not in ("any", "none"):
+        raise ValueError(f"{top.at('survive')}: survive takes any or none, not {quoted(top['survive'])}")
+    return given == "any"
 
 
 def _connections(top: Map, defaults: dict[str, str]) -> Connections:
@@ -233,8 +241,9 @@ def _modules(given: Map, requests: Sequence[RequestKind]) -> dict[str, Module]:
         _check_keys(own := given.map(name), Module.__struct_fields__)
         if (loop := str(own.get("event_loop", "no")).lower()) not in ("true", "yes", "false", "no"):
             raise ValueError(f"{own.at('event_loop')}: event_loop takes true or false")
-        limits = {key: int(_value(own, key, FIELDS[key])) for key in own if key != "event_loop"}
-        found[str(name)] = Module(**limits, event_loop=loop in ("true", "yes"))
+        limits = {key: int(_value(own, key, FIELDS[key])) for key in own if key in ("workers", "pool")}
+        cores = _value(own, "cores", USABLE_CORES) if "cores" in own else 0.0
+        found[str(name)] = Module(**limits, event_loop=loop in ("true", "yes"), cores=cores)
     return found
 
 
@@ -430,15 +439,18 @@ def _step(text: str) -> Step:
     words = text.split()
     distribution = _DISTRIBUTIONS[words.pop()] if words and words[-1] in _DISTRIBUTIONS else "exponential"
     first = words[0].lower() if words else ""
+    is_insert = first == "insert" and len(words) > 1 and words[1][0].isalpha()  # or a module has that name
+    first = "write" if is_insert else first
     action: Any = first if first in ("read", "write", "wait") else "compute"
     names = 2 if action in ("read", "write") else 1
     if len(words) <= names or words[names][0].isalpha():
         raise ValueError(
-            f"invalid step {quoted(text)}; use MODULE TIME, read DATA TIME, write DATA TIME, wait TIME "
-            f"or push SIZE to N"
+            f"invalid step {quoted(text)}; use MODULE TIME, read DATA TIME, write DATA TIME, "
+            f"insert DATA TIME, wait TIME or push SIZE to N"
         )
     subject = "" if action == "wait" else _name(words[names - 1])
-    return Step(action, subject, STEP.parse("a step", " ".join(words[names:])), distribution)
+    mean = STEP.parse("a step", " ".join(words[names:]))
+    return Step(action, subject, mean, distribution, is_insert=is_insert)
 
 
 def _users(top: Map, defaults: dict[str, str]) -> dict[str, float]:

@@ -44,6 +44,8 @@ def search_all(
         if not interrupted:
             rows[0] = with_kills(needs, rows[0])
             choice = _record(needs, rows)
+        if needs.is_late and (not choice.best or choice.best.computed):
+            choice = replace(choice, unmeasured=("the simulation that confirms the formulas",))
         if choice.best and alternatives and not interrupted:
             choice = _with_alternatives(choice, needs, rows[0], tell)
     except KeyboardInterrupt:

@@ -56,14 +56,14 @@ def overload(assessment: Assessment) -> str:
         )
     if kind == "network":
         return f"{shards}the network of {role} would be {amount} busy at {in_bits(used)}{when}"
-    if kind in ("workers", "pool"):
+    if kind in ("workers", "pool", "process"):
         return f"the {f'{name} {kind}'.strip()} of {role} would be {amount} busy{when}"
     if tier.is_sharded and layout.shards == MOST_SHARDS:
         return (
-            f"even with {MOST_SHARDS:,} shards, the one with the most popular key would "
+            f"even with {MOST_SHARDS:,} shards, the cores of the one with the most popular key would "
             f"be {amount} busy{when}"
         )
-    return f"{role} would be {amount} busy{when}"
+    return f"the cores of {role} would be {amount} busy{when}"
 
 
 def lacking_spare(assessment: Assessment) -> str:
@@ -145,6 +145,7 @@ def _awaited(assessment: Assessment, target: Target) -> str:
     ]
     awaited = {
         "workers": "a worker",
+        "process": "a process that cannot use more cores",
         "pool": "a connection",
         "lock": "the lock of a popular key",
         "seek": "disk reads",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import math
+import time
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -48,11 +49,18 @@ class Needs:
     """The architecture that arithmetic expects to win, if any; the others get shorter simulations."""
     at_once: bool = False
     """Whether to skip all simulations for a quick answer."""
+    deadline: float = math.inf
+    """The end of the user's time limit, after which no simulation begins."""
+
+    @property
+    def is_late(self) -> bool:
+        """Whether the deadline has passed."""
+        return time.monotonic() > self.deadline
 
     @property
     def is_large(self) -> bool:
         """Whether only arithmetic can answer it in time."""
-        return self.at_once or self.model.steps * len(self.model.application.users) > _LARGE
+        return self.at_once or self.is_late or self.model.steps * len(self.model.application.users) > _LARGE
 
     def about(self, application: Application) -> Needs:
         """The same question for another rate, or for other times."""
@@ -136,7 +144,7 @@ class Search:
 
     def _loaded(self, layout: Layout) -> Loaded | None:
         wanted = self.needs.conditions.duration or (not self.needs.is_large and can_load(self.model, layout))
-        if wanted and layout not in self.loads:
+        if wanted and layout not in self.loads and not self.needs.is_late:
             brief = self.needs.favourite not in ("", layout.style)
             self.loads[layout] = under_load(
                 self.model, layout, self.planner.targets, self.needs.conditions, brief=brief

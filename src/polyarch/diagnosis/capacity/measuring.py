@@ -1,4 +1,4 @@
-"""Measures what each kind of request of a journey costs, and writes that as a description for ``choose``.
+"""Measures what each kind of request of a journey costs, for the description that ``choose`` writes.
 
 The whole journey is played several times from the same data.  A request that is repeated on its own finds
 caches that it has just filled, and a program that has just started is still loading and compiling code."""
@@ -6,33 +6,38 @@ caches that it has just filled, and a program that has just started is still loa
 from __future__ import annotations
 
 import math
-import re
 import statistics
 import time
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from polyarch.choosing.applications.description import Step, repeated
-from polyarch.choosing.applications.drafts import LONGEST_NAME
-from polyarch.choosing.applications.fitting import Observed, Sample
+from msgspec.structs import replace
+
 from polyarch.core import Failure, Response
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.capacity.costs import Cost, Measurement, Timing
 from polyarch.diagnosis.capacity.limits.loading import thread_times
+from polyarch.diagnosis.capacity.locks import NOTABLE, Lock, longest_lock
+from polyarch.diagnosis.capacity.warming import warm_up
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
+from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.unchanged import is_as_shown
-from polyarch.diagnosis.findings.request_names import is_listed, route_of
+from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.instances import steps
+from polyarch.diagnosis.lab.instances.beginnings import beginning_of
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 
-_WARMING, _MEASURING = 10.0, 20.0
-"""Seconds in which rounds of each phase may begin, so that the answer comes within two minutes."""
-_WARM_ROUNDS = 60
-"""Enough for a compiler such as V8 to optimise the code that every request runs."""
+_WARMING, _MEASURING = 60.0, 20.0
+"""Seconds in which rounds of each phase may begin."""
+_OF_THE_REST = 0.7
+"""The share of the time until a deadline that the warm-up may take."""
+_READING, _MOST_READS = 0.5, 20
+"""A round of the warm-up repeats its reads for about so many seconds, and at most so many times."""
 _SAMPLES = 5
 """Measured rounds, and measured steps of each kind in a round.  So many give a distribution its shape."""
 _ENDING = 0.02
@@ -43,97 +48,96 @@ _ALONE = 0.75
 """A thread with more of its program's time has only helpers beside it, such as a compiler."""
 _COSTLIER, _MOST_BURSTS = 2, 3
 """A request with twice the time of any read does another kind of work.  Each burst replays the journey."""
+_ENCODINGS = "gzip, deflate"
+"""Browsers and nearly all libraries accept these.  The relay that records a journey does not pass that on."""
 
-Spent = Mapping[str, float]
-"""Core seconds by service."""
-Samples = dict[str, list[Spent]]
+Samples = dict[str, list[Timing]]
 """By kind of request."""
 
 
-class Cost(NamedTuple):
-    """That of one kind of request."""
-
-    outcome: steps.Outcome
-    """The one with the most calls."""
-    samples: Sequence[Spent]
-    size: int
-    """The mean of its responses, in bytes."""
-
-    def mean(self, service: str) -> float:
-        """Core seconds."""
-        return statistics.fmean(sample.get(service, 0.0) for sample in self.samples)
-
-
-class Measurement(NamedTuple):
-    """By kind of request."""
-
-    costs: dict[str, Cost]
-    counts: Counter[str]
-    """In the journey, also of the kinds that could not be repeated."""
-    memory_mb: Mapping[str, float]
-    cold: Sequence[str] = ()
-    """The kinds that have worked only in the first round after a start."""
-    on_one_core: Mapping[str, Mapping[str, float]] = {}
-    """The programs that have used only one core for concurrent reads, each with the cores that it has used
-    for costlier kinds."""
-
-    def in_one_process(self, program: str, mix: Counter[str]) -> float:
-        """The seconds for which an average request occupies such a program."""
-        cores = self.on_one_core[program]
-        spent = (n * self.costs[kind].mean(program) / cores.get(kind, 1.0) for kind, n in mix.items())
-        return sum(spent) / mix.total()
-
-
-def measure(examination: MoveExamination) -> Measurement:
+def measure(examination: MoveExamination, deadline: float = math.inf) -> Measurement:
     """It goes on with the instance that has just played the journey.  Only the kinds that do not work there
-    again get their times from a new start."""
-    known, subject, rounds = examination.known, examination.subject, _Rounds(examination)
+    again get their times from a new start.  No request is sent after the ``deadline``."""
+    known, subject, rounds = examination.known, examination.subject, _Rounds(examination, deadline)
     examination.trial.phase("measuring the requests")
-    warm = rounds.costs(examination.trial.perform(rounds.warm))
+    costs = warm = rounds.costs(examination.trial.perform(rounds.warm))
     used = subject.wait(subject.sandbox.used)
     on_one_core = _on_one_core(rounds, warm)
-    costs = warm
-    if rounds.kinds.keys() - warm.keys():
+    if rounds.kinds.keys() - warm.keys() and not rounds.is_late:
         examination.perform(steps.Restart(known.start))
         costs = rounds.costs(examination.trial.perform(rounds.measured)) | warm
+    cold = [kind for kind in costs if kind not in warm]
+    if rounds.is_late and (left := [kind for kind in rounds.kinds if kind not in costs]):
+        rounds.unmeasured.append(f"the processor time of {some(left)} (all elapsed time counts instead)")
+        costs = rounds.costs({kind: [*map(_as_shown, rounds.kinds[kind])] for kind in left}) | costs
     return Measurement(
-        costs,
+        {kind: cost._replace(lock=_lock(rounds, cost)) for kind, cost in costs.items()},
         Counter(route_of(step.name) for step in known.steps if step.seen.answers[0].accepted),
         {service_of(process): usage.memory_mb for process, usage in used.items()},
-        [kind for kind in costs if kind not in warm],
+        cold,
         on_one_core,
+        rounds.falling,
+        rounds.unmeasured,
     )
 
 
-def _bytes(response: Response) -> int:
-    """With the headers, which are all that a redirect has."""
-    return len(response.body) + sum(len(f"{name}: {value}\r\n") for name, value in response.headers.items())
+def _as_shown(step: Shown) -> Timing:
+    seconds = step.seen.answers[0].seconds
+    return Timing({step.service: seconds}, seconds, wire_bytes(step.response))
+
+
+def wire_bytes(response: Response) -> int:
+    """Its size as it was sent, with the headers, which are all that a redirect has."""
+    headers = response.headers
+    body = headers.get("content-length", "") if "content-encoding" in headers and response.body else ""
+    lines = sum(len(f"{name}: {value}\r\n") for name, value in headers.items())
+    return lines + (int(body) if body.isdecimal() else len(response.body))
 
 
 class _Rounds:
     """Plays the journey without tracing it.  Rewinding and reading the stores are not measured."""
 
-    def __init__(self, examination: MoveExamination) -> None:
+    def __init__(self, examination: MoveExamination, deadline: float) -> None:
         self.examination, self.known, self.origin = examination, examination.known, examination.stage.origin
+        self.deadline, self.falling, self.unmeasured = deadline, 0.0, list[str]()
         accepted = (step for step in self.known.steps if step.seen.answers[0].accepted)
-        self.usual = {s: o for s in accepted for o in self.known.samples(s) if is_as_shown(o)}
+        self.usual = {step: runs for step in accepted if (runs := self.runs_of(step))}
         self.kinds = defaultdict[str, list[Shown]](list)
         for step in self.usual:
             self.kinds[route_of(step.name)].append(step)
+        subject = examination.subject
+        self.programs = [name for name in subject.parts if not subject.services[name].what]
+
+    def runs_of(self, step: Shown) -> list[Observation]:
+        """Its traced runs that have worked.  If there was no time for any, the one that was shown."""
+        outcomes = self.known.samples(step)
+        return [outcome.seen for outcome in outcomes if is_as_shown(outcome)] if outcomes else [step.seen]
+
+    @property
+    def is_late(self) -> bool:
+        return time.monotonic() > self.deadline
 
     async def warm(self, x: Experimenter) -> Samples:
         """Those after the warm-up, or else those of the first round."""
-        began = x.now
         early = await self.measured(x)
-        is_slow = x.now > began + _WARMING  # so the run before it was warm-up enough
-        for _ in range(_WARM_ROUNDS):
-            if x.now < began + _WARMING:
-                await self.play(x, self.known.steps, (), {})
-        rounds = [early] if is_slow else []
-        until = began + _MEASURING + (0.0 if is_slow else _WARMING)
-        while len(rounds) < _SAMPLES and x.now < until:
+        reads = [step for step, runs in self.usual.items() if step.is_read and not runs[-1].changes]
+        reading = sum(self.usual[step][-1].answers[0].seconds for step in reads)
+        again = min(_MOST_READS, int(_READING / (reading or _READING)))
+        journey = [one for step in self.known.steps for one in [step] * (1 + again * (step in reads))]
+        allowed = min(_WARMING, _OF_THE_REST * (self.deadline - time.monotonic()))
+        falling = await warm_up(lambda: self.play(x, journey, (), {}), self.spent, time.monotonic, allowed)
+        if falling != 0 and allowed < _WARMING:
+            self.unmeasured.append("the cost after a full warm-up")
+        self.falling = falling or 0.0
+        rounds, until = list[Samples](), x.now + _MEASURING
+        while len(rounds) < _SAMPLES and x.now < until and not self.is_late:
             rounds.append(await self.measured(x))
         return {kind: [spent for one in rounds for spent in one[kind]] or early[kind] for kind in self.kinds}
+
+    async def spent(self) -> float:
+        """The core seconds of the user's programs so far."""
+        used = await awaited(self.examination.subject.sandbox.used())
+        return sum(usage.cpu_s for process, usage in used.items() if service_of(process) in self.programs)
 
     async def measured(self, x: Experimenter) -> Samples:
         """Those of one round."""
@@ -146,57 +150,98 @@ class _Rounds:
     def costs(self, samples: Samples) -> dict[str, Cost]:
         """Those of the kinds that have worked."""
         found = {}
-        for kind in (kind for kind in self.kinds if samples[kind]):
-            outcomes = [self.usual[step] for step in self.kinds[kind]]
-            size = statistics.fmean(_bytes(outcome.response) for outcome in outcomes)
-            longest = max(outcomes, key=lambda outcome: len(outcome.seen.calls))
-            found[kind] = Cost(longest, samples[kind], int(size))
+        for kind in (kind for kind in self.kinds if samples.get(kind)):
+            step = max(self.kinds[kind], key=lambda step: len(self.usual[step][-1].calls))
+            found[kind] = Cost(step, self.usual[step][-1], samples[kind])
         return found
 
     async def play(
-        self,
-        x: Experimenter,
-        journey: Iterable[Shown],
-        measured: Collection[Shown],
-        samples: Mapping[str, list[Spent]],
+        self, x: Experimenter, journey: Iterable[Shown], measured: Collection[Shown], samples: Samples
     ) -> None:
         """Rewind, and send these steps.  A measured write counts only if it has written again."""
         sandbox, changes = self.examination.subject.sandbox, self.examination.visitor.changes
         await self.origin.rewind(x, self.known.start)
         for step in journey:
+            if self.is_late:
+                return
             if step not in measured:
                 await self.send(step)
                 await x.sleep(self.late(step))
                 continue
-            must_write = not step.is_read and self.usual[step].seen.changes
+            must_write = not step.is_read and self.usual[step][-1].changes
             if must_write:
                 await awaited(changes.read())
-            before = await awaited(sandbox.used())
-            is_accepted = await self.send(step)
+            before, began = await awaited(sandbox.used()), x.now
+            response = await self.send(step)
+            elapsed = x.now - began
             await x.sleep(_ENDING + self.late(step))
             spent = defaultdict[str, float](float)
             for process, usage in (await awaited(sandbox.used())).items():
                 spent[service_of(process)] += max(0.0, usage.cpu_s - before.get(process, usage).cpu_s)
             written = await awaited(changes.read()) if must_write else []
-            if is_accepted and (written or not must_write):
-                samples[route_of(step.name)].append(spent)
+            if response is not None and (written or not must_write):
+                samples[route_of(step.name)].append(Timing(spent, elapsed, wire_bytes(response)))
 
-    async def send(self, step: Shown) -> bool:
-        """Returns whether it has succeeded."""
+    async def play_up_to(self, x: Experimenter, step: Shown) -> None:
+        """Bring the system into the state in which a step was shown."""
+        await self.play(x, (earlier for earlier in self.known.steps if earlier.at < step.at), (), {})
+
+    async def exchange(self, step: Shown) -> Response:
+        """Send a step with the present tokens."""
+        sent = with_substitutes(step.sent, self.origin.substitutes, step.renewed)
+        headers = {"accept-encoding": _ENCODINGS, **sent.headers}
+        return await self.origin.exchange(step, replace(sent, headers=headers))
+
+    async def send(self, step: Shown) -> Response | None:
+        """Returns its answer if it has succeeded."""
         try:
-            sent = with_substitutes(step.sent, self.origin.substitutes, step.renewed)
-            response = await self.origin.exchange(step, sent)
+            response = await self.exchange(step)
         except Failure:
-            return False
+            return None
         if step.accepts(response) or response.status == step.response.status:
             self.origin.substitutes |= self.examination.stage.substitutes(step.response, response)
-        return step.accepts(response)
+        return response if step.accepts(response) else None
 
     def late(self, step: Shown) -> float:
         """The seconds for which its calls go on after its answer.  A timer's call is not in every run."""
-        runs = (outcome.seen for outcome in self.known.samples(step))
+        runs = [outcome.seen for outcome in self.known.samples(step)] or [step.seen]
         delays = (max([0.0, *(timed.end - seen.answers[0].seconds for timed in seen.calls)]) for seen in runs)
         return min(delays, default=0.0)
+
+
+def _lock(rounds: _Rounds, cost: Cost) -> Lock | None:
+    """The lock that it keeps for long.  Its rows are shared by all users, unless the journey adds to them."""
+    if not (lock := longest_lock(rounds.usual[cost.step])):
+        return None
+    if lock.since_read - lock.seconds >= NOTABLE and _takes_turns(rounds, cost, lock):
+        lock = lock._replace(seconds=lock.since_read)
+    if lock.seconds < NOTABLE:
+        return None
+    changes = (change for runs in rounds.usual.values() for change in runs[-1].changes)
+    own = [one for one in changes if (one.store, one.table.rpartition(".")[2]) == (lock.store, lock.table)]
+    if sum((change.after is not None) - (change.before is not None) for change in own) > 0:
+        return lock
+    examination = rounds.examination
+    rows = examination.subject.wait(lambda: beginning_of(examination.visitor.stores)).rows
+    sizes = {(store, table.rpartition(".")[2]): size for (store, table), size in rows.items()}
+    return lock._replace(rows=sizes.get((lock.store, lock.table), 0))
+
+
+def _takes_turns(rounds: _Rounds, cost: Cost, lock: Lock) -> bool:
+    """Whether the read already locks its row, so that the second of two requests waits for the first."""
+
+    async def both(x: Experimenter) -> bool:
+        await rounds.play_up_to(x, cost.step)
+        if rounds.is_late:
+            rounds.unmeasured.append(f"whether {cost.step.name} locks the row of {lock.table} that it reads")
+            return False
+        began = x.now
+        for task in [x.spawn(rounds.send(cost.step)) for _ in range(2)]:
+            await task
+        alone = statistics.median(timing.elapsed for timing in cost.samples)
+        return x.now - began > alone + lock.since_read / 2
+
+    return bool(rounds.examination.trial.perform(both))
 
 
 class _Burst(NamedTuple):
@@ -210,23 +255,22 @@ class _Burst(NamedTuple):
 def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> dict[str, dict[str, float]]:
     """Send the costliest read concurrently, and see whether one thread does all its program's work.  That
     says nothing of costlier requests: a library that hashes a password does not hold the interpreter."""
-    subject = rounds.examination.subject
-    programs = [name for name in subject.parts if not subject.services[name].what]
-    reads = [cost for cost in costs.values() if cost.outcome.step.is_read and not cost.outcome.seen.changes]
+    programs = rounds.programs
+    reads = [cost for cost in costs.values() if cost.step.is_read and not cost.seen.changes]
     if not (programs and reads):
         return {}
     read = max(reads, key=lambda cost: max(map(cost.mean, programs)))
     busiest = max(programs, key=read.mean)
-    burst = _burst(rounds, read.outcome.step, busiest)
+    burst = _burst(rounds, read.step, busiest)
     if not (burst and burst.is_one_thread):
         return {}
     costlier = [
         kind
         for kind, cost in costs.items()
-        if cost.mean(busiest) > _COSTLIER * read.mean(busiest) and not rounds.late(cost.outcome.step)
+        if cost.mean(busiest) > _COSTLIER * read.mean(busiest) and not rounds.late(cost.step)
     ]
     costlier.sort(key=lambda kind: -costs[kind].mean(busiest))
-    bursts = {kind: _burst(rounds, costs[kind].outcome.step, busiest) for kind in costlier[:_MOST_BURSTS]}
+    bursts = {kind: _burst(rounds, costs[kind].step, busiest) for kind in costlier[:_MOST_BURSTS]}
     return {busiest: {kind: burst.cores for kind, burst in bursts.items() if burst and burst.cores > 1}}
 
 
@@ -235,9 +279,9 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
     trial, subject = rounds.examination.trial, rounds.examination.subject
 
     async def client(x: Experimenter) -> bool:
-        end, request = x.now + _BURST, with_substitutes(step.sent, rounds.origin.substitutes, step.renewed)
+        end = x.now + _BURST
         try:
-            while (await rounds.origin.exchange(step, request)).status == step.response.status:
+            while (await rounds.exchange(step)).status == step.response.status:
                 if x.now > end:
                     return True
         except Failure:
@@ -253,7 +297,10 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
         usage = subject.wait(subject.sandbox.used).get(process)
         return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
 
-    trial.perform(lambda x: rounds.play(x, (s for s in rounds.known.steps if s.at < step.at), (), {}))
+    trial.perform(lambda x: rounds.play_up_to(x, step))
+    if rounds.is_late:
+        rounds.unmeasured.append(f"how many cores {program} can use")
+        return None
     began = time.monotonic()
     before, threads_before = counters()
     if not trial.perform(clients):
@@ -263,51 +310,3 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
         (seconds - threads_before.get(thread, 0.0) for thread, seconds in threads.items()), default=0.0
     )
     return _Burst((after - before) / (time.monotonic() - began), most > _ALONE * (after - before) > 0)
-
-
-def mix_of(logged: Mapping[str, int], kinds: Iterable[str]) -> Counter[str]:
-    """How often a log has each kind.  ``logged``: by method and target."""
-    mix = Counter[str]()
-    closest_first = sorted(kinds, key=lambda kind: ("?" not in kind, kind.count("*")))
-    for line, count in logged.items():
-        if kind := next((kind for kind in closest_first if is_listed(line.partition("&")[0], [kind])), None):
-            mix[kind] += count
-    return mix
-
-
-def observed(name: str, weight: float, cost: Cost, stores: Sequence[str], workers: Sequence[str]) -> Observed:
-    """The request in the terms of a description."""
-    samples = [_sample(cost, spent, stores, workers) for spent in cost.samples]
-    return Observed(_short(name), weight, samples, cost.size, len(cost.outcome.sent.body))
-
-
-def _short(name: str) -> str:
-    """The method and the end of the path, since the routes of an API often differ only there."""
-    method, *words = re.findall(r"[A-Za-z0-9]+", name) or [name]
-    while len(" ".join([method, *words])) > LONGEST_NAME and len(words) > 1:
-        del words[0]
-    return " ".join([method, *words])
-
-
-def _sample(cost: Cost, spent: Spent, stores: Sequence[str], workers: Sequence[str]) -> Sample:
-    """A store's time is spread over its calls, so that each of them costs a round trip.  It is the mean,
-    because the kernel counts that of ended processes only in hundredths of a second."""
-    now, later, calls = list[Step](), list[Step](), cost.outcome.seen.calls
-    involved = [
-        cost.outcome.step.service,
-        *(name for timed in calls for name in (timed.call.caller, timed.call.callee)),
-    ]
-    for service in (name for name in dict.fromkeys(involved) if name in spent):
-        if service not in stores:
-            (later if service in workers else now).append(Step("compute", service, spent[service]))
-            continue
-        own = [timed for timed in calls if timed.call.callee == service]
-        each, reads = cost.mean(service) / max(1, len(own)), len(own)
-        if any(map(is_write, own)):
-            now.append(Step("write", service, each))
-            reads -= 1
-        if reads:
-            now.append(
-                repeated(reads, Step("read", service, each)) if reads > 1 else Step("read", service, each)
-            )
-    return Sample(tuple(now), tuple(later))

@@ -314,6 +314,8 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """Why it may have further obstacles."""
     one_process_per_s: dict[str, float] = {}
     """For each of its programs that was seen to use only one core: the requests that this core handles."""
+    unmeasured: tuple[str, ...] = ()
+    """What the time limit has left out."""
 
     @property
     def exit_code(self) -> int:
@@ -323,6 +325,8 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
             return 130
         if self.best and (self.obstacles or self.undecided):
             return 1 if self.obstacles else 3
+        if self.unmeasured:
+            return 3
         return 0 if self.best else 3 if any(one.undecided for one in self.others) else 1
 
     def _rows(self) -> Iterable[Sized]:

@@ -145,6 +145,8 @@ def _unfinished(choice: Choice) -> list[str]:
     best = choice.best
     unsure = [o for o in choice.others if o.undecided and (not best or (o.cost or 0) < (best.cost or 0))]
     said = [f"Undecided: {several(other.architecture for other in unsure)}."] if unsure else []
+    if choice.unmeasured:
+        said.append(f"The time limit left unmeasured: {'; '.join(choice.unmeasured)}. Raise --time-limit.")
     return [*said, "The search was interrupted."] if choice.interrupted else said
 
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
+from polyarch.diagnosis.checks.architectures.banners import BANNER
 from polyarch.diagnosis.checks.architectures.local_state import SHARED_SQLITE
 from polyarch.diagnosis.findings.gate import accepting
 from polyarch.diagnosis.findings.record import Diagnosis
@@ -28,17 +29,20 @@ class Effort(NamedTuple):
     """The seconds for which it occupies each program that reads on only one core."""
 
 
-def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], effort: Effort) -> Choice:
-    """The choice, with the verdict in its answer."""
+def with_obstacles(
+    choice: Choice, found: Diagnosis, remarks: Sequence[str], effort: Effort, unmeasured: Sequence[str] = ()
+) -> Choice:
+    """The choice, with the verdict in its answer.  ``unmeasured``: what the time limit has left out."""
     errors = [finding for finding in found.findings or () if finding.severity == "error"]
     obstacles = [row.because for row in found.moves if row.works == "no"]
     details = [f"{f.title} ({f.request or f.part}). {f.advice} See: {f.repeat}" for f in errors]
     for path in dict.fromkeys(path for row in found.moves for path in row.shared):
         details.append(f"All servers must share the volume {path}, which the price leaves out.")
+    details += (f"{f.title} ({f.request}). {f.advice}" for f in found.findings or () if f.cause == BANNER)
     if any(finding.cause == SHARED_SQLITE for finding in errors):
         details.append("The price lacks a database server. Move the data to one, and choose again.")
     unjudged = [f"{name}: {reason}" for name, reason in found.unjudged.items()]
-    if unjudged and not obstacles:
+    if unjudged and not obstacles and not unmeasured:
         details.append(f"To accept what was not judged, add to polyarch.yaml: {accepting(found.unjudged)}")
     untried = (f"{row.name}: {row.because}" for row in found.moves if row.works == "untried")
     choice = replace(
@@ -47,22 +51,21 @@ def with_obstacles(choice: Choice, found: Diagnosis, remarks: Sequence[str], eff
         conditions={row.name: redacted(row.because) for row in found.moves if row.works == "if"},
         obstacles=tuple(map(redacted, obstacles)),
         undecided=tuple(dict.fromkeys(map(redacted, (*found.undecided, *untried, *unjudged)))),
+        unmeasured=tuple(dict.fromkeys(map(redacted, (*unmeasured, *choice.unmeasured)))),
         one_process_per_s={name: round(1 / s, 1) for name, s in effort.on_one_core.items() if s},
     )
     said = (*details, *_processes(choice), *remarks, *choice.remarks)
     choice = replace(choice, remarks=tuple(map(redacted, said)))
     winner, price, *rest = application_answer(choice)
+    if not choice.best:
+        return replace(choice, answer=(winner, price, *rest))
     return replace(choice, answer=(winner, f"{price} {_verdict(choice, effort.total)}".strip(), *rest))
 
 
 def _processes(choice: Choice) -> Iterator[str]:
     for name, per_s in choice.one_process_per_s.items():
         if choice.best and choice.rate_per_s > _QUEUEING * per_s:
-            unchecked = "" if "replicas" in choice.checked else " They must keep no state in memory."
-            yield (
-                f"Run a process of {name} for each core: a single one handles about "
-                f"{_rough(per_s)}.{unchecked}"
-            )
+            yield f"One process of {name} handles about {_rough(per_s)}, and the plan has one on each server."
 
 
 def _rough(per_s: float) -> str:

@@ -20,7 +20,9 @@ from polyarch.experiment.results.targets import Target
 
 Remedies = list[list[Layout]]
 """For each role that could help, the next larger layouts."""
-_CAUSES = ("cores", "disk", "iops", "network", "memory", "loop", "lock", "pool", "workers", "connections")
+_CAUSES = (
+    "cores", "disk", "iops", "network", "memory", "loop", "process", "lock", "pool", "workers", "connections",
+)  # fmt: skip
 """An overload of one of these can cause those of the later ones."""
 _FEW_CONNECTIONS = 0.05
 """A smaller share of the limit is left out, since ``busy`` cannot be set that low."""

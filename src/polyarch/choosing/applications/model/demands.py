@@ -39,9 +39,9 @@ class Resource(NamedTuple):
 
     tier: Tier
     kind: str = "cores"
-    """Or ``loop``, ``lock``, ``pool``, ``workers``, ``seek`` or one of ``CAPACITIES``."""
+    """Or ``loop``, ``process``, ``lock``, ``pool``, ``workers``, ``seek`` or one of ``CAPACITIES``."""
     name: str = ""
-    """The data of a lock or a seek, or the module that has its own workers or pool."""
+    """The data of a lock or a seek, or the module that has its own process, workers or pool."""
 
 
 @dataclasses.dataclass
@@ -150,7 +150,7 @@ class Queries(NamedTuple):
     """``current``, ``stale``, or ``replay`` for the writes that further copies apply."""
     site: str
     data: str
-    """Empty for the outbox."""
+    """Empty for inserts, which need no old page and no popular key."""
     cached_reads: float
 
 
@@ -273,7 +273,7 @@ class Demands:
     def places(self) -> dict[Tier, list[Resource]]:
         """Each role's resources other than cores, with those first that are used while others are held."""
         found: dict[Tier, list[Resource]] = defaultdict(list)
-        for kind in "loop", "lock", "pool", "workers":
+        for kind in "loop", "process", "lock", "pool", "workers":
             for resource in self.work:
                 if resource.kind == kind and resource.tier.is_rented:
                     found[resource.tier].append(resource)
@@ -298,9 +298,16 @@ class Demands:
         span.uses[cores], span.spread[cores] = seconds, variance
         if not tier.is_sharded:
             self.work[cores].add(rate, seconds, variance)
-        if self._application.is_event_loop(module):
-            self.work[Resource(tier, "loop")].add(rate, seconds, variance)
+        if turn := self._turn(tier, module):
+            most = self._application.most_cores(module) or 1.0
+            self.work[turn].add(rate, seconds / most, variance / most**2)
         return span
+
+    def _turn(self, tier: Tier, module: str) -> Resource | None:
+        """What the computations of a module wait for, unless they share the cores."""
+        if self._application.most_cores(module):
+            return Resource(tier, "process", module)
+        return Resource(tier, "loop") if self._application.is_event_loop(module) else None
 
     def _overhead(self, rate: float, tier: Tier, module: str, seconds: float) -> Span:
         span = self._compute(rate, tier, module, seconds)
@@ -442,12 +449,9 @@ class Demands:
                 path.chances.append(1.0)
             else:
                 part.extend(self._query(path, step, host, module))
-            if (
-                step.action not in ("wait", "parallel", "repeat", "transaction")
-                and not has_core
-                and self._application.is_event_loop(module)
-            ):
-                part.uses[Resource(host, "loop")] += 1
+            needs_core = step.action not in ("wait", "parallel", "repeat", "transaction") and not has_core
+            if needs_core and (turn := self._turn(host, module)):
+                part.uses[turn] += 1
             has_core = step.action == "compute"
         whole.extend(self._hold(rate, own, part))
         return whole
@@ -473,7 +477,7 @@ class Demands:
         if step.locked:
             span.pause(trip + self._commit)
         for name in reversed(step.locked):
-            self._hold(path.rate, Resource(store, "lock", name), span)
+            self._hold(path.rate, Resource(store, "lock", name) if name in step.updated else None, span)
             span.pause(trip)
         return self._hold(path.rate, self._limited("pool", host, module), span)
 
@@ -512,9 +516,8 @@ class Demands:
         for share, age in (1 - empty, stale), (empty, min(stale, COLD)):
             if share:
                 misses += share * (share_of_first_shard(data, 1, reads * age) if reads * age else 1.0)
-                queries = Queries(
-                    "stale" if stale else "current", site if stale else "", step.subject, reads * age
-                )
+                name = "" if step.is_insert else step.subject
+                queries = Queries("stale" if stale else "current", site if stale else "", name, reads * age)
                 self.queries[queries].add(rate * share, step.mean + self._pooling, _variance(step))
                 self.queries[queries].network += rate * share * size
         span = self._overhead(rate, host, module, call)
@@ -540,13 +543,13 @@ class Demands:
         span = self._compute(rate, store, "", step.mean + self._pooling, _variance(step))
         span.overhead = self._pooling
         if step.action == "write":
-            replay = Queries("replay", "", step.subject, 0.0)
+            replay = Queries("replay", "", "" if step.is_insert else step.subject, 0.0)
             self.queries[replay].add(rate, step.mean * application.overheads.replay)
             self.queries[replay].network += rate * query_bytes(application, path.kind, step)
             if not path.in_transaction:
                 span.pause(self._commit)
-                self._hold(rate, Resource(store, "lock", step.subject), span)
-        if application.data[step.subject].size:  # a row is found before it is locked
+                self._hold(rate, None if step.is_insert else Resource(store, "lock", step.subject), span)
+        if application.data[step.subject].size and not step.is_insert:  # a row is found before it is locked
             span.uses[Resource(store, "seek", step.subject)] += 1
         span.pause(2 * self._link * bool(copies))
         if store == DATABASE and host.region:

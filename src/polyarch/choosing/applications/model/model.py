@@ -136,7 +136,10 @@ class Model:
 
     def busy(self, layout: Layout, tier: Tier) -> float:
         """The utilisation of the scarcest resource of a role's busiest machine; above 1 if overloaded."""
-        return self.cores_needed(self.work(layout, tier)) / self.cores(layout, tier)
+        demands = self.demands(layout)
+        processes = (demands.work[r].load for r in demands.places.get(tier, ()) if r.kind == "process")
+        machine = self.cores_needed(self.work(layout, tier)) / self.cores(layout, tier)
+        return max(machine, max(processes, default=0.0) / (layout[tier] or 1))
 
     def cores_needed(self, work: Work) -> float:
         """The size of a machine that this work would fill."""

@@ -100,7 +100,7 @@ def role_queues(
     full = erlang_c(pooled, busy)
     # Those that find all workers taken wait for one, and do not slow the others down.
     overflow = math.pow(busy, max(0, workers - cores) * pooled / cores)
-    looping = demands.work[loop].load / count if (loop := Resource(tier, "loop")) in demands.work else 0.0
+    looping = sum(demands.work[r].load / count for r in places if r.kind in ("loop", "process"))
     sharing = math.sqrt(max(0.0, 1 - looping / work.load)) if work.load else 0.0
     extra = sharing * (1 - overflow) / (pooled * (1 - busy))
     variance = full * extra**2 * (1 + busy * (1 - overflow) - full)
@@ -133,8 +133,12 @@ def role_queues(
             taken = min(1.0, load * collision_chance(data))
             found[resource] = _in_turn(load * keys_of(data).chances[0], 1, 1, residual, taken)
         elif resource.kind == "loop":
-            taken = erlang_c(pooled, min(_FULL, looping / cores)) * (1 - overflow)
-            found[resource] = _in_turn(looping, cores, pooled, residual, taken)
+            taken = erlang_c(pooled, min(_FULL, held.load / count / cores)) * (1 - overflow)
+            found[resource] = _in_turn(held.load / count, cores, pooled, residual, taken)
+        elif resource.kind == "process":
+            rivals = max(1.0, pooled / cores)
+            taken = erlang_c(rivals, min(_FULL, held.load / count))
+            found[resource] = _in_turn(held.load / count, 1, rivals, residual, taken)
         elif limit := limits[resource]:
             known = min(connections, held.load) / max(connections, held.load) * (resource.kind == "workers")
             servers = limit * _pooling(layout, tier, count, known, load / count)

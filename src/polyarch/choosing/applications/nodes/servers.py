@@ -121,6 +121,7 @@ class Server(Host, Http):
         machine, modules = self.application.machine, self.application.modules
         self.may_have_limits = not self.is_function and bool(machine.workers or machine.pool or modules)
         self.loops = Slots(self, self.cores)
+        self.processes = {name: Slots(self, 1) for name, module in modules.items() if module.cores}
         self.health = Health(self, self.application.machine.failover, asks_first=self.is_function)
         self.limit, self.query_limit = self.application.timeout, self.application.query_timeout
         self.primaries = [list(members) for members in self.databases]
@@ -291,9 +292,13 @@ class Server(Host, Http):
             for _ in range(int(step.times + self.random.random())):
                 await self.perform(branches[0], module, 0.0, held)
         else:
-            keys = {name: self.keys[name].draw(self.random)[0] for name in step.locked}
+            keys = {name: self.key(name, is_new=name not in step.updated)[0] for name in step.locked}
             inner = branches[0]._replace(moves=False, locked=keys)
             await self.transact(module, keys, partial(self.perform, inner, module, 0.0, held))
+
+    def key(self, data: str, *, is_new: bool) -> tuple[int, float]:
+        """A key, and its probability.  No other request has that of a new row."""
+        return (self.random.below(2**52), 0.0) if is_new else self.keys[data].draw(self.random)
 
     async def transact(
         self, module: str, keys: Mapping[str, int], steps: Callable[[], Awaitable[None]]
@@ -328,7 +333,7 @@ class Server(Host, Http):
 
     async def query_in_transaction(self, step: Step, locked: Mapping[str, int], seconds: float) -> None:
         """Query the primary over the transaction's connection."""
-        await self.seek(step.subject)
+        await self.seek(step)
         if not self.readers:
             return await self.compute(seconds)
         key = locked[step.subject] if step.subject in locked else self.keys[step.subject].draw(self.random)[0]
@@ -338,14 +343,17 @@ class Server(Host, Http):
         )
 
     async def compute_in(self, module: str, seconds: float) -> None:
-        """Compute as a module does."""
-        if seconds and self.application.is_event_loop(module):
-            await self.loops.acquire()
+        """Compute as a module does.  One that can use N cores takes turns for one Nth of its time."""
+        turns = self.processes.get(module) or (self.loops if self.application.is_event_loop(module) else None)
+        if seconds and turns:
+            alone = seconds / (self.application.most_cores(module) or 1.0)
+            await turns.acquire()
             try:
-                await self.compute(seconds)
+                await self.compute(alone)
             finally:
-                self.loops.release()
-        elif seconds:
+                turns.release()
+            seconds -= alone
+        if seconds:
             await self.compute(seconds)
 
     async def call(self, step: Step, pace: float) -> None:
@@ -374,7 +382,7 @@ class Server(Host, Http):
 
     async def query(self, kind: RequestKind, module: str, step: Step, seconds: float) -> None:
         """Read or write a key, through a cache if that is allowed."""
-        key, chance = self.keys[step.subject].draw(self.random)
+        key, chance = self.key(step.subject, is_new=step.is_insert)
         stale = kind.stale if step.action == "read" else 0.0
         if not stale or kind.name in self.uncached or not (caches := self.health.usable(self.caches)):
             return await self.ask_database(module, step, key, seconds, stale)
@@ -394,7 +402,7 @@ class Server(Host, Http):
         if pool := self.slots("pool", module):
             await pool.acquire()
         try:
-            await self.seek(step.subject)
+            await self.seek(step)
             if not self.readers:
                 await (self.write_key(written, seconds) if written else self.compute(seconds))
             elif stale:
@@ -405,10 +413,10 @@ class Server(Host, Http):
             if pool:
                 pool.release()
 
-    async def seek(self, data: str) -> None:
+    async def seek(self, step: Step) -> None:
         """Wait while the database reads a page of the index, and one of the table, unless it has them."""
-        for _ in range(2 if data in self.disk_reads else 0):
-            if self.random.chance(self.disk_reads[data] / 2):
+        for _ in range(2 if step.subject in self.disk_reads and not step.is_insert else 0):
+            if self.random.chance(self.disk_reads[step.subject] / 2):
                 await self.sleep(self.application.machine.seek)
 
     async def ask_primary(self, shard: int, seconds: float, written: str) -> None:

@@ -266,6 +266,8 @@ async def _response(answer: aiohttp.ClientResponse, until: Until) -> Response:
         body += piece
         if len(body) > _LARGEST:
             raise Broken(f"the answer is larger than {_LARGEST >> 20} MB")
+    if "content-encoding" in headers:  # the size on the wire, which the unpacked body no longer shows
+        headers.setdefault("content-length", str(answer.content.total_raw_bytes if body else 0))
     return Response(answer.status, bytes(body), headers.get("content-type", ""), headers, cookies)
 
 

@@ -1,0 +1,39 @@
+"""Repeats work until its cost has settled.
+
+A compiler such as the JVM's goes on for thousands of requests, and gains little from one to the next.  So
+each stretch of rounds is as long as all before it, and is compared with the last of them."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+_FIRST, _LEAST = 1.0, 4.0
+"""The seconds of the first stretch, and those before which no cost counts as settled."""
+_SETTLED = 0.05
+"""A smaller gain is within the noise."""
+
+
+async def warm_up(
+    play: Callable[[], Awaitable[None]],
+    spent: Callable[[], Awaitable[float]],
+    now: Callable[[], float],
+    seconds: float,
+) -> float | None:
+    """Play rounds for up to so many seconds.  ``spent`` gives the core seconds so far.  Returns the fraction
+    by which the cost still fell: 0 if it has settled, and None if there was too little time to tell."""
+    began, played = now(), 0
+    falling = previous = None
+    while now() < began + seconds:
+        before, rounds = await spent(), 0
+        while rounds < played if played else now() < began + _FIRST:
+            if now() > began + seconds:
+                return falling or None
+            await play()
+            rounds += 1
+        cost = (await spent() - before) / max(1, rounds)
+        if previous is not None:
+            falling = 1 - cost / previous if cost < (1 - _SETTLED) * previous else 0.0
+        if falling == 0 and now() > began + _LEAST:
+            return 0.0
+        previous, played = cost, played + rounds
+    return falling or None

@@ -1,0 +1,110 @@
+"""From the measurements of single requests to the description that ``choose`` answers."""
+
+import asyncio
+import gzip
+from types import SimpleNamespace
+
+import pytest
+from aiohttp import web
+
+import polyarch as pa
+from polyarch.choosing.applications.drafts import draft
+from polyarch.core import Request
+from polyarch.diagnosis.capacity.costs import Cost, Timing, observed
+from polyarch.diagnosis.capacity.locks import longest_lock
+from polyarch.diagnosis.capacity.measuring import wire_bytes
+from polyarch.diagnosis.capacity.warming import warm_up
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.observation import Observation, Timed
+from polyarch.own_systems.workload.sending.connections import Door
+
+STEP = SimpleNamespace(service="web", sent=Request("POST", "/orders"))
+
+
+def calls(*timed):
+    return Observation(
+        calls=tuple(Timed(Call("POST /orders", "web", "db", name), at, at + 0.001) for name, at in timed)
+    )
+
+
+ORDER = calls(("BEGIN", 0), ("UPDATE public.stock", 0.002), ("COMMIT of UPDATE public.stock", 0.401))
+
+
+def answer(tmp_path, cost, expect, **options):
+    text = draft("shop", [observed("POST /orders", 1, cost, ["db"], [])], [], wanted_rate=100, **options)
+    (file := tmp_path / "app.yaml").write_text(text)
+    return pa.choose(file, "one_server", expect=expect, workers=1, duration=12)
+
+
+@pytest.mark.parametrize(("elapsed", "is_met"), [(0.4, False), (0.2, True)])
+def test_a_target_that_the_measurement_misses_is_missed(tmp_path, elapsed, is_met):
+    cost = Cost(STEP, Observation(), [Timing({"web": 0.001}, elapsed, 100)] * 2)
+    assert bool(answer(tmp_path, cost, "p99<300ms").best) == is_met
+
+
+def test_a_shared_row_that_is_locked_for_400_ms_allows_two_and_a_half_orders_a_second(tmp_path):
+    lock = longest_lock([ORDER])
+    cost = Cost(STEP, ORDER, [Timing({"web": 0.001, "db": 0.0003}, 0.403, 100)] * 5, lock)
+    limit = answer(tmp_path, cost, (), keys={lock.data: 1}).others[0].limit
+    assert "db-stock would be locked 4,0" in limit
+
+
+def test_only_an_update_before_a_late_commit_is_a_lock():
+    assert longest_lock([ORDER]).seconds == pytest.approx(0.4)
+    quick = calls(("UPDATE stock", 0), ("COMMIT", 0.002))
+    assert not longest_lock([ORDER, quick])  # the machine was busy
+    assert not longest_lock([calls(("INSERT INTO orders", 0), ("COMMIT", 0.4))])
+    assert not longest_lock([calls(("UPDATE stock", 0), ("BEGIN", 0.1), ("COMMIT", 0.4))])
+    read = longest_lock([calls(("SELECT FROM stock", 0), ("UPDATE stock", 0.4), ("COMMIT", 0.401))])
+    assert (read.seconds, read.since_read) == pytest.approx((0.002, 0.402))
+
+
+@pytest.mark.parametrize("is_chunked", [False, True])
+def test_the_size_of_an_answer_is_that_on_the_wire(is_chunked):
+    packed = gzip.compress(page := b"timetable " * 10_000)
+
+    async def handle(_):
+        response = web.Response(body=packed, headers={"content-encoding": "gzip"})
+        if is_chunked:
+            response.enable_chunked_encoding()
+        return response
+
+    async def ask():
+        await (runner := web.ServerRunner(web.Server(handle))).setup()
+        await web.TCPSite(runner, "127.0.0.1", 0).start()
+        door = Door(runner.addresses[0][1])
+        try:
+            return await door.exchange(Request("GET", "/"), None)
+        finally:
+            await door.close()
+            await runner.cleanup()
+
+    response = asyncio.run(ask())
+    assert response.body == page
+    assert len(packed) < wire_bytes(response) < len(packed) + 300
+
+
+def warmed(cost, seconds):
+    """The fall at the end, and the cost of the next round."""
+    state = SimpleNamespace(rounds=0, spent=0.0)
+
+    async def play():
+        state.rounds, state.spent = state.rounds + 1, state.spent + cost(state.rounds)
+
+    async def spent():
+        return state.spent
+
+    return asyncio.run(warm_up(play, spent, lambda: state.spent, seconds)), cost(state.rounds), state.spent
+
+
+def test_the_warm_up_lasts_until_the_cost_has_settled_or_says_that_it_has_not():
+    def compiling(rounds):
+        return 0.002 + 0.024 / (1 + rounds / 150)
+
+    falling, cost, _ = warmed(compiling, 600)
+    assert (falling, cost) == (0, pytest.approx(0.002, rel=0.1))
+    assert warmed(compiling, 10)[0] > 0.2
+    assert warmed(compiling, 0.5)[0] is None
+    falling, _, seconds = warmed(lambda _: 0.01, 600)
+    assert falling == 0
+    assert seconds < 9
