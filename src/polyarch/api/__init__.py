@@ -4,6 +4,10 @@ The command line is a thin layer over these functions, so names, defaults and ch
 architecture or a job is given by its name, by the path of your own file, as a class or as an instance; their
 parameters are additional keywords (``servers=7``).  Invalid settings raise ``ValueError`` with a one-line
 message.  Each function's module is imported at its first use.
+
+Each function takes every option of its command, with ``_`` for ``-``, and ``as_`` and ``from_`` for the words
+that Python reserves.  ``json``, ``report`` and ``output`` save the record, and ``full=True`` prints it with
+all figures.  With ``serve=True``, ``run`` has no record, and returns the exit code.
 """
 
 from __future__ import annotations
@@ -11,6 +15,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from polyarch.api.command_options import OUTPUTS, with_command_options
 from polyarch.core.suggestions import remembering_options
 from polyarch.experiment.settings.reserved import RESERVED, reserve
 
@@ -147,6 +152,8 @@ def _offered(name: str) -> Any:
     else:
         found = _defined(name)
         found = remembering_options(found) if name == "replay" else found
+    if name in OUTPUTS:
+        found = with_command_options(found)
     return globals().setdefault(name, found)
 
 

@@ -178,7 +178,6 @@ def _updated(group: G, keywords: dict[str, Any]) -> G:
 
 def _logged(check: Callable[..., Any]) -> Callable[..., Any]:
     """``check`` with a line of progress on standard error now and then, for the log of a job in CI."""
-    check = getattr(check, "plain", check)
     began = last = monotonic()
 
     def log(phase: str, done: float, total: float | None) -> None:

@@ -60,7 +60,6 @@ def answer(
     """Call a function of the Python API, print and save its record, and return the exit code."""
     check_file("--json", json)
     check_folder("--report", report)
-    ask = getattr(ask, "plain", ask)  # the command line has already told its options from a user's parameters
     known = inspect.signature(ask).parameters
     for name in parameters:
         if name.replace("-", "_") in known:  # a keyword argument in Python, but not an option

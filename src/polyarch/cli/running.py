@@ -13,11 +13,9 @@ from polyarch.api.sandbox import project_file
 from polyarch.api.traces import traces_in
 from polyarch.cli import options
 from polyarch.cli.output import answer
-from polyarch.cli.serve import serve as serve_
 from polyarch.cli.view import show_address
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.options import profile as read_profile
 from polyarch.runtimes.faults.kinds import OF_PROGRAMS, USUAL_FOR_APPLICATIONS
 
@@ -133,19 +131,12 @@ def run_(
             dataclasses.replace(examination, workers=None),
         )
     if serve:
-        from polyarch.api.own_system import in_a_sandbox
+        from polyarch.api import serving
 
         for name, given in ("record", record), ("view", view), *vars(examination).items():
             if given:
                 raise BadUse(f"--{name.replace('_', '-')} cannot be combined with --serve")
-
-        def served(chosen: dict[str, str]) -> int:
-            conditions = Conditions(**{**vars(load), "on": load.on or "local", **chosen})
-            return serve_(
-                resolve.question(architecture, job, conditions, parameters), port, load.duration, json
-            )
-
-        return in_a_sandbox(architecture, {**vars(load), **parameters}, served)
+        return serving.serve(architecture, job, vars(load), parameters, port, json)
     if port:
         raise BadUse("--port requires --serve")
     if "," in (load.isolation or ""):  # with itself

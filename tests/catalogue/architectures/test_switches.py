@@ -15,10 +15,10 @@ import psutil
 import pytest
 from rude_upstream import RudeUpstream
 
+from polyarch.api.serving import front_of
 from polyarch.catalogue.architectures.clusters.application_switch import ApplicationSwitch, weights_of
 from polyarch.catalogue.architectures.clusters.transport_switch import TransportLayerSwitch
 from polyarch.catalogue.blocks.traffic.switch import Switch
-from polyarch.cli.serve import front_of
 from polyarch.core import Architecture, BadArguments, Broken, Failure, System, gather
 from polyarch.core.control import Experimenter
 from polyarch.experiment.trial.trial import Question, run

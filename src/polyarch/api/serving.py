@@ -4,19 +4,44 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from polyarch.api.background import performed
+from polyarch.api.own_system import in_a_sandbox
+from polyarch.api.sandbox import project_file
 from polyarch.core import Component, Dns, Framed, Http, System
 from polyarch.core.node import config_of
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.runtimes.hints import say
 
 
-def serve(question: Question, port: int, duration: float | None, json: str | None) -> int:
-    """Keep it running for ``duration`` seconds, or until Ctrl-C."""
+def serve(
+    architecture: Any,
+    job: Any,
+    load: Mapping[str, Any],
+    parameters: dict[str, Any],
+    port: int,
+    json: str | None,
+) -> int:
+    """Keep a system running for the load's ``duration``, or until Ctrl-C.  Returns the exit code."""
+    architecture = project_file(architecture) or architecture
+
+    def work(chosen: dict[str, str]) -> int:
+        with resolve.one_line():
+            conditions = Conditions(**{**load, "on": load.get("on") or "local", **chosen})
+            question = resolve.question(architecture, job, conditions, parameters)
+        return performed(lambda _: _serve(question, port, conditions.duration, json), question.runtime, None)
+
+    return in_a_sandbox(architecture, {**load, **parameters}, work)
+
+
+def _serve(question: Question, port: int, duration: float | None, json: str | None) -> int:
     if question.runtime not in ("local", "docker"):
         raise BadUse("--serve needs real sockets: use --on local")
     for name, given in (
