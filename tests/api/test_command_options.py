@@ -18,8 +18,7 @@ from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 
 FUNCTIONS = {name.rstrip("_"): name for name in api._HOMES if name.islower()}
-PARAMETERS = *OwnSystem.parameters.values(), *Requests.parameters.values()
-OF_OWN_SYSTEMS = {name for one in PARAMETERS for name in (one.name, one.formerly)}
+OF_OWN_SYSTEMS = {*OwnSystem.parameters, *Requests.parameters, "audit"}  # it becomes the parameter final
 PASSED_ON = {
     "run": {*OF_OWN_SYSTEMS, "serve", "port"},
     "replay": OF_OWN_SYSTEMS,
