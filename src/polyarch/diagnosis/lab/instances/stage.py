@@ -10,7 +10,7 @@ from polyarch.diagnosis.lab.instances import steps
 from polyarch.diagnosis.lab.instances.instances import Instances
 from polyarch.diagnosis.lab.journeys.rewinding import Rewound
 from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.journeys.visible import embedded_words, page_of
+from polyarch.diagnosis.lab.journeys.visible import embedded_words, page_of, shared
 from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import Call
@@ -56,6 +56,7 @@ class MoveStage:
         exchange = x.spawn(self._exchange(x, step, sent))
         is_kept_back = bool(order.held) and await self.hold(x, order, exchange)
         response, answer = await exchange
+        response = replace(response, body=shared(response.body))
         if order.frozen:
             await awaited(self.instances.freeze(order.frozen))
         seen = Observation(answers=(answer,), marks=(step.mark,) if step.mark else (), rewound=True)

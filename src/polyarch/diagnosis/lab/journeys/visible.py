@@ -49,6 +49,12 @@ def embedded_words(response: Response) -> tuple[str, ...]:
 
 
 @functools.lru_cache(_REMEMBERED)
+def shared(body: bytes) -> bytes:
+    """An equal body that was received lately, or else this one, so that it is in memory only once."""
+    return body
+
+
+@functools.lru_cache(_REMEMBERED)
 def _content(body: bytes, is_html: bool) -> _Content:
     if b"\0" in body:
         return _Content((digest(body),))
