@@ -59,7 +59,7 @@ def main() -> None:
         report = pa.choose(Path("examples/tickets.yaml")).report(Path(folder, "choice"))
         page.goto(report.as_uri())
         page.screenshot(
-            path=DOCS / "images/view-choice.png", clip={"x": 0, "y": 0, "width": 1180, "height": 630}
+            path=DOCS / "images/view-choice.png", clip={"x": 0, "y": 0, "width": 1180, "height": 860}
         )
         finding(page, Path(folder))
         browser.close()

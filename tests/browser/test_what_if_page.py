@@ -8,6 +8,8 @@ import sys
 import pytest
 from test_page import serious
 
+import polyarch as pa
+
 pytestmark = pytest.mark.browser
 
 TEXT = (
@@ -32,8 +34,16 @@ def test_the_answer_follows_the_controls_and_the_editor(browser, tmp_path):
             page.fill("#expect", "cost<50")
             page.get_by_text("it misses cost<50").wait_for()
             page.fill("#expect", "")
+            page.select_option("#survive", "any")
+            page.locator("dd", has_text="175 USD").wait_for()
+            with page.expect_download() as download:
+                page.click("#yaml")
+            download.value.save_as(saved := tmp_path / "saved.yaml")
+            assert pa.choose(saved, workers=1).best.cost == 175
             page.select_option("#zones", "3")
+            page.reload()
             page.locator("svg text", has_text="zone 3").wait_for()
+            assert page.input_value("#survive") == "any"
             for button, part in (
                 ("#yaml", "rate: 300  # mine"),
                 ("#svg", "zone 3"),

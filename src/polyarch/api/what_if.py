@@ -30,7 +30,7 @@ from polyarch.core.limits import APPLICATION
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.settings.options import Conditions
-from polyarch.experiment.settings.resolve import Chosen
+from polyarch.experiment.settings.resolve import Chosen, word
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.report.choice.advice import application_answer
 from polyarch.report.choice.live_page import Edit, Reply, WhatIfServer, view_of
@@ -44,14 +44,13 @@ class Options(Record, frozen=True):
     architectures: list[str]
     conditions: dict[str, Any]
     parameters: dict[str, Any]
-    survive: bool
     most_cores: int | None
 
     def needs(self, application: Application) -> Needs:
         """The question for an edited application."""
         return needs_of(
             Chosen(job_for(application)), self.architectures, Conditions(**self.conditions), self.parameters,
-            expect=(), survive=self.survive, most_cores=self.most_cores,
+            expect=(), survive=None, most_cores=self.most_cores,
         )  # fmt: skip
 
 
@@ -153,13 +152,18 @@ def explore(
     if not job.file or not all(isinstance(name, str) for name in names):
         raise BadUse("view requires the path of a description, and architectures by name")
     conditions = vars(needs.conditions) | {"rate": None}
-    session = WhatIf(Options(list(names), conditions, dict(parameters), needs.survive, most_cores))
-    written, wanted = controls_of(job.kind.application), controls_of(needs.model.application)
+    session = WhatIf(Options(list(names), conditions, dict(parameters), most_cores))
+    written = controls_of(job.kind.application)
+    wanted = controls_of(replace(needs.model.application, survive=needs.survive))
     overrides = {key: value for key, value in wanted.items() if value != written[key]}
     first = session.estimate(Edit(APPLICATION.text(job.file).replace("\r\n", "\n"), overrides))
     if session.latest is None:
         raise BadUse(first.mistake)
-    fixed = [*names, *(f"--{name.replace('_', '-')} {value}" for name, value in parameters.items())]
+    given = {name: conditions[name] for name in ("seed", "duration", "latency", "disk_sync", "profile")}
+    options = {name: value for name, value in (given | {"most_cores": most_cores}).items() if value}
+    fixed = list(names)
+    for name, value in {**options, **parameters}.items():
+        fixed += [f"--{name.replace('_', '-')}", word(value)]
     actions = {"estimate": session.estimate, "confirm": session.confirm}
     with (
         contextlib.closing(session),

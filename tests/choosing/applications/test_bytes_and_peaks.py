@@ -85,7 +85,9 @@ def test_empty_edge_servers_pass_on_every_request(described):
     )  # fmt: skip
     choice = pa.choose(path, "one_server", duration=0.2, workers=1)
     assert choice.best.empty_edge.busy == pytest.approx(50 / 2, rel=0.002)
-    assert "empty edge servers" in choice.answer[2]
+    assert (
+        "an empty CDN, as on the first day or after a purge, overloads the server (cores" in choice.answer[2]
+    )
     assert choice.outlook.highest_rate_per_s is None
     assert 50 / 0.9 < cores(answer(path, "replicated", survive=True, edge=1)[0], "server") <= 64
 
@@ -96,7 +98,7 @@ def test_empty_edge_servers_pass_on_every_request(described):
         ("steps: [later a 16min constant]", "", "100 % of the runs of get would exceed the time limit"),
         ("steps: [4 x a 4min constant]", "", "time limit"),
         ("steps: [a 10min]", "", "22.3 % of the runs"),  # exp(-1.5)
-        ("steps: [a 16min constant]", "functions: {limit: 1h}", "Choose functions"),
+        ("steps: [a 16min constant]", "functions: {limit: 1h, gateway_timeout: 1h}", "Choose functions"),
         ("steps: [a 1ms]", "connections: 10", "cannot keep connections open"),
         ("upload: 7MB, steps: [a 1ms]", "", "payload limit"),
         ("upload: 7MB, steps: [write a 1ms]", "data: {a: {store: objects}}", "Choose functions"),

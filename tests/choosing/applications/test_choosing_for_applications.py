@@ -79,7 +79,7 @@ def test_a_rare_request_gets_a_verdict_from_arithmetic(described):
     choice = pa.choose(path, "one_server", workers=1)
     assert choice.best.targets[0].measured == pytest.approx(4605, rel=0.01)  # ln(100) seconds
     assert "pay.p99<5s comes from arithmetic" in " ".join(choice.answer)
-    assert "only if machines fail independently" in " ".join(choice.answer)
+    assert "counts only lost machines" in " ".join(choice.answer)
     assert pa.choose(path, "one_server", expect="pay.p99<4s", workers=1).exit_code == 1
 
 

@@ -69,7 +69,7 @@ def test_a_query_waits_for_its_disk_reads(described):
         ("tiers", "read a 1ms", "pool: 700", 0, 2),  # 8 GB accept 840
         ("tiers", "read a 1ms", "pool: 800", 1, 2),
         ("tiers", "read a 1ms", "pool: 200, max_connections: 100", 1, 2),
-        ("functions", "wait 10s, read a 1ms", "", 1, 2),  # 1,000 run at once
+        ("functions", "wait 10s constant, read a 1ms", "", 1, 2),  # 1,000 run at once
         ("tiers", "{transaction: [read a 1ms, wait 10s]}", "", 0, 4),  # 1,000 are in use
     ],
 )

@@ -96,7 +96,7 @@ def test_edge_servers_that_lose_only_by_their_price_are_priced(described):
     choice = pa.choose(described("rate: 100", requests), "one_server", workers=1, duration=1)
     fees = choice.outlook.with_edge.cost - choice.best.cost
     assert fees == pytest.approx(263 * 0.75, rel=0.01)  # for 263 million requests a month
-    assert "With edge servers, it costs" in remarks_of(choice)
+    assert "With a CDN, it costs" in remarks_of(choice)
 
 
 @pytest.mark.parametrize(("average", "is_named"), [("", True), ("average: 90", False)])

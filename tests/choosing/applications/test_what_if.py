@@ -1,6 +1,7 @@
 """``choose --view`` without a browser: edits of the text, the drawings, and the server's guard."""
 
 import http.client
+import re
 import threading
 from xml.etree import ElementTree
 
@@ -15,7 +16,7 @@ TEXT = f"application: a\nrate: 100\n{REQUESTS}\n"
 
 
 def session(*architectures, **parameters):
-    return WhatIf(Options(list(architectures), {}, parameters, False, None))
+    return WhatIf(Options(list(architectures), {}, parameters, None))
 
 
 @pytest.mark.parametrize(
@@ -28,7 +29,10 @@ def session(*architectures, **parameters):
     ],
 )
 def test_controls_change_the_text_in_any_form(text):
-    controls, page = {"rate": "50", "zones": "2", "expect": "p90<2s\ncost<1,500"}, session("replicated")
+    controls, page = (
+        {"rate": "50", "zones": "2", "survive": "any", "expect": "p90<2s\ncost<1,500"},
+        session("replicated"),
+    )
     reply = page.estimate(Edit(text, controls))
     assert (reply.controls, page.latest.average_per_s) == (controls, 5)
     assert "# kept" in reply.text
@@ -55,10 +59,27 @@ def test_both_drawings_mark_the_parts():
     )
     view = session("replicated", shards=2, consumers=2, edge=1).estimate(Edit(text)).view
     labels = [node.text for node in ElementTree.fromstring(view.svg).findall(".//{*}text")]
-    for part in "primary shard", "standby", "queue", "edge servers", "object store: files":
+    for part in "primary shard", "standby", "queue", "CDN", "object store: files":
         assert part in labels
         assert part in view.mermaid
     assert labels.count("primary shard") == 2
+
+
+@pytest.mark.parametrize("places", ["zones: 2", "zones: 3", "users: {frankfurt: 1, sydney: 1}"])
+def test_both_drawings_have_the_same_arrows_and_none_brings_requests_to_a_spare(places):
+    text = (
+        f"application: a\nrate: 10\n{places}\nexpect: [get.p99<90ms]\nrequests:\n"
+        "  get: {stale: 1s, steps: [read a 1ms, later write a 1ms]}\n  put: {steps: [write a 1ms]}"
+    )
+    view = session("replicated", copies=2, caches=1, consumers=2).estimate(Edit(text)).view
+    paths = ElementTree.fromstring(view.svg).findall(".//{*}path[@data-link]")
+    drawn = {(*path.get("data-link").split(), not path.get("stroke-dasharray")) for path in paths}
+    written = re.findall(r"([a-z]+)[\d_]* (-->|-\.->) ([a-z]+)", view.mermaid)
+    assert drawn == {(source, target, arrow == "-->") for source, arrow, target in written}
+    assert {link for link in drawn if {"standby", "monitor"} & {*link}} == {
+        ("primary", "standby", False),
+        ("monitor", "primary", False),
+    }
 
 
 def test_the_server_answers_only_its_own_page():

@@ -120,7 +120,6 @@ class Builder:
             config["readers"] = self._shards(Tier("replica", site))
             if not site:
                 config["databases"] = self._shards(DATABASE)
-                config["readers"] = tuple(copies[1:] for copies in self._shards(DATABASE, Tier("replica")))
                 config["primary_share"] = self.model.primary_share(self.layout)
             elif any(flow.site == site and flow.kind.needs_primary for flow in self.demands.flows):
                 config["databases"] = self._shards(DATABASE)

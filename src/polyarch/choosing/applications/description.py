@@ -16,6 +16,8 @@ YEAR = 365.25 * 86_400
 SIZES = (2, 4, 8, 16, 32, 64)
 """The cores of the machines on offer, unless a description names its own."""
 GBIT = 1e9 / 8
+LONG = 60.0
+"""Work that takes so many seconds outlasts the usual timeouts of proxies, and belongs behind a queue."""
 PER_CORE = ("price", "memory", "network", "iops")
 """The fields of a machine that grow with its cores."""
 _CONNECTION_MEMORY, _MOST_CONNECTIONS = 9_531_392, 5000
@@ -82,6 +84,11 @@ def leaves(steps: Iterable[Step]) -> Iterator[Step]:
             yield step
         for branch in step.branches:
             yield from leaves(branch)
+
+
+def usual_time(steps: Iterable[Step]) -> float:
+    """The seconds that the steps take on idle machines if each takes its mean time."""
+    return sum(step.times * max(map(usual_time, step.branches), default=step.mean) for step in steps)
 
 
 def first_module(steps: Iterable[Step], otherwise: str) -> str:
@@ -316,7 +323,9 @@ class Provider(Record, frozen=True):
     fee: float | None = None
     """The price of a request as time of a core, in place of ``Prices.invocations`` and ``gateway``."""
     limit: float = 900.0
-    """The longest run.  This default and the next are quotas of AWS Lambda."""
+    """The longest run.  This default and that of ``payload`` are quotas of AWS Lambda."""
+    gateway_timeout: float = 30.0
+    """The longest time until an answer; the quota of API Gateway's HTTP APIs, whose price is the default."""
     payload: float = 6e6
     """The largest request or response."""
     memory: float = 1769e6

@@ -23,15 +23,18 @@ def controls_of(application: Application) -> dict[str, str]:
     return {
         "rate": rate_text(application.rate),
         "zones": str(application.zones),
+        "survive": "any" if application.survive else "none",
         "expect": "\n".join(application.expect),
     }
 
 
 def edited(text: str, application: Application, key: str, value: str) -> str:
-    """The text of an application with another ``rate``, ``zones`` or ``expect``, which has one target a line.
-    The average follows the rate in proportion."""
+    """The text of an application with another ``rate``, ``zones``, ``survive`` or ``expect``, which has one
+    target a line.  The average follows the rate in proportion."""
     if key == "zones":
         return _with_value(text, key, str(ZONES.parse(key, value)))
+    if key == "survive":
+        return _with_value(text, key, "any" if value == "any" else "none")
     if key == "expect":
         targets = [one.strip() for one in re.split(r"\n|, ", value) if one.strip()]
         return _with_value(text, key, _list([target_of(one, application).text for one in targets]))

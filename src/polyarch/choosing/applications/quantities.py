@@ -111,6 +111,7 @@ FIELDS = {
     "seek": Quantity("a time of up to 100ms with its unit, such as 0.5ms", _SECONDS, 0, 0.1),
     "max_connections": _SLOTS,
     "limit": PERIOD,
+    "gateway_timeout": PERIOD,
     "payload": SIZE._replace(least=1),
     "size": SIZE,
     "disk": SIZE._replace(least=1),

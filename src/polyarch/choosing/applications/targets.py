@@ -1,4 +1,4 @@
-"""The targets of a described application: those of a run, and ``cost``, ``availability`` and ``done``."""
+"""The targets of a described application: those of a run, and ``cost``, ``availability`` and deadlines."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from polyarch.experiment.results.targets import Target, parse_one
 
 COST = "metrics.cost"
 _UNKNOWN = ("saturation", "backlog", "memory", "processes")
-_DEADLINE = re.compile(r"\s*(?:([\w-]+)\.)?(?i:done)\s*([<>=≤≥]+)(.*)")
+DELIVERY = 60.0
+"""The seconds in which a push must reach its last receiver, unless a target says so; an assumption."""
+_DEADLINE = re.compile(r"\s*(?:([\w-]+)\.)?((?i:done|delivered))\s*([<>=≤≥]+)(.*)")
 
 
 def target_of(text: str, application: Application) -> Target:
@@ -30,14 +32,18 @@ def target_of(text: str, application: Application) -> Target:
 
 
 def _deadline(match: re.Match[str], application: Application) -> Target:
-    text, (kind, relation, bound) = match.string, match.groups()
-    deferring = [one.name for one in application.requests if one.later]
-    if kind not in deferring:
-        hint = f"such as {deferring[0]}.done<2h" if deferring else "but there is none"
-        raise ValueError(f"--expect {text!r}: done requires a request with later steps, {hint}")
+    text, (kind, figure, relation, bound) = match.string, match.groups()
+    figure, kinds = figure.lower(), application.requests
+    what, example, suited = "later steps", "2h", [one.name for one in kinds if one.later]
+    if figure == "delivered":
+        what, example, suited = "a push", "10s", [one.name for one in kinds if one.does("push")]
+    if kind not in suited:
+        hint = f"such as {suited[0]}.{figure}<{example}" if suited else "but there is none"
+        raise ValueError(f"--expect {text!r}: {figure} requires a request with {what}, {hint}")
     if relation not in ("<", "<=", "≤"):
         raise ValueError(f"--expect {text!r}: write an upper bound above 0, with <")
-    return Target(text, f"done.{kind}.p99", "<", 1e3 * PERIOD.parse(f"--expect {text!r}: done", bound), "ms")
+    seconds = PERIOD.parse(f"--expect {text!r}: {figure}", bound)
+    return Target(text, f"{figure}.{kind}.p99", "<", 1e3 * seconds, "ms")
 
 
 def is_deadline(target: Target) -> bool:
@@ -45,10 +51,16 @@ def is_deadline(target: Target) -> bool:
     return target.path.startswith("done.")
 
 
-def deadline_of(application: Application, kind: str) -> float | None:
-    """A request's deadline in seconds, if it has one."""
+def is_delivery(target: Target) -> bool:
+    """Whether it bounds the time in which the pushes of one request reach their last receiver."""
+    return target.path.startswith("delivered.")
+
+
+def deadline_of(application: Application, kind: str, figure: str = "done") -> float | None:
+    """A request's deadline in seconds, if it has one.  ``figure``: ``done`` or ``delivered``."""
     matches = filter(None, map(_DEADLINE.fullmatch, application.expect))
-    return min((_deadline(m, application).value / 1e3 for m in matches if m[1] == kind), default=None)
+    deadlines = (_deadline(match, application) for match in matches if match[1] == kind)
+    return min((one.value / 1e3 for one in deadlines if one.path.startswith(figure)), default=None)
 
 
 def is_availability(target: Target) -> bool:

@@ -10,14 +10,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from polyarch.choosing.applications.description import YEAR
+from polyarch.choosing.applications.description import LONG, YEAR, usual_time
 from polyarch.choosing.applications.model.planner import EFFORT
-from polyarch.choosing.applications.model.simplicity import MARGIN
+from polyarch.choosing.applications.model.simplicity import MARGIN, margin_of
 from polyarch.choosing.applications.spelling import mistyped_data
 from polyarch.choosing.applications.targets import is_availability, target_of
 from polyarch.choosing.search import outlook
 from polyarch.choosing.search.search import Found, Needs, Search, survivor, with_kills
-from polyarch.experiment.results.choice import Choice, Outlook
+from polyarch.experiment.results.choice import Choice, Outlook, Sized
 from polyarch.experiment.results.environment import environment
 from polyarch.experiment.workers.pool import spread_out
 
@@ -61,11 +61,16 @@ def estimate(needs: Needs) -> Choice:
         if style == "services" and "replicated" in dict(needs.candidates):
             continue  # it adds calls to the same work, and has by far the most layouts
         searches.append(search := Search(needs, style, fixed, EFFORT // 8))
-        if found := search.cheapest((1 + MARGIN) * least):
+        if found := search.cheapest(least):
             rows.append(found)
             if found.layout.shards == 1:
-                least = min(least, found.sized.cost or 0.0)
+                least = min(least, _ceiling(found.sized))
     return _record(needs, _ranked(rows or [search.result() for search in searches]))
+
+
+def _ceiling(sized: Sized) -> float:
+    """The price up to which a simpler layout beats this one."""
+    return (sized.cost or 0.0) + margin_of(sized.cost_parts)
 
 
 def _ranked(rows: list[Found]) -> list[Found]:
@@ -75,7 +80,7 @@ def _ranked(rows: list[Found]) -> list[Found]:
         return rows
     cheapest = min((one.sized.cheaper or one.sized for one in enough), key=lambda one: one.cost or 0.0)
     preferred = [row for row in enough if row.layout.shards == 1] or enough
-    ceiling = (1 + MARGIN) * (preferred[0].sized.cost or 0.0)
+    ceiling = _ceiling(preferred[0].sized)
     near = [row for row in preferred if (row.sized.cost or 0.0) <= ceiling]
     winner = min(near, key=lambda row: row.layout.style == "services")
     rows.remove(winner)
@@ -120,6 +125,8 @@ def _record(needs: Needs, rows: list[Found]) -> Choice:
         uploaded_per_month=monthly * sum(k.share * k.upload for k in kinds if k.does("write", "put")),
         object_write_fees=monthly * puts / 1e6 * application.prices.object_writes,
         remarks=tuple(mistyped_data(application)),
+        slow_answers={kind.name: seconds for kind in kinds if (seconds := usual_time(kind.steps)) >= LONG},
+        long_jobs={kind.name: seconds for kind in kinds if (seconds := usual_time(kind.later)) >= LONG},
         has_transactions=any(kind.does("transaction") for kind in kinds),
     )
 

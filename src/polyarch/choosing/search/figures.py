@@ -8,10 +8,19 @@ from collections import defaultdict
 
 from polyarch.choosing.applications.layout import DATABASE, Layout, Tier
 from polyarch.choosing.applications.model.assessment import Assessment
+from polyarch.choosing.applications.model.broadcasts import bursts_of
 from polyarch.choosing.applications.model.buffers import working_set
 from polyarch.choosing.applications.model.demands import CAPACITIES
+from polyarch.choosing.applications.model.functions import cold_share
 from polyarch.choosing.applications.model.queues import places_needed, queues_of
-from polyarch.experiment.results.choice import AbsorbedPeak, DatabaseLoad, EmptyEdge, RoleSize, Sized
+from polyarch.experiment.results.choice import (
+    AbsorbedPeak,
+    Broadcast,
+    DatabaseLoad,
+    EmptyEdge,
+    RoleSize,
+    Sized,
+)
 
 _ORDER = ("switch", "server", "cache", "queue", "consumer", "database", "replica", "monitor")
 
@@ -63,6 +72,10 @@ def sized_of(assessment: Assessment) -> Sized:
             tier.name: max(1, round(jobs / layout[tier]))
             for tier, jobs in model.demands(layout).unsaved.items()
         },
+        broadcasts={} if assessment.overloads else broadcasts(assessment),
+        cold_share=round(cold_share(model, layout, ""), 4)
+        if layout.style == "functions" and application.peak
+        else None,
         invokes_later=layout.style == "functions" and any(kind.later for kind in application.requests),
         crossing=tuple(
             dict.fromkeys(f.kind.name for f in model.demands(layout).flows if f.site and f.kind.needs_primary)
@@ -70,6 +83,25 @@ def sized_of(assessment: Assessment) -> Sized:
         data_copies=layout.data_copies if has_data else None,
         loses_writes=layout[DATABASE] < 2 and any(kind.does("write") for kind in application.requests),
     )
+
+
+def broadcasts(assessment: Assessment) -> dict[str, Broadcast]:
+    """For each request that pushes.  Its burst gets what other work leaves, in the worst state."""
+    model, found = assessment.model, {}
+    application = model.application
+    for burst in bursts_of(application):
+        seconds = 0.0
+        for layout in assessment.states.values():
+            for tier, connections in model.demands(layout).open.items():
+                share = connections / application.connections.open / (layout[tier] or 1)
+                work, cores = model.work(layout, tier), model.cores(layout, tier)
+                for amount, free in (
+                    (share * burst.size, application.machine.network_of(cores) - work.network),
+                    (share * burst.receivers * application.overheads.push, cores - work.load),
+                ):
+                    seconds = max(seconds, amount / (free + burst.reserved * amount))
+        found[burst.kind.name] = Broadcast(size=burst.size, seconds=float(f"{seconds:.3g}"))
+    return found
 
 
 def _database(assessment: Assessment) -> DatabaseLoad:
@@ -101,11 +133,14 @@ def _if_smaller(assessment: Assessment) -> dict[str, float]:
 def _empty_edge(assessment: Assessment) -> EmptyEdge | None:
     layout, usual = assessment.layout, assessment.queues[""]
     busier = [
-        (queue.busy, resource.tier.name)
+        (queue.busy, resource.tier.name, f"{resource.name} {resource.kind}".strip())
         for resource, queue in queues_of(assessment.model, dataclasses.replace(layout, purged=True)).items()
         if layout[resource.tier] and (resource not in usual or queue.busy > usual[resource].busy)
     ]
-    return EmptyEdge(role=max(busier)[1], busy=round(max(busier)[0], 3)) if busier else None
+    if not busier:
+        return None
+    busy, role, resource = max(busier)
+    return EmptyEdge(role=role, busy=round(busy, 3), resource=resource)
 
 
 def _roles(assessment: Assessment) -> dict[str, RoleSize]:

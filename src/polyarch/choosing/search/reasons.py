@@ -5,6 +5,7 @@ from __future__ import annotations
 from polyarch.choosing.applications.layout import Layout, Tier
 from polyarch.choosing.applications.model.assessment import Assessment
 from polyarch.choosing.applications.model.availability import Availability
+from polyarch.choosing.applications.model.functions import cold_share
 from polyarch.choosing.applications.model.latency import unloaded
 from polyarch.choosing.applications.model.model import Model
 from polyarch.choosing.applications.model.sizes import MOST_SHARDS
@@ -131,7 +132,10 @@ def _slow(assessment: Assessment, target: Target, measured: float) -> str:
         region = far.site or layout.regions[0]
         return f", because {far.users} is {1e3 * far.distance:.0f} ms from {region}{primary}"
     if layout.style == "functions" and measured > start:
-        return f"; a cold start takes {start:,.0f} ms"
+        cold = 100 * cold_share(model, layout, "")
+        return f"; a cold start takes {start:,.0f} ms" + f", and {cold:.3g} % of the requests meet one" * (
+            cold > 0.01
+        )
     return f", because requests wait for {_awaited(assessment, target)}"
 
 

@@ -17,11 +17,11 @@ from polyarch.choosing.applications.model.assessment import Assessment
 from polyarch.choosing.applications.model.availability import Availability
 from polyarch.choosing.applications.model.model import Model
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
-from polyarch.choosing.applications.model.simplicity import MARGIN, budget_of, simplest
+from polyarch.choosing.applications.model.simplicity import budget_of, margin_of, simplest
 from polyarch.choosing.applications.model.survival import EMPTY_CACHE, EMPTY_EDGE
-from polyarch.choosing.applications.targets import COST, target_of
+from polyarch.choosing.applications.targets import COST, is_delivery, kind_of, target_of
 from polyarch.choosing.search import reasons
-from polyarch.choosing.search.figures import sized_of
+from polyarch.choosing.search.figures import broadcasts, sized_of
 from polyarch.choosing.search.loads import Loaded, can_load, is_conclusive, steps_per_request, under_load
 from polyarch.choosing.search.losses import Losses
 from polyarch.experiment.results.choice import Sized
@@ -186,11 +186,15 @@ class Search:
             yield state, tuple(self._judged(t, ms, loaded) for t, ms in zip(targets, expected[state]))
 
     def _judged(self, target: Target, expected: float, loaded: Loaded | None) -> Judged:
-        """By the simulation, unless it had too few requests, or passed what arithmetic clearly fails."""
+        """By the simulation, unless it had too few requests, or passed what arithmetic clearly fails.  Its
+        functions are warm, so it cannot acquit them of a peak's cold starts."""
+        has_cold_starts = self.planner.sizes.style == "functions" and self.model.application.peak
         if loaded:
             (judged,) = judge([target], loaded.run)
             lacking = judged.met is None and self.needs.conditions.duration is None
-            if not lacking and not (judged.met and expected > 1.1 * target.value):
+            if not lacking and not (
+                judged.met and expected > (1.0 if has_cold_starts else 1.1) * target.value
+            ):
                 return judged
         return Judged(target.text, expected < target.value, float(f"{expected:.4g}"), "ms", _COMPUTED)
 
@@ -257,6 +261,9 @@ class Search:
 
     def _deadline(self, assessment: Assessment, target: Target) -> Judged | None:
         """The verdict in the worst state, if the target is a deadline."""
+        if is_delivery(target):
+            seconds = broadcasts(assessment)[kind_of(target)].seconds
+            return Judged(target.text, 1e3 * seconds < target.value, seconds, "s", _COMPUTED)
         if target not in self.planner.deadlines:
             return None
         estimates = [assessment.estimate(target, state) for state in assessment.states if state != EMPTY_EDGE]
@@ -295,5 +302,5 @@ def survivor(needs: Needs) -> Sized | None:
     for style in dict.fromkeys(["replicated", *given]):
         found = Search(needs, style, {}).cheapest(least)
         if found and not found.sized.limit and (found.sized.cost or 0.0) < least:
-            least, best = (found.sized.cost or 0.0) / (1 + MARGIN), found
+            least, best = (found.sized.cost or 0.0) - margin_of(found.sized.cost_parts), found
     return with_kills(needs, best).sized if best else None

@@ -22,7 +22,7 @@ def role_in_words(role: str) -> str:
     if "-service" in role:
         return role
     kind, _, region = role.partition("-")
-    noun = "load balancer" if kind == "switch" else kind
+    noun = {"switch": "load balancer", "monitor": "failover monitor"}.get(kind, kind)
     return f"{noun} in {region.replace('-', ' ').title()}" if region else noun
 
 
@@ -65,6 +65,17 @@ class EmptyEdge(Record, frozen=True, kw_only=True):
 
     role: str
     busy: float
+    resource: str = ""
+    """What is so busy, as ``Sized.utilisation`` names it."""
+
+
+class Broadcast(Record, frozen=True, kw_only=True):
+    """All that one request pushes to open connections."""
+
+    size: float
+    """In bytes."""
+    seconds: float
+    """Until the last receiver has it."""
 
 
 class DatabaseLoad(Record, frozen=True, kw_only=True):
@@ -189,6 +200,10 @@ class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Whether it relies on the provider of functions to keep later steps."""
     conclusive: bool = False
     """Whether its simulated load was long enough for the queues to settle, and to judge each latency."""
+    broadcasts: dict[str, Broadcast] = {}
+    """By kind of request."""
+    cold_share: float | None = None
+    """For functions and a peak of stated length: the fraction of its requests that meet a cold start."""
 
 
 class Alternative(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -287,7 +302,7 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """The text of its file."""
     currency: str = ""
     margin: float = 0.0
-    """The fraction by which a simpler layout may cost more, and still win."""
+    """The fraction by which the machines and functions of a simpler layout may cost more, and still win."""
     proposed_objects: tuple[str, ...] = ()
     """The data that was moved to an object store, although the description does not ask for that."""
     largest_payload: float = 0.0
@@ -314,6 +329,10 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """Why it may have further obstacles."""
     one_process_per_s: dict[str, float] = {}
     """For each of its programs that was seen to use only one core: the requests that this core handles."""
+    slow_answers: dict[str, float] = {}
+    """The requests that take a minute or more until their answer, with their seconds."""
+    long_jobs: dict[str, float] = {}
+    """The requests whose later steps take as long."""
     unmeasured: tuple[str, ...] = ()
     """What the time limit has left out."""
 

@@ -7,29 +7,27 @@ from collections.abc import Iterator
 from polyarch.choosing.applications.payloads import FIRST_BYTE
 from polyarch.core.quantities import in_bits, in_bytes
 from polyarch.experiment.results.choice import (
-    ONE_REGION,
-    ONE_ZONE,
     Alternative,
     Choice,
     Outlook,
-    RoleSize,
     Sized,
     role_in_words,
 )
+from polyarch.experiment.results.targets import Judged
+from polyarch.report.choice.conditions import conditions, exceeds_site
 from polyarch.report.choice.database_advice import database_advice
-from polyarch.report.choice.demands import demand_sentences
-from polyarch.report.figures import counted, number, percent, several
+from polyarch.report.choice.rollout import order_sentence
+from polyarch.report.choice.words import duration, machines, money, named, price, rate, used
+from polyarch.report.figures import counted, percent, several
 
 _YEAR = 365.25 * 86_400
 _PARTS = {
     "objects": "the object store",
-    "edge_requests": "requests to edge servers",
+    "edge_requests": "requests to the CDN",
     "gateway": "the functions' gateway",
 }
 _LARGE_PAYLOAD = 1e6
 """From this size on, a transfer takes longer than most requests: 80 ms at 100 Mbit/s."""
-_MANY_INSTANCES = 50
-"""From this many on, a spike meets cold starts, and can meet the quota of a new account."""
 _CHEAP_SPARES = 0.1
 """Spares that add at most this much to the price are named right after it."""
 _MUCH_TRAFFIC = 0.25
@@ -69,13 +67,13 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         f"Choose {named(best)}{where}{size}.",
         _cost(choice, best) + _cheap_spares(choice, best),
         f"The largest risk is that {largest}.",
-        f"It handles {load}{', if only lost machines count as downtime' if _exceeds_site(choice) else ''}.",
+        f"It handles {load}{', if only lost machines count as downtime' if exceeds_site(choice) else ''}.",
+        *conditions(choice, best),
         *choice.remarks,
         *_cheaper(choice, best),
-        *demand_sentences(choice, best),
         *(_survivor(choice, best) if alternatives else ()),
         *(f"{_capitalised(risk)}." for risk in risks[:-1]),
-        *_availability(choice, best),
+        *_availability(best),
         *_outbox(best),
         *_kills(best),
         *database_advice(best),
@@ -99,21 +97,20 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
 def essentials(choice: Choice, best: Sized) -> tuple[list[str], list[str]]:
     """The remarks that a short answer must have, and those that it should have, the most important first."""
     required = [
-        *_runner_up(choice, best),
-        *demand_sentences(choice, best),
+        *_unfinished(choice),
+        *conditions(choice, best),
         *choice.remarks,
         *_endless_traffic(choice, best),
-        *_unfinished(choice),
     ]
-    if _exceeds_site(choice):
-        required.append("The availability counts only lost machines, not an outage of the whole site.")
     if not best.conclusive:
         required.append("Its latency rests on formulas; no simulation was long enough to confirm it.")
+    required += _runner_up(choice, best)
     _, *risks = _risks(choice, best)
     has_other_survivor = choice.survivor and choice.survivor.roles != best.roles
     return required, [
         *_write_fees(choice, best),
         *(f"{_capitalised(risk)}." for risk in risks[:-1]),
+        *order_sentence(choice, best),
         *database_advice(best),
         *_pushes(choice, best),
         *_with_edge(choice),
@@ -200,8 +197,8 @@ def _risks(choice: Choice, best: Sized) -> Iterator[str]:
         )
     if (edge := best.empty_edge) and edge.busy >= 1:
         yield (
-            f"empty edge servers, as on the first day or after a purge, overload the "
-            f"{role_in_words(edge.role)} ({percent(edge.busy)} busy at the peak); warm them gradually, "
+            f"an empty CDN, as on the first day or after a purge, overloads the {role_in_words(edge.role)} "
+            f"({edge.resource or 'cores'} {percent(edge.busy)} busy at the peak); warm it gradually, "
             f"or size for it with --survive any"
         )
     if best.stops:
@@ -283,11 +280,7 @@ def _survivor(choice: Choice, best: Sized) -> Iterator[str]:
         yield f"The cheapest that {survives} is {named(survivor)}, for {price(survivor)}; see --survive any."
 
 
-def _exceeds_site(choice: Choice) -> bool:
-    return (choice.availability_target or 0.0) > (ONE_REGION if choice.zones > 1 else ONE_ZONE)
-
-
-def _availability(choice: Choice, best: Sized) -> Iterator[str]:
+def _availability(best: Sized) -> Iterator[str]:
     shares = best.availability_by_operation
     if len(shares) > 1:
         least = min(shares, key=shares.__getitem__)
@@ -296,25 +289,12 @@ def _availability(choice: Choice, best: Sized) -> Iterator[str]:
             yield f"All requests are about equally available, with {lowest} of downtime a year."
         else:
             yield f"The least available request is {least}, with {lowest} of downtime a year."
-    target = choice.availability_target or 0.0
-    if _exceeds_site(choice):
-        site, remedy = ("region", "") if choice.zones > 1 else ("zone", "; zones: 3 plans for that")
-        if target > ONE_REGION:
-            remedy = ". This target needs failover between regions, which is neither planned nor priced here"
-        yield (
-            f"The {100 * target:.10g} % holds only if machines fail independently. An outage of the {site} "
-            f"that lasts {duration((1 - target) * _YEAR)} uses up a whole year's allowance{remedy}."
-        )
-    if choice.zones == 2 and "monitor" in best.roles:
-        yield (
-            "The database's monitor must run outside both zones, or it can be lost together with the primary."
-        )
 
 
 def _cheaper(choice: Choice, best: Sized) -> Iterator[str]:
     if other := best.cheaper:
         which = "has smaller machines" if named(other) == named(best) else f"is {named(other)}"
-        why = f"The simpler one wins, because it costs at most {percent(choice.margin)} more."
+        why = f"The simpler one wins, because its machines cost at most {percent(choice.margin)} more."
         if (shards := other.parameters.get("shards", 1)) > best.parameters.get("shards", 1):
             why = f"Its {shards:,} shards are more work to run, so they win only if your budget demands it."
         yield f"The cheapest layout {which}, for {price(other)}. {why}"
@@ -345,9 +325,9 @@ def _capacities(best: Sized) -> Iterator[str]:
 
 
 def _pushes(choice: Choice, best: Sized) -> Iterator[str]:
-    if choice.pushed_per_s:
+    if choice.pushed_per_s > max((push.size for push in best.broadcasts.values()), default=0.0):
         yield f"Pushed messages take {in_bits(choice.pushed_per_s)} of network at the peak."
-    elif any(role.connections for role in best.roles.values()):
+    elif not choice.pushed_per_s and any(role.connections for role in best.roles.values()):
         yield "No bytes are counted for messages to open connections; add a step such as push 1kB to 200."
 
 
@@ -368,10 +348,10 @@ def _later(best: Sized) -> Iterator[str]:
             )
         yield said
     for one in best.targets:
-        if one.unit == "s" and one.measured is not None:
+        if _is_done(one) and one.measured is not None:
             time = duration(one.measured) if one.measured >= 1 else f"{1e3 * one.measured:.0f} ms"
             yield f"For {one.target}, 99 % of the peak's requests are computed to finish within {time}."
-    if "queue" in best.roles and any(one.unit == "s" for one in best.targets):
+    if "queue" in best.roles and any(map(_is_done, best.targets)):
         yield "The queue has one machine. If it is lost, later steps may miss their deadline."
     if kinds := best.endless_peak:
         which = several(kinds) if len(kinds) <= 4 else f"{len(kinds)} requests"
@@ -379,6 +359,10 @@ def _later(best: Sized) -> Iterator[str]:
             f"The later steps of {which} are sized for an endless peak. A queue can save machines if you "
             f"give peak, average and a long enough deadline, such as {kinds[0]}.done<2h."
         )
+
+
+def _is_done(judged: Judged) -> bool:
+    return judged.unit == "s" and ".delivered" not in judged.target.lower()
 
 
 def _managed(choice: Choice, best: Sized) -> Iterator[str]:
@@ -394,13 +378,8 @@ def _managed(choice: Choice, best: Sized) -> Iterator[str]:
             f"ms or more for each access. If you need queries on that data, give it store: database."
         )
     if (edge := best.empty_edge) and edge.busy < 1:
-        role = role_in_words(edge.role)
-        yield f"With empty edge servers, the {role} is {percent(edge.busy)} busy at the peak."
-    if (best.instances or 0) >= _MANY_INSTANCES:
-        yield (
-            f"About {best.instances:,} functions run at once at the peak. The latency assumes that they are "
-            f"warm, which they are not in a sudden spike. Check your provider's concurrency quota."
-        )
+        resource = f"{role_in_words(edge.role)}'s {edge.resource or 'cores'}"
+        yield f"An empty CDN keeps the {resource} {percent(edge.busy)} busy at the peak."
 
 
 def _write_fees(choice: Choice, best: Sized) -> Iterator[str]:
@@ -419,8 +398,9 @@ def _endless_traffic(choice: Choice, best: Sized) -> Iterator[str]:
 
 
 def _left_out(choice: Choice, best: Sized) -> Iterator[str]:
-    if managed := [part for part in ("an object store", "edge servers") if part in best.features]:
-        yield f"The downtime leaves out outages of {several(managed).replace('an object', 'the object')}."
+    parts = {"an object store": "the object store", "edge servers": "the CDN"}
+    if managed := [words for part, words in parts.items() if part in best.features]:
+        yield f"The downtime leaves out outages of {several(managed)}."
     if choice.largest_payload >= _LARGE_PAYLOAD:
         yield f"Latency leaves out the time to transfer up to {in_bytes(choice.largest_payload)}."
     if choice.uploaded_per_month:
@@ -451,14 +431,14 @@ def _needs(choice: Choice, best: Sized) -> Iterator[str]:
         yield f"{'Each' if best.roles[name].machines > 1 else 'The'} {name} needs {amounts}."
     if choice.edge_hits:
         hits = several(f"{percent(share)} of {kind}" for kind, share in list(choice.edge_hits.items())[:4])
-        verb = "answer" if "edge servers" in best.features else "were not chosen. They would answer"
-        yield f"Edge servers {verb} {hits} requests, which depends on stale and on the data's keys and skew."
+        verb = "answers" if "edge servers" in best.features else "was not chosen. It would answer"
+        yield f"A CDN {verb} {hits} requests, which depends on stale and on the data's keys and skew."
 
 
 def _with_edge(choice: Choice) -> Iterator[str]:
     if choice.outlook and (other := choice.outlook.with_edge):
         yield (
-            f"With edge servers, it costs {price(other)}. If your CDN charges less, set prices.cdn and "
+            f"With a CDN, it costs {price(other)}. If yours charges less, set prices.cdn and "
             f"prices.cdn_requests."
         )
 
@@ -530,57 +510,3 @@ def _instead(other: Alternative, best: Sized) -> str:
     if named(other.best) == named(best):
         return f"{best.architecture} still wins, for {money(other.best.cost, best.currency)}"
     return f"{named(other.best)} wins, for {money(other.best.cost, best.currency)}"
-
-
-def named(one: Sized) -> str:
-    """``replicated with a cache``"""
-    return f"{one.architecture} with {several(one.features)}" if one.features else one.architecture
-
-
-def machines(one: Sized) -> str:
-    """``6 machines with 2 to 8 cores``"""
-    cores = sorted({role.cores for role in one.roles.values()})
-    if not cores:
-        return counted(one.machines, "machine")
-    least = f"{cores[0]} to " if len(cores) > 1 else ""
-    each = " each" if one.machines > 1 else ""
-    return f"{counted(one.machines, 'machine')} with {least}{counted(cores[-1], 'core')}{each}"
-
-
-def scarcest(one: Sized, role: str) -> str:
-    """``workers 80 %``; empty for a role without work."""
-    parts = one.utilisation.get(role, {})
-    part = max(parts, key=parts.__getitem__, default="")
-    return f"{part} {percent(parts[part])}" if part else ""
-
-
-def used(role: RoleSize, resource: str) -> str:
-    """How much of its memory, network or disk a machine uses: ``1.2 Gbit/s``."""
-    return (in_bits if resource == "network" else in_bytes)(role.used[resource])
-
-
-def money(cost: float | None, currency: str = "") -> str:
-    """With cents only below 100."""
-    if currency:
-        return f"{money(cost)} {currency}"
-    if (cost or 0) >= 100:
-        return f"{cost:,.0f}"
-    return f"{cost:.2f}".removesuffix(".00") if (cost or 0) >= 0.01 else number(cost or 0)
-
-
-def price(one: Sized) -> str:
-    """``210 a month (6 machines)``"""
-    monthly = f"{money(one.cost, one.currency)} a month"
-    return f"{monthly} ({counted(one.machines, 'machine')})" if one.machines else monthly
-
-
-def rate(per_second: float) -> str:
-    """Per second, or per day if it is low."""
-    amount, unit = (per_second, "/s") if per_second >= 0.1 else (round(per_second * 86_400), " a day")
-    return f"{number(amount)} request{'s' * (amount != 1)}{unit}"
-
-
-def duration(seconds: float) -> str:
-    """In seconds, minutes or hours."""
-    size, unit = (3600, "h") if seconds >= 5400 else (60, "min") if seconds >= 120 else (1, "s")
-    return f"{seconds / size:,.{int(0 < seconds < 10 * size)}f} {unit}"

@@ -7,9 +7,10 @@ from collections.abc import Iterator, Sequence
 
 from polyarch.experiment.results.choice import Choice, Sized, role_in_words
 from polyarch.report.choice.advice import application_answer as application_answer
-from polyarch.report.choice.advice import duration, money, named, price, rate
 from polyarch.report.choice.cost_charts import cost_by_availability, cost_by_rate, stages
 from polyarch.report.choice.deployment import deployment
+from polyarch.report.choice.rollout import changes_table
+from polyarch.report.choice.words import duration, money, named, price, rate, scarcest
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import counted, number, percent, several
 from polyarch.report.wiring import boxes
@@ -54,7 +55,11 @@ def application_document(choice: Choice) -> Document:
         answer=answer[:lead],
         remarks=[one for one in answer[lead:] if one],
         opening=deployment("", best, choice) if best and best.cost_parts else None,
-        brief=[grid for grid in [*(roles_table(best) if best else ()), *grids] if grid.rows],
+        brief=[
+            grid
+            for grid in [*((*roles_table(best), changes_table(choice, best)) if best else ()), *grids]
+            if grid.rows
+        ],
         pictures=[*filter(None, [cost_by_rate(choice), cost_by_availability(choice)])],
         gallery=[
             deployment(f"{why.capitalize()}: {named(other)}, for {price(other)}", other, choice)
@@ -136,7 +141,7 @@ def _ranking(choice: Choice, labelled: list[tuple[str, Sized]]) -> Grid:
             money(one.cost),
             "" if latency is None else number(latency),
             "" if one.downtime_s_per_year is None else duration(one.downtime_s_per_year),
-            f"{role.replace('-service', '')} {percent(max(one.utilisation[role].values()))}" if role else "",
+            f"{role_in_words(role).replace('-service', '')}:\n{scarcest(one, role)}" if role else "",
         ])  # fmt: skip
     note = _LEFT_OUT
     if any(0 < one.simulated_part < 1 for _, one in labelled):

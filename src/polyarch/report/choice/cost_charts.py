@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from polyarch.experiment.results.choice import Choice, PricePoint
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
-from polyarch.report.choice.advice import money, rate
+from polyarch.report.choice.words import money, rate
 from polyarch.report.document import Grid, Picture, Row
 from polyarch.report.figures import number, several
 

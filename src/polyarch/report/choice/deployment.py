@@ -5,19 +5,23 @@ from __future__ import annotations
 import math
 import re
 import textwrap
+from collections import Counter, defaultdict
 from typing import NamedTuple
 
-from polyarch.experiment.results.choice import Choice, Sized, role_in_words
+from polyarch.experiment.results.choice import Choice, Sized
 from polyarch.report.charts import colour, drawing, text
-from polyarch.report.choice.advice import named, scarcest
+from polyarch.report.choice.topology import Link, groups, links, object_store
+from polyarch.report.choice.words import named, scarcest
 from polyarch.report.document import Picture
 from polyarch.report.figures import counted
 
-_LAYERS = (("switch",), ("server",), ("cache", "queue", "consumer", "database", "replica", "monitor"))
-_WIDTH, _HEIGHT, _GAP, _ARROW = 112, 58, 6, 18
+_ROWS = ("switch", "server", "cache", "queue", "consumer", "replica", "primary", "standby", "monitor")
+_WIDTH, _HEIGHT, _GAP, _ARROW = 122, 58, 6, 18
 _COLUMN = _WIDTH + 3 * _GAP
+_LANE, _PILL = 11, 26
+"""The distance between arrows that pass other rows, and the height of a part without machines."""
 _MOST = 9
-"""The most boxes of one layer in one zone."""
+"""The most boxes of one row in one zone."""
 _QUIET = 'opacity=".75" font-size="10.5"'
 
 
@@ -30,15 +34,6 @@ class _Box(NamedTuple):
     note: str = ""
 
 
-class Group(NamedTuple):
-    """The machines of a role; those of the database are divided into primaries and standbys."""
-
-    role: str
-    kind: str
-    label: str
-    machines: int
-
-
 class _Region(NamedTuple):
     title: str
     description: str
@@ -47,30 +42,13 @@ class _Region(NamedTuple):
     marks: list[str]
 
 
-def groups(one: Sized, region: str) -> list[Group]:
-    """The machines of a region, beginning with the copies of the data."""
-    found, shards = [], one.parameters.get("shards", 1)
-    for name, role in sorted(
-        one.roles.items(),
-        key=lambda pair: (pair[1].kind not in ("database", "replica"), pair[1].kind != "monitor"),
-    ):
-        if role.region != region:
-            continue
-        label = name.partition("-service")[0] if "-service" in name else role_in_words(role.kind)
-        if one.architecture == "one_server" and one.data_copies:
-            label = "server + data"
-        if role.kind == "database":
-            found.append(Group(name, "primary", "primary shard" if shards > 1 else "primary", shards))
-            found.append(Group(name, "standby", "standby", role.machines - shards))
-        else:
-            found.append(Group(name, role.kind, label, role.machines))
-    return [group for group in found if group.machines]
-
-
 def svg_file(one: Sized, choice: Choice) -> str:
     """All regions side by side, on a white background."""
     regions = [_region(one, name, choice.zones) for name in one.regions or ("",)]
-    pitch, marks = regions[0].width + 2 * _GAP, ['<rect width="100%" height="100%" fill="#fff"/>']
+    pitch, marks = (
+        max(region.width for region in regions) + 2 * _GAP,
+        ['<rect width="100%" height="100%" fill="#fff"/>'],
+    )
     for at, region in enumerate(regions):
         marks += [f'<g transform="translate({_GAP + at * pitch},{_GAP})">', *region.marks, "</g>"]
     said, height = "; ".join(r.description for r in regions), max(r.height for r in regions) + 2 * _GAP
@@ -80,44 +58,46 @@ def svg_file(one: Sized, choice: Choice) -> str:
 
 def deployment(title: str, one: Sized, choice: Choice) -> Picture:
     """One drawing for each region."""
-    note = "Requests flow from top to bottom."
+    note = (
+        "Solid arrows are requests, and dotted ones are replication and monitoring. Each ends at a whole row."
+    )
     if one.roles:
         note += " Each bar shows the scarcest resource of a role's busiest machine at the peak."
-    if choice.zones == 2 and "monitor" in one.roles:
-        note += " The database's monitor runs at a third site."
     return Picture(
         title, note, "".join(drawing(*_region(one, name, choice.zones)) for name in one.regions or ("",))
     )
 
 
-def _boxes(one: Sized, region: str, kinds: tuple[str, ...], zones: int) -> list[list[_Box]]:
-    """The boxes of each zone.  Each role begins in the zone after the last machine of the one before."""
-    found: list[list[_Box]] = [[] for _ in range(zones)]
-    if one.architecture == "functions" and "server" in kinds:
-        return [[_Box("functions", "started on demand")]] * zones
+def _boxes(one: Sized, region: str, zones: int) -> dict[str, list[list[_Box]]]:
+    """By kind, the boxes of each zone.  Each role begins in the zone after the role before it."""
+    found: dict[str, list[list[_Box]]] = defaultdict(lambda: [[] for _ in range(zones)])
+    if one.architecture == "functions":
+        found["server"] = [[_Box("functions", "started on demand")]] * zones
     turn = 0
     for name, kind, label, machines in groups(one, region):
         role = one.roles[name]
-        if role.kind not in kinds or (kind == "monitor" and zones == 2):
+        if kind == "monitor" and zones == 2:
             continue
         if kind == "standby":
             for zone, box in _standbys(one.parameters.get("shards", 1), machines, role.cores, zones).items():
-                found[zone].append(box)
+                found[kind][zone].append(box)
             turn += machines
             continue
         busy, use = max(one.utilisation.get(name, {}).values(), default=0.0), scarcest(one, name)
+        note = "promotes standby" if kind == "monitor" else ""
         for at in range(min(zones, machines)):
             size = (
                 f"{len(range(at, machines, zones)):,} \N{MULTIPLICATION SIGN} {counted(role.cores, 'core')}"
             )
-            found[(turn + at) % zones].append(_Box(label, size, use, busy, kind))
+            found[kind][(turn + at) % zones].append(_Box(label, size, use, busy, kind, note))
         turn += machines
-    return [
-        some
-        if len(some) <= _MOST
-        else [*some[: _MOST - 1], _Box(f"{len(some) - _MOST + 1} more", "services")]
-        for some in found
-    ]
+    return {kind: [_shortened(some) for some in row] for kind, row in found.items()}
+
+
+def _shortened(boxes: list[_Box]) -> list[_Box]:
+    if len(boxes) <= _MOST:
+        return boxes
+    return [*boxes[: _MOST - 1], _Box(f"{len(boxes) - _MOST + 1} more", "services")]
 
 
 def _standbys(shards: int, machines: int, cores: int, zones: int) -> dict[int, _Box]:
@@ -135,63 +115,101 @@ def _standbys(shards: int, machines: int, cores: int, zones: int) -> dict[int, _
 
 
 def _region(one: Sized, region: str, zones: int) -> _Region:
-    width, across = max(3, zones) * _COLUMN + _GAP, 3 if zones == 1 else 1
-    pitch = (width - _GAP) / zones
-    marks = [_arrow(width / 2, 16)]
+    """Each kind of part has a row, so that an arrow can end at exactly one kind."""
+    width, rows, arrows = max(3, zones) * _COLUMN + _GAP, _boxes(one, region, zones), links(one, region)
+    linked = {kind for link in arrows for kind in link[:2]}
+    outside = {
+        "objects": textwrap.shorten(object_store(one), 36, placeholder="…"),
+        "primary": f"primary in {(one.regions or ('',))[0]}",
+        "monitor": "failover monitor, at a third site",
+    }
+    above = {kind: name for kind, name in (("users", "users"), ("edge", "CDN")) if kind in linked}
+    below = {kind: name for kind, name in outside.items() if kind in linked and kind not in rows}
+    marks, spans, y = [], {}, 1.0
+    for kind, name in above.items():
+        marks += _pill(name, width, y)
+        spans[kind], y = (y, y + _PILL), y + _PILL + _ARROW
+    top, y = y - _GAP, y + 40
+    for kind in (kind for kind in _ROWS if kind in rows):
+        height, drawn = _row(rows[kind], width, y)
+        marks += drawn
+        spans[kind], y = (y, y + height), y + height + _ARROW
+    marks += _zones(one, region, zones, width, (top, y - _GAP))
+    for kind, name in below.items():
+        marks += _pill(name, width, y + _GAP)
+        spans[kind], y = (y + _GAP, y + _GAP + _PILL), y + _GAP + _PILL + _ARROW
+    margin, drawn = _arrows(arrows, spans, width)
+    boxes = (box for kind in _ROWS for some in rows.get(kind, ()) for box in some)
+    said = [*above.values(), *(f"{b.name} {b.size} {b.use or b.note}" for b in boxes), *below.values()]
+    marks = [f'<g transform="translate({margin},0)">', *marks, *drawn, "</g>"]
+    return _Region(f"{named(one)} {region}".strip(), "; ".join(said), width + margin, y - 2, marks)
+
+
+def _row(zones: list[list[_Box]], width: float, y: float) -> tuple[float, list[str]]:
+    """Its height, and its boxes on a band."""
+    across, pitch = 3 if len(zones) == 1 else 1, (width - _GAP) / len(zones)
+    height = math.ceil(max(map(len, zones)) / across) * (_HEIGHT + _GAP)
+    marks = [f'<rect x="0" y="{y}" width="{width:.1f}" height="{height}" opacity=".05"/>']
+    for zone, boxes in enumerate(zones):
+        middle = _GAP / 2 + (zone + 0.5) * pitch
+        for at, box in enumerate(boxes):
+            line, column = divmod(at, across)
+            offset = (column - min(across, len(boxes) - line * across) / 2) * (_WIDTH + _GAP) + _GAP / 2
+            marks += _box(box, middle + offset, y + _GAP / 2 + line * (_HEIGHT + _GAP))
+    return height, marks
+
+
+def _zones(one: Sized, region: str, zones: int, width: float, span: tuple[float, float]) -> list[str]:
+    """The frames of a region and its zones."""
+    (top, bottom), pitch = span, (width - _GAP) / zones
+    marks = [
+        _frame(0.5, top, width - 1, bottom - top),
+        text(10, top + 17, region or "One region", style='font-weight="600"'),
+    ]
     if (shards := one.parameters.get("shards", 1)) > 1:
-        marks.append(text(width - 10, 52, f"data in {shards:,} shards", "end"))
-    marks.append(text(10, 52, region or "One region", style='font-weight="600"'))
-    layers = [layer for kinds in _LAYERS if any(layer := _boxes(one, region, kinds, zones))]
-    y = 82.0
-    for depth, layer in enumerate(layers):
-        for zone, boxes in enumerate(layer):
-            middle = _GAP / 2 + (zone + 0.5) * pitch
-            for at, box in enumerate(boxes):
-                row, column = divmod(at, across)
-                offset = (column - min(across, len(boxes) - row * across) / 2) * (_WIDTH + _GAP) + _GAP / 2
-                marks += _box(box, middle + offset, y + row * (_HEIGHT + _GAP))
-        y += math.ceil(max(map(len, layer)) / across) * (_HEIGHT + _GAP)
-        if depth + 1 < len(layers):  # every machine of a layer can reach the next layer in every zone
-            ends = [
-                [_GAP / 2 + (z + 0.5) * pitch for z in range(zones) if some[z]]
-                for some in layers[depth : depth + 2]
-            ]
-            bus = "".join(f"M{x:.1f},{y - _GAP}v{_GAP + 2}" for x in ends[0])
-            marks.append(_line(f"{bus}M{min(map(min, ends)):.1f},{y + 2}H{max(map(max, ends)):.1f}"))
-            marks += [_arrow(x, y + 2) for x in ends[1]]
-            y += _ARROW + 2
+        marks.append(text(width - 10, top + 17, f"data in {shards:,} shards", "end"))
     for zone in range(zones):
-        marks.append(_frame(_GAP + zone * pitch, 60, pitch - _GAP, y - 58, 'stroke-dasharray="4 3"'))
-        marks.append(
-            text(2 * _GAP + zone * pitch, 75, f"zone {zone + 1}" if zones > 1 else "one zone", style=_QUIET)
-        )
-    marks.append(_frame(0.5, 34, width - 1, y - 26))
-    said = "; ".join(
-        f"{box.name} {box.size} {box.use or box.note}" for layer in layers for boxes in layer for box in boxes
-    )
-    if one.objects and region == (one.regions or ("",))[0]:
-        held = textwrap.shorten(f"object store: {', '.join(one.objects)}", 36, placeholder="…")
-        marks += [_arrow(width / 2, y + 8), *_managed(held, width / 2, y + 26)]
-        said, y = f"{said}; {held}", y + 44
-    if "edge servers" in one.features:
-        edge = [_arrow(width / 2, 16), *_managed("edge servers", width / 2, 34)]
-        marks = [*edge, '<g transform="translate(0,44)">', *marks, "</g>"]
-        said, y = f"edge servers; {said}", y + 44
-    marks.append(text(width / 2, 12, "users", "middle"))
-    return _Region(f"{named(one)} {region}".strip(), said, width, y + 10, marks)
+        left, name = _GAP + zone * pitch, f"zone {zone + 1}" if zones > 1 else "one zone"
+        marks.append(_frame(left, top + 24, pitch - _GAP, bottom - top - 30, 'stroke-dasharray="4 3"'))
+        marks.append(text(left + _GAP, top + 39, name, style=_QUIET))
+    return marks
 
 
-def _managed(name: str, middle: float, y: float) -> list[str]:
-    """A part that a provider runs."""
+def _arrows(arrows: list[Link], spans: dict[str, tuple[float, float]], width: float) -> tuple[int, list[str]]:
+    """The room that they need on the left, and their marks.  Those that pass other rows go around them."""
+    order, marks, lanes = list(spans), [], 0
+    arrows = sorted(arrows, key=lambda link: abs(order.index(link.source) - order.index(link.target)))
+    ends = Counter[str]()
+
+    def end_at(kind: str) -> float:
+        ends[kind] += 1
+        return spans[kind][0] + 9 * ends[kind]
+
+    for source, target, has_requests in arrows:
+        step = order.index(target) - order.index(source)
+        if step == 1:
+            path = f"M{width / 2:.1f},{spans[source][1]}V{spans[target][0]}m-4,-5l4,5l4,-5"
+        elif step == -1:
+            path = f"M{width / 2:.1f},{spans[source][0]}V{spans[target][1]}m-4,5l4,-5l4,5"
+        else:
+            lanes += 1
+            path = f"M0,{end_at(source)}H{-_LANE * lanes - 2}V{end_at(target)}H0m-5,-4l5,4l-5,4"
+        dots = "" if has_requests else ' stroke-dasharray="2 2"'
+        marks.append(_line(path, f'data-link="{source} {target}"{dots}'))
+    return _LANE * lanes + 4, marks
+
+
+def _pill(name: str, width: float, y: float) -> list[str]:
+    """A part outside the region's machines."""
     return [
-        f'<rect x="{middle - 140:.1f}" y="{y}" width="280" height="26" rx="13" '
+        f'<rect x="0" y="{y}" width="{width:.1f}" height="{_PILL}" rx="13" '
         f'fill="{colour(2)}" opacity=".18"/>',
-        text(middle, y + 17, name, "middle", 'font-weight="600"'),
+        text(width / 2, y + 17, name, "middle", 'font-weight="600"'),
     ]
 
 
 def _box(box: _Box, x: float, y: float) -> list[str]:
-    name = box.name if len(box.name) <= 14 else f"{box.name[:13]}…"
+    name = box.name if len(box.name) <= 16 else f"{box.name[:15]}…"
     marks = [
         f'<rect x="{x:.1f}" y="{y}" width="{_WIDTH}" height="{_HEIGHT}" rx="6" '
         f'fill="{colour(0)}" opacity=".12"/>',
@@ -225,9 +243,5 @@ def _frame(x: float, y: float, width: float, height: float, style: str = "") -> 
     )
 
 
-def _line(path: str) -> str:
-    return f'<path d="{path}" fill="none" stroke="currentColor" opacity=".6"/>'
-
-
-def _arrow(x: float, y: float) -> str:
-    return _line(f"M{x:.1f},{y}v{_ARROW - 1}m-4,-5l4,5l4,-5")
+def _line(path: str, style: str = "") -> str:
+    return f'<path d="{path}" fill="none" stroke="currentColor" opacity=".7" {style}/>'

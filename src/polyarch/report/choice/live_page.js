@@ -64,6 +64,7 @@ async function update() {
   if (!reply.view) return show(reply);
   changed = {};
   if (editor.value !== reply.text) editor.value = reply.text;
+  keep();
   show(reply);
   showControls(reply);
   const simulated = await ask("confirm", { text: reply.text });
@@ -72,7 +73,26 @@ async function update() {
   showStatus("computed", `From the formulas alone: ${simulated.mistake || "another page is using the simulator."}`);
 }
 
+function keep() {
+  sessionStorage.setItem(location.pathname, JSON.stringify({ text: editor.value, controls: changed }));
+}
+
+function restore() {
+  const kept = JSON.parse(sessionStorage.getItem(location.pathname));
+  if (!kept) return;
+  editor.value = kept.text;
+  changed = kept.controls;
+  for (const [id, value] of Object.entries(changed)) element(id).value = value;
+}
+
+// Options without a key in the description go along as a comment.
+function description() {
+  const { command } = element("yaml").dataset;
+  return command ? `# The page's answer is that of: ${command}\n${editor.value}` : editor.value;
+}
+
 function edited(delay) {
+  keep();
   edits += 1;
   showStatus("computing", "Computing…");
   clearTimeout(timer);
@@ -92,18 +112,23 @@ editor.addEventListener("input", () => {
   showLines();
   edited(TYPING);
 });
-for (const id of ["rate", "zones", "expect"]) {
+for (const id of ["rate", "zones", "survive", "expect"]) {
   element(id).addEventListener("input", () => {
     changed[id] = element(id).value;
-    edited(id === "zones" ? 0 : TYPING);
+    edited(element(id).options ? 0 : TYPING);
   });
 }
 element("slider").addEventListener("input", ({ target }) => {
   changed.rate = element("rate").value = String(Number((10 ** target.value).toPrecision(2)));
   edited(TYPING / 2);
 });
-element("yaml").addEventListener("click", () => download(".yaml", "application/yaml", editor.value));
+element("yaml").addEventListener("click", () => download(".yaml", "application/yaml", description()));
 element("svg").addEventListener("click", () => download(".svg", "image/svg+xml", view.svg));
 element("mermaid").addEventListener("click", () => download(".mmd", "text/vnd.mermaid", view.mermaid));
+element("revert").addEventListener("click", () => {
+  editor.value = editor.defaultValue;
+  editor.dispatchEvent(new Event("input"));
+});
+restore();
 showLines();
 edited(0);

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from importlib.resources import files
@@ -12,10 +13,11 @@ import msgspec
 from polyarch.core import Record
 from polyarch.core.limits import APPLICATION
 from polyarch.experiment.results.choice import Choice, role_in_words
-from polyarch.report.choice.advice import duration, money, scarcest
 from polyarch.report.choice.applications import alternatives_table, roles_table
 from polyarch.report.choice.deployment import deployment, svg_file
 from polyarch.report.choice.mermaid import mermaid
+from polyarch.report.choice.rollout import changes_table
+from polyarch.report.choice.words import duration, money, scarcest
 from polyarch.report.page import grid_element, whole_page
 from polyarch.report.view.private_server import PrivateHandler, PrivateServer
 
@@ -71,9 +73,11 @@ def view_of(choice: Choice, expected: Choice | None = None) -> View:
     tiles = "".join(f"<div><dt>{name}</dt><dd>{escape(value)}</dd></div>" for name, value in figures.items())
     picture = deployment("", best, choice)
     figure = f"<figure>{picture.svg}<figcaption>{escape(picture.note)}</figcaption></figure>"
-    table = "".join(grid_element(grid) for grid in roles_table(best) if grid.rows)
+    table = "".join(
+        grid_element(grid) for grid in (*roles_table(best), changes_table(choice, best)) if grid.rows
+    )
     html = f"<dl>{tiles}</dl>{lead}{figure}{table}{alternatives}<h2>Remarks</h2>{remarks}"
-    return View(state, status, html, svg_file(best, choice), mermaid(best))
+    return View(state, status, html, svg_file(best, choice), mermaid(best, choice))
 
 
 def _status(choice: Choice, expected: Choice | None) -> tuple[str, str]:
@@ -98,17 +102,19 @@ def _packaged(suffix: str) -> str:
 
 
 class WhatIfServer(PrivateServer):
-    """``name``: of the description's file; ``fixed``: the options that override every edit."""
+    """``name``: of the description's file; ``fixed``: the words of the options that override every edit."""
 
     def __init__(
         self, name: str, text: str, fixed: Sequence[str], actions: Mapping[str, Callable[[Edit], Reply]]
     ) -> None:
         super().__init__(_Handler)
-        note = f"These options still apply: {' '.join(fixed)}." if fixed else ""
+        note = f"These options still apply: {shlex.join(fixed)}." if fixed else ""
+        command = " ".join(shlex.join(["polyarch", "choose", name, *fixed]).splitlines())
         body = Template(_packaged("html")).substitute(
             name=escape(name),
             text=escape(text),
             note=escape(note),
+            command=escape(command if fixed else ""),
             style=_packaged("css"),
             script=_packaged("js"),
         )

@@ -5,7 +5,8 @@ from __future__ import annotations
 import textwrap
 
 from polyarch.experiment.results.choice import Choice, Sized, role_in_words
-from polyarch.report.choice.advice import application_answer, essentials, rate, scarcest
+from polyarch.report.choice.advice import application_answer, essentials
+from polyarch.report.choice.words import rate, scarcest
 from polyarch.report.document import Document, Grid, Row
 from polyarch.report.figures import counted, number
 
@@ -13,27 +14,28 @@ _LINES, _WIDTH = 23, 80
 """A terminal of the classic size, without the line of the prompt."""
 _FRAME = 7
 """The title, three empty lines, the head of the table and its note."""
-_MOST_ROLES = 8
-_MORE = "--full adds the other candidates, the assumptions and the commands to run."
+_FEWEST_ROLES, _MOST_ROLES = 6, 8
+_MORE = "--full adds the steps to build it, other candidates and the assumptions."
 
 
 def summary(choice: Choice) -> Document:
-    """The choice, its price, the runner-up, what to run, and as many risks and reasons as fit."""
+    """The choice, its price, its conditions, the runner-up, what to run, and as many hints as fit."""
     answer = choice.answer or application_answer(choice)
     title = f"{choice.job} at {rate(choice.rate_per_s)}"
     if choice.best is None:
         remarks = [*filter(None, answer[2:]), "--full says what limits each of the other architectures."]
         return Document(title=title, answer=answer[:2], remarks=remarks)
-    table = _roles(choice.best)
     required, optional = essentials(choice, choice.best)
-    room = _LINES - _FRAME - len(table.rows) - sum(map(_height, [" ".join(answer[:3]), *required]))
+    room = _LINES - _FRAME - sum(map(_height, [" ".join(answer[:3]), *required]))
+    table = _roles(choice.best, min(_MOST_ROLES, max(_FEWEST_ROLES, room)))
+    room -= len(table.rows)
     remarks = []
     for remark in optional:
         if _height(remark) <= room:
             remarks.append(remark)
             room -= _height(remark)
     return Document(
-        title=title, answer=answer[:3], remarks=[*remarks, *required] or answer[3:4], brief=[table]
+        title=title, answer=answer[:3], remarks=[*required, *remarks] or answer[3:4], brief=[table]
     )
 
 
@@ -41,12 +43,12 @@ def _height(remark: str) -> int:
     return len(textwrap.wrap(remark, _WIDTH - len("- "), break_on_hyphens=False))
 
 
-def _roles(best: Sized) -> Grid:
+def _roles(best: Sized, most: int) -> Grid:
     rows: list[Row] = []
     if best.architecture == "functions":
         rows.append(["functions", "on demand", f"{number(best.instances or 1)} at once", ""])
     names = list(best.roles)
-    shown = names if len(names) <= _MOST_ROLES else names[: _MOST_ROLES - 1]
+    shown = names if len(names) <= most else names[: most - 1]
     for name in shown:
         role = best.roles[name]
         size = f"{role.machines:,} x {counted(role.cores, 'core')}"

@@ -16,6 +16,7 @@ from polyarch.catalogue.components.simulated_queue import Broker
 from polyarch.choosing.applications.description import Application, RequestKind, Step, first_module, weighted
 from polyarch.choosing.applications.keys import Cached, cache_content, share_of_first_shard
 from polyarch.choosing.applications.layout import CONSUMER, DATABASE, QUEUE, Flow, Layout, Tier, flows_of
+from polyarch.choosing.applications.model.broadcasts import bursts_of
 from polyarch.choosing.applications.model.buffers import Accesses
 from polyarch.choosing.applications.model.peaks import Pace, pace_for
 from polyarch.choosing.applications.model.samples import Sample, sample_of
@@ -228,6 +229,8 @@ class Demands:
             self._open_connections()
         for (_, site), path in self.paths.items():
             self._request(path, site)
+        for burst in bursts_of(application):
+            self._push(burst.reserved - burst.rate, burst.receivers, burst.size)
 
     def _cache_reads(self, path: Path, site: str) -> None:
         for step, times in path.kind.runs:
@@ -439,7 +442,7 @@ class Demands:
             elif step.action == "transaction":
                 part.extend(self._transaction(path, step, host, module, (*held, own)))
             elif step.action == "push":
-                self._push(rate, step)
+                self._push(rate, step.receivers, step.receivers * step.size)
                 path.chances.append(1.0)
             elif step.action in ("wait", "get", "put"):
                 if step.action != "wait":
@@ -456,12 +459,12 @@ class Demands:
         whole.extend(self._hold(rate, own, part))
         return whole
 
-    def _push(self, rate: float, step: Step) -> None:
+    def _push(self, rate: float, receivers: float, size: float) -> None:
         """The machines that hold the connections send the message.  The request does not wait for them."""
         for tier, connections in self.open.items():
-            receivers = step.receivers * connections / self._application.connections.open
-            self.work[Resource(tier)].add(rate, receivers * self._application.overheads.push)
-            self.work[Resource(tier)].network += rate * receivers * step.size
+            share = connections / self._application.connections.open
+            self.work[Resource(tier)].add(rate, share * receivers * self._application.overheads.push)
+            self.work[Resource(tier)].network += rate * share * size
 
     def _transaction(
         self, path: Path, step: Step, host: Tier, module: str, held: tuple[Resource | None, ...]

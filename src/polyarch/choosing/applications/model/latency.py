@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from polyarch.choosing.applications.layout import Layout
 from polyarch.choosing.applications.model.demands import Fork, Path, Resource
+from polyarch.choosing.applications.model.functions import cold_share
 from polyarch.choosing.applications.model.model import Model
 from polyarch.choosing.applications.model.queues import Queue
 from polyarch.choosing.applications.model.samples import Sample, sample_of
@@ -98,7 +99,7 @@ class Estimate:
                 model.effort += len(path.chances) * model.draws // 200
             cold = 0.0
             if layout.style == "functions" and not nearby:
-                cold = math.exp(-demands.arriving(flow.site) * provider.keep)
+                cold = cold_share(model, layout, flow.site)
             delay = self._delay(path)
             starts = [((1 - cold) / len(path.waits), wait) for wait in path.waits]
             for part, start in *starts, (cold, provider.start):

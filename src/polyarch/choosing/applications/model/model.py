@@ -110,8 +110,9 @@ class Model:
         return self._shards[key]
 
     def primary_share(self, layout: Layout) -> float:
-        """The fraction of the home region's stale reads that keeps the primary as busy as its copies."""
-        shard, others = self.first_shard(layout), layout[DATABASE] - 1 + layout[REPLICA]
+        """The fraction of the home region's stale reads that keeps the primary as busy as its replicas.  A
+        standby gets no requests."""
+        shard, others = self.first_shard(layout), layout[REPLICA]
         current, stale, replay = (shard[purpose, ""].load for purpose in ("current", "stale", "replay"))
         if not stale or others < 1:
             return 1.0
@@ -129,7 +130,7 @@ class Model:
         shard = self.first_shard(layout, cores or self.cores(layout, tier))
         if tier.region:
             return shard["replay", ""].plus(shard["stale", tier.region], part)
-        share, others = self.primary_share(layout), layout[DATABASE] - 1 + layout[REPLICA]
+        share, others = self.primary_share(layout), layout[REPLICA]
         if tier == DATABASE or not others:
             return shard["current", ""].plus(shard["stale", ""], share)
         return shard["replay", ""].plus(shard["stale", ""], (1 - share) / others)

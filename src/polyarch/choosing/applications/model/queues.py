@@ -59,7 +59,7 @@ def places_needed(load: float, busy: float) -> int:
 
 
 def queues_of(model: Model, layout: Layout) -> dict[Resource, Queue]:
-    """All queues of a layout.  Those of the replicas stand for all copies that serve stale reads."""
+    """All queues of a layout.  Without replicas, theirs are those of the primary."""
     found: dict[Resource, Queue] = {}
     tiers = [tier for tier in layout.counts if tier not in (MONITOR, REPLICA)] + [REPLICA] * bool(
         layout[DATABASE]

@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from polyarch.choosing.applications.layout import DATABASE, REPLICA, Layout, Tier
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
 from polyarch.choosing.applications.targets import COST
 
 MARGIN = 0.05
-"""How much more a simpler layout may cost.  The model's median error of capacity is nearly twice as large."""
+"""How much more the computing of a simpler layout may cost.  The model's median error of capacity is nearly
+twice as large."""
+_COMPUTING = ("machines", "functions", "gateway")
 _FLEET = 8
 """With more machines in a role, larger ones are tried.  Below it, each loss would take away too much."""
-_SPARE = 1.15
-"""Larger machines may add this many cores, or a large bill for traffic would hide idle machines."""
 _PARTS = (("caches", 0), ("replicas", 0))
 """The parameters that remove a part, beginning with the part that is most work to operate."""
+
+
+def margin_of(parts: Mapping[str, float]) -> float:
+    """What simplicity is worth beside this bill.  Fees for traffic and data say nothing about that."""
+    return MARGIN * sum(parts.get(name, 0.0) for name in _COMPUTING)
 
 
 def budget_of(planner: Planner) -> float:
@@ -40,7 +45,7 @@ def simplest(planner: Planner, cheapest: Layout, most_cores: float = math.inf) -
     """Within the margin and the budget: without caches or replicas, and then on fewer machines."""
     model, sizes = planner.model, planner.sizes
     layout = _with_fewest_shards(planner, cheapest, most_cores)
-    ceiling = min((1 + MARGIN) * model.cost(layout), budget_of(planner))
+    ceiling = min(model.cost(layout) + margin_of(model.bill(layout)._asdict()), budget_of(planner))
 
     def is_allowed(other: Layout) -> bool:
         is_small = model.cost(other) < ceiling and model.total_cores(other) <= most_cores
@@ -92,5 +97,4 @@ def _on_fewer_machines(planner: Planner, layout: Layout, tier: Tier) -> Iterator
         if not tier.is_sharded and layout[tier] > _FLEET and sizes.given(tier) is None:
             least = math.ceil(layout[tier] * now / cores)
             for count in range(max(least, _FLEET // 2), min(least + 3, layout[tier])):
-                if count * cores <= _SPARE * layout[tier] * now:
-                    yield layout.resized({tier: count}, cores={tier: cores})
+                yield layout.resized({tier: count}, cores={tier: cores})

@@ -10,6 +10,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
+from polyarch.choosing.applications.description import LONG, usual_time
 from polyarch.choosing.applications.layout import (
     CONSUMER,
     COUNTS,
@@ -114,8 +115,9 @@ class Sizes:
                     s for one in near for s in placements(self.model, one, latencies, spreads=self.spreads)
                 ]
             places += [(edge, regions) for regions in dict.fromkeys(sets)]
-        # Only a queue keeps the work of a lost server, so a deadline calls for one.
-        queues = (1,) if any(deadline_of(application, k.name) for k in application.requests) else (0, 1)
+        # Only a queue keeps the work of a lost server, so a deadline or minutes of work call for one.
+        jobs = (deadline_of(application, k.name) or usual_time(k.later) >= LONG for k in application.requests)
+        queues = (1,) if any(jobs) else (0, 1)
         for consumers, count, (edge, regions) in itertools.product(
             self._choices(CONSUMER, *queues), caches, places
         ):

@@ -90,7 +90,7 @@ class Server(Host, Http):
     databases: Shards = ()
     """The primaries and their standbys.  Without them and without replicas, the data is on this machine."""
     readers: Shards = ()
-    """The standbys and replicas in its region."""
+    """The replicas in its region."""
     primary_share: float = 0.0
     """The fraction of the stale reads that go to the primary."""
     caches: tuple[str, ...] = ()
@@ -439,8 +439,8 @@ class Server(Host, Http):
         await self.health.call(members, send, safe=False)
 
     async def ask_any(self, shard: int, seconds: float) -> None:
-        """Read from any copy of a shard in this region."""
-        primary = self.databases[shard][:1] if self.databases and not self.from_home else ()
+        """Read from a shard's primary or a replica in this region.  A standby only takes over."""
+        primary = self.databases[shard] if self.databases and not self.from_home else ()
         others = self.health.shuffled(self.readers[shard])
         await self.health.call(
             (*primary, *others) if self.random.chance(self.primary_share) else (*others, *primary),
