@@ -61,9 +61,16 @@ def test_replicas_handle_more_and_the_error_says_if_so_many_were_never_measured(
     one, two = (predicted(project, clients=16, replicas=n, replicated="web") for n in (1, 2))
     assert one.throughput_per_s == pytest.approx(100, rel=0.06), "its thread computes for 10 ms"
     assert two.throughput_per_s == pytest.approx(200, rel=0.1)
+    assert (one.predicted.errors["capacity"], two.predicted.errors["capacity"]) == (0.12, 0.5)
     many = predicted(project, rate=10, replicas=50, replicated="web")
     assert many.predicted.beyond == ("50 x web: 1 was measured",)
     assert not many.predicted.errors
+
+
+def test_the_median_of_several_kinds_of_request_has_a_wider_error(project: Path) -> None:
+    single = read(project / "profile.json")
+    mixed = replace(single, requests=(*single.requests, replace(single.requests[0], request="GET /other")))
+    assert (single.errors["p50"], mixed.errors["p50"]) == (0.12, 0.52)
 
 
 def test_distance_counts_for_each_round_trip_and_for_new_connections(project: Path) -> None:

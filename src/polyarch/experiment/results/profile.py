@@ -27,6 +27,12 @@ PAUSE = 0.06
 """The seconds before each timed request.  Within 40 ms it would meet TCP's delayed acknowledgements."""
 TOLERATED = 0.3
 """If the model of a user's own system is further off in a changed setup, that figure is not predicted."""
+_MIXED = 0.52
+"""The least error of the median of several kinds of request.  Released applications were off by so much,
+although their checks had passed."""
+_FURTHER_THREADS = 0.5
+"""The least error of the capacity with an unchecked number of single-threaded processes.  A second process
+may get no core of its own, and then adds nothing."""
 
 
 class Span(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -176,7 +182,8 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
             if figure == "capacity" and self.capacity and not self.capacity.limit:
                 continue
             noise = max(LIVE, *(one.spread for one in seen))
-            worst[figure] = math.hypot(max(abs(one.error) for one in seen), noise)
+            least = _MIXED if figure == "p50" and len(self.requests) > 1 else 0.0
+            worst[figure] = max(least, math.hypot(max(abs(one.error) for one in seen), noise))
         return {figure: round(error, 2) for figure, error in worst.items()}
 
     def prediction(self, system: System) -> Prediction:
@@ -191,9 +198,19 @@ class Profile(ResultRecord, frozen=True, kw_only=True):
         if unknown := [name for name in system.roles if name not in self.machine.roles]:
             beyond.append(f"{', '.join(unknown)}: never measured")
         errors = {} if beyond else self.errors
+        if "capacity" in errors and self._has_unchecked_threads(system):
+            errors["capacity"] = max(errors["capacity"], _FURTHER_THREADS)
         if (busy := self.other_programs_percent or 0.0) > BUSY:
             beyond.append(f"other programs used {busy:.0f} % of the processors meanwhile")
         return Prediction(measured=self.architecture, date=self.date, errors=errors, beyond=tuple(beyond))
+
+    def _has_unchecked_threads(self, system: System) -> bool:
+        """Whether one thread was the limit, and its service now has a number of processes that never ran."""
+        limit = self.capacity.limit if self.capacity else None
+        if limit is None or limit.kind != "thread" or limit.service not in system.roles:
+            return False
+        checked = (one.processes for one in self.checked if one.replicated == limit.service)
+        return system.roles[limit.service].count not in (self.nodes.get(limit.service), *checked)
 
 
 def source_of_costs(options: Mapping[str, Any], job: object) -> str:
