@@ -2,7 +2,8 @@
 
 ``product`` says what that holds, and ``known`` finds the right one for a service.  The modules share
 ``programs`` (what replaces an image on ``local``), ``configuration`` (a service's files and passwords),
-``guarantees`` (what its settings promise) and ``adapter`` (what ``check`` needs of a store).
+``guarantees`` (what its settings promise), ``greetings`` (how its server is recognised) and
+``adapter`` (what ``check`` needs of a store).
 """
 
 from __future__ import annotations

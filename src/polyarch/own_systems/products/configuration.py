@@ -42,6 +42,8 @@ class Account(NamedTuple):
     """The variables that let the user in without a password."""
     is_optional: bool = False
     """Whether the user exists only if its password or a waiver is set."""
+    default_password: str = ""
+    """That of a server which is given none."""
 
 
 def text_of(service: Service, path: str) -> str:
@@ -103,7 +105,8 @@ def logins(accounts: Sequence[Account], store: Service, services: Collection[Ser
     words += [text_of(store, path).rstrip("\r\n") for path in _secrets(store)]
     found += [Login(users[0], word) for word in words if "\n" not in word]
     guessed = [login for login in found if login.password]
-    return list(dict.fromkeys([*declared, *guessed, Login(users[0], "")]))
+    defaults = [Login(user, a.default_password) for user, a in zip(users, accounts) if a.default_password]
+    return list(dict.fromkeys([*declared, *guessed, *defaults, Login(users[0], "")]))
 
 
 def _texts(service: Service, paths: Sequence[str]) -> list[str]:

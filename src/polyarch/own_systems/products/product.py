@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from polyarch.own_systems.products.adapter import Adapter
 from polyarch.own_systems.products.configuration import Account, Login
+from polyarch.own_systems.products.greetings import Greeting
 from polyarch.own_systems.products.guarantees import Guarantees
 from polyarch.own_systems.products.programs import Container, Program
 
@@ -58,6 +59,8 @@ class Product:
     """Makes the program that replaces its image."""
     programs: tuple[str, ...] = ()
     port: int = 0
+    greeting: Greeting | None = None
+    """Identifies its server, whatever the image is called."""
     accounts: tuple[Account, ...] = (Account(),)
     read: Callable[[str, Login, Collection[str]], Contents | None] | None = None
     """Reads what it holds, and writes nothing.  It takes a Unix socket, a login, and names to look at in any

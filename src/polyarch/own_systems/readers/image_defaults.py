@@ -35,7 +35,9 @@ _OF_THE_MAKERS = (
     "quay.io/coreos/etcd", "gcr.io/etcd-development/etcd", "registry.k8s.io/etcd",
     "docker.elastic.co/elasticsearch/elasticsearch", "apache/kafka", "apache/kafka-native",
     "confluentinc/cp-kafka", "confluentinc/cp-server", "confluentinc/cp-zookeeper", "bitnami/kafka",
-    "bitnami/zookeeper", "bitnamilegacy/kafka", "bitnamilegacy/zookeeper",
+    "bitnami/zookeeper", "bitnamilegacy/kafka", "bitnamilegacy/zookeeper", "getmeili/meilisearch",
+    "minio/minio", "quay.io/minio/minio", "opensearchproject/opensearch",
+    "docker.elastic.co/elasticsearch/elasticsearch-oss",
 )  # fmt: skip
 """Like the other official images, these keep their program's settings.  No remedy changes their commands."""
 

@@ -46,10 +46,15 @@ def _descriptors(pid: int) -> dict[int, str]:
     return found
 
 
+def _arguments(pid: int) -> list[str]:
+    return os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")[1:]
+
+
 def _serves(pid: int, port: int) -> bool:
     """Whether a process is a store's server, and itself listens on a port."""
     with contextlib.suppress(OSError):
-        if re.fullmatch(SERVERS, Path(f"/proc/{pid}/comm").read_text().strip()):
+        name, *arguments = Path(f"/proc/{pid}/comm").read_text().strip(), *_arguments(pid)
+        if re.match(rf"({SERVERS})(\s|$)", " ".join([name, *arguments])):
             held = set(_descriptors(pid).values())
             for table in ("tcp", "tcp6"):
                 for row in map(str.split, Path(f"/proc/{pid}/net/{table}").read_text().splitlines()):
@@ -64,8 +69,10 @@ def _serves(pid: int, port: int) -> bool:
 
 def _data_paths(pid: int) -> Iterator[str]:
     """PostgreSQL, MySQL and Redis work in their data directory, from which links lead to any tablespaces.
-    MongoDB keeps its files open."""
+    MongoDB and Meilisearch keep their files open, and MinIO names its folders in its command."""
     yield (home := os.readlink(f"/proc/{pid}/cwd"))
+    if "server" in (arguments := _arguments(pid)):
+        yield from filter(os.path.isdir, (os.path.realpath(os.path.join(home, word)) for word in arguments))
     descriptors = _descriptors(pid)
     output = descriptors.get(1), descriptors.get(2)
     for number, path in descriptors.items():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import struct
 import sys
 from collections.abc import Collection
 from typing import Any
@@ -12,6 +13,7 @@ from urllib.parse import parse_qsl
 from polyarch.core.errors import Refused
 from polyarch.own_systems.products.adapter import Adapter, Layout
 from polyarch.own_systems.products.configuration import Account, Login
+from polyarch.own_systems.products.greetings import Greeting
 from polyarch.own_systems.products.guarantees import Guarantees, settings_text
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product
 from polyarch.own_systems.products.programs import Container, Program, command_of, first_files, required
@@ -205,12 +207,16 @@ class Client:
         self.opened.close()
 
 
+_IS_MASTER = struct.pack("<5i11s3iB9siB", 58, 1, 0, 2004, 0, b"admin.$cmd", 0, 1, 19, 16, b"isMaster", 1, 0)
+"""The handshake as an OP_QUERY, which every version accepts."""
+
 PRODUCT = Product(
     "MongoDB",
     ("mongo", "mongodb"),
     _on_local,
     programs=("mongod",),
     port=27017,
+    greeting=Greeting(_IS_MASTER, rb"\A(?!.*isdbgrid).*maxWireVersion"),  # a router says isdbgrid
     accounts=_ACCOUNTS,
     read=_read,
     adapters=(

@@ -11,6 +11,7 @@ from typing import Any
 from polyarch.core.errors import Refused
 from polyarch.own_systems.products.adapter import Adapter, Layout, NeedsOwnAdapter
 from polyarch.own_systems.products.configuration import Account, Login, variable
+from polyarch.own_systems.products.greetings import PING, Greeting
 from polyarch.own_systems.products.guarantees import LEVELS, Guarantees, isolation, settings_text
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product, Remedy
 from polyarch.own_systems.products.programs import Container, Program, bash, command_of, first_files, required
@@ -293,6 +294,7 @@ PRODUCT = Product(
     _on_local,
     programs=("mysqld", "mariadbd"),
     port=3306,
+    greeting=Greeting(PING, rb"\A..\0\0\x0a\d+\.\d"),  # the server speaks first
     accounts=_ACCOUNTS,
     read=_read,
     adapters=tuple(

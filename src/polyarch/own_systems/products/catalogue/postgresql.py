@@ -19,6 +19,7 @@ from polyarch.core.errors import Refused
 from polyarch.own_systems.products.adapter import Adapter, Layout, NeedsOwnAdapter
 from polyarch.own_systems.products.configuration import Account, Login, variable
 from polyarch.own_systems.products.extensions import available_to, created_in
+from polyarch.own_systems.products.greetings import Greeting
 from polyarch.own_systems.products.guarantees import LEVELS, Guarantees, isolation, settings_text
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product, Remedy
 from polyarch.own_systems.products.programs import (
@@ -402,6 +403,7 @@ PRODUCT = Product(
     _on_local,
     programs=("postgres",),
     port=5432,
+    greeting=Greeting(b"\0\0\0\x08\x04\xd2\x16\x2f", rb"\A[SN]\Z"),  # a request for TLS
     accounts=_ACCOUNTS,
     read=_read,
     socket=".s.PGSQL.5432",

@@ -8,6 +8,7 @@ from collections.abc import Collection
 
 from polyarch.own_systems.amqp import queue_lengths
 from polyarch.own_systems.products.configuration import Account, Login
+from polyarch.own_systems.products.greetings import HTTP, Greeting
 from polyarch.own_systems.products.product import MOST_TABLES, PATIENCE, Contents, Product
 from polyarch.own_systems.products.programs import Container, Program, command_of, required
 
@@ -55,6 +56,7 @@ PRODUCT = Product(
     _on_local,
     programs=("rabbitmq-server",),
     port=5672,
+    greeting=Greeting(HTTP, rb"\AAMQP\0\0\x09"),  # it names the protocol that it wants
     accounts=(Account("guest", "RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS"),),
     read=_read,
     has_queues=True,

@@ -28,6 +28,7 @@ from polyarch.core.errors import Refused
 from polyarch.own_systems.description import Description, Service, Volume
 from polyarch.own_systems.products.adapter import Adapter, Layout, NeedsOwnAdapter, Unfit
 from polyarch.own_systems.products.configuration import Account, Login, configuration_of
+from polyarch.own_systems.products.greetings import PING, Greeting
 from polyarch.own_systems.products.guarantees import Guarantees, settings_text
 from polyarch.own_systems.products.product import PATIENCE, Contents, Product, Remedy
 from polyarch.own_systems.products.programs import (
@@ -430,6 +431,7 @@ PRODUCT = Product(
     _on_local,
     programs=("redis-server", "valkey-server"),
     port=6379,
+    greeting=Greeting(PING, rb"\A(\+PONG\r|-NOAUTH |-DENIED |-LOADING )"),
     accounts=_ACCOUNTS,
     read=_read,
     has_queues=True,
